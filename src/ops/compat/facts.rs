@@ -205,7 +205,9 @@ mod tests {
     fn a_view_loses_no_fact_on_its_way_through_a_program() {
         let views = encode(&decode(&sent(r#"{"truncated":["/d/t"],"of_a_later_release":1}"#)));
         let row = status(&goal(INVENTORY).ensemble, &views).nodes.remove(0);
-        assert!(row.remark.unwrap().starts_with("/d/t holds writes that a leader lacked; see"));
+        assert!(row.remark.unwrap().starts_with(
+            "/d/t contains writes that this server discarded because the leader did not have them; see"
+        ));
     }
 
     #[test]

@@ -198,8 +198,8 @@ impl Driver for Apache {
         match names.iter().find(|name| INCOMPLETE.iter().any(|mark| name.starts_with(mark))) {
             None => Ok(()),
             Some(mark) => Err(format!(
-                "{}/version-2/{mark} says that this database is incomplete, and Apache's server would \
-                 vote with it; let zkctl's server run until it serves, then try again",
+                "{}/version-2/{mark} says that this database is incomplete, but Apache's server would \
+                 still vote; let zkctl's server run until it serves clients, then try again",
                 node.data
             )),
         }
@@ -270,10 +270,12 @@ impl Driver for Apache {
         if matches!(log.try_exists(), Ok(false)) && !log.to_string_lossy().ends_with(" (deleted)") {
             return Some(Finding::error(
                 format!(
-                    "its server writes txns to a {} that only it can see, as under PrivateTmp=. Stopping the server may delete those txns",
+                    "its server writes txns to a private {} that the rest of the host cannot see (as \
+                     with PrivateTmp=). Stopping the server may delete those txns",
                     dir.display()
                 ),
-                "copy the data from below /proc/PID/root to a directory of the host, and name that in zoo.cfg and the inventory",
+                "copy the data from below /proc/PID/root to a directory on the host, and specify \
+                 that directory in zoo.cfg and the inventory",
             ));
         }
         if fs::canonicalize(txlog).is_ok_and(|txlog| txlog == fs::canonicalize(dir).unwrap_or_default()) {
@@ -282,7 +284,8 @@ impl Driver for Apache {
         let dir = dir.display();
         Some(Finding::error(
             format!(
-                "its server writes txns to {dir}. Once it is restarted, it reads {txlog} instead, and those txns are lost"
+                "its server writes txns to {dir}. After a restart the server would read \
+                 {txlog} instead, and those txns would be lost"
             ),
             format!("write `dataLogDir={dir}` into its zoo.cfg, and `txlog: {dir}` into the inventory"),
         ))

@@ -201,10 +201,15 @@ fn engines<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
     }
     for (i, node) in installed().filter(|(_, node)| node.apache.archive.is_none()) {
         place(i, "engine").problem(
-            format!("{} runs Apache ZooKeeper, and neither its archive nor its zoo.cfg is named", node.name),
+            format!(
+                "{} runs Apache ZooKeeper, but the inventory specifies neither a \
+             release archive nor an existing zoo.cfg",
+                node.name
+            ),
             Some(
-                "add `apache: { archive: apache-zookeeper-VERSION-bin.tar.gz }`, and zkctl installs it; if it is installed \
-                 there, add `paths: { zoo_cfg: /PATH/zoo.cfg }`, which `zkctl import` finds"
+                "to have zkctl install Apache ZooKeeper, add `apache: { archive: \
+                 apache-zookeeper-VERSION-bin.tar.gz }`. To use an existing installation, add `paths: { \
+                 zoo_cfg: /PATH/zoo.cfg }`; `zkctl import` can find that path"
                     .into(),
             ),
         );
@@ -218,8 +223,8 @@ fn votes(top: &At<'_>, ensemble: &Ensemble) {
     match voters {
         0 => at.problem("no node votes", Some("at least one node must not be an observer".into())),
         1 if observers > 0 => {
-            let help = "add voters; three tolerate a failure";
-            at.problem("one voter alone cannot have observers", Some(help.into()));
+            let help = "add voters; an ensemble of three voters tolerates one failure";
+            at.problem("an ensemble with only one voter cannot have observers", Some(help.into()));
         }
         1 => {}
         2 => at.warning(

@@ -60,15 +60,16 @@ pub(crate) fn second_ensemble(directory: &Path, ensemble: &Ensemble) -> Option<F
         ensemble.nodes.iter().any(is_same)
     };
     let (why, fix) = if text.lines().any(stays) {
-        let why = "no node has any data now: an empty ensemble would begin. The disks with the data may not be mounted";
+        let why = "no node has any data now, so an empty ensemble would be created. The \
+         disks with the data may not be mounted";
         (why, advice!("if the data is permanently lost, run `{}` first", zkctl!("destroy")))
     } else {
         let file = file.display();
         let fix = advice!(
-            "`{}` moves the data to the new nodes; if the old ensemble is gone, remove {file}",
+            "`{}` moves the data to the new nodes; if the old ensemble no longer exists, remove {file}",
             zkctl!("move", "NEW.yaml", "--from", "OLD.yaml")
         );
-        ("the inventory has none of these nodes: an empty ensemble would begin beside them", fix)
+        ("the inventory lists none of these nodes, so a second, empty ensemble would be created", fix)
     };
     let what = format!("cluster `{}` was deployed to {}, and {why}", ensemble.name, nodes.join(", "));
     Some(Finding::error(what, fix))

@@ -103,7 +103,8 @@ pub(super) fn read(top: &At<'_>, connection: Connection, base: &Path, nodes: &mu
         let mut lines = of_clients.clone();
         let mut add = |key: &str, value: Option<String>| lines.extend(value.map(|value| (key.into(), value)));
         if said("keytab").is_none() {
-            let help = "add `keytab: /PATH`; the file must be on the hosts, since zkctl copies no keytab";
+            let help =
+                "add `keytab: /PATH`; the file must be on the hosts, since zkctl does not copy keytabs";
             shared.key_problem(format!("`kerberos` names no keytab for {}", node.name), Some(help.into()));
         }
         for (key, line) in [("keytab", KEYTAB), ("krb5_conf", KRB5_CONF)] {
@@ -134,7 +135,7 @@ pub(super) fn read(top: &At<'_>, connection: Connection, base: &Path, nodes: &mu
             );
             users.key_problem(
                 message,
-                Some("move these clients to Kerberos first, or let zkctl run the node".into()),
+                Some("move these clients to Kerberos first, or run zkctl's server on the node".into()),
             );
         }
     }
@@ -177,7 +178,7 @@ fn client_lines(at: &At<'_>, has_quorum: bool) -> Lines {
     for user in at.get("digest_users").map(|users| users.items()).unwrap_or_default() {
         let Some((key, password)) = digest_user(&user) else { continue };
         if lines.insert(key, password).is_some() {
-            user.problem("an earlier user has this name", Some("keep one of them".into()));
+            user.problem("this user name is already in the list", Some("keep one of them".into()));
         }
         lines.insert(ALLOW_DIGEST.into(), "true".into());
     }
@@ -228,7 +229,7 @@ fn digest_user(at: &At<'_>) -> Option<(String, String)> {
         at.get("name")?.problem("this is not a valid user name", Some("letters, digits and `-_.@/`".into()));
     }
     if password.is_empty() || password.contains(['\n', '\r']) {
-        at.get("password")?.problem("a password is one line that is not empty", None);
+        at.get("password")?.problem("a password must be a single, non-empty line", None);
     }
     Some((format!("zkctl.jaas.user.{name}.password"), password))
 }
@@ -244,7 +245,7 @@ fn path(at: &At<'_>, node: &str, connection: Connection, base: &Path) -> Option<
     } else if text.starts_with('/') || connection == Connection::Local {
         return Some(normal(&local(base, &text).to_string_lossy()));
     } else {
-        ("is not absolute", "write where the file is on the hosts; zkctl does not copy it")
+        ("is not absolute", "write the path of the file on the hosts; zkctl does not copy the file")
     };
     at.problem(format!("`{}` {what}", text.escape_debug()), Some(help.into()));
     None
@@ -392,7 +393,7 @@ mod tests {
         for (head, second, expected) in [
             ("kerberos: true".to_owned(), "", "names no keytab"),
             ("kerberos: { quorum: true }".into(), "kerberos: { keytab: /k }", "names no keytab for a"),
-            ("kerberos: { keytab: zk.keytab }".into(), "", "zkctl does not copy it"),
+            ("kerberos: { keytab: zk.keytab }".into(), "", "zkctl does not copy the file"),
             ("kerberos: { keytab: 'FILE:/k' }".into(), "", "has a colon"),
             ("kerberos: { keytab: '/${x}' }".into(), "", "is not a valid path"),
             (String::new(), "kerberos: { keytab: /k }", "does not use Kerberos"),

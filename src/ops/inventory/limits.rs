@@ -38,6 +38,6 @@ impl Excess {
             Excess::ScalarBytes => format!("a value of more than {} KiB", SCALAR_BYTES_MAX >> 10),
             Excess::Depth => format!("lists and mappings nested more than {DEPTH_MAX} deep"),
         };
-        format!("this file has {what}, which is the limit for an inventory")
+        format!("this file exceeds the limit for an inventory: it has {what}")
     }
 }

@@ -90,7 +90,7 @@ pub fn locate(
         }
         let current = current.strip_prefix(directory).unwrap_or(&current).display();
         return Err(NotLocated(format!(
-            "{current} names {}, which is not there; name an inventory with -i, or remove {current}",
+            "{current} names {}, which does not exist; name an inventory with -i, or remove {current}",
             path.display()
         )));
     }
@@ -98,8 +98,9 @@ pub fn locate(
     match found.len() {
         1 => Ok((found.remove(0), Why::Only)),
         0 if zkctl_proto::container::run_dir().is_some() => Err(NotLocated(
-            "no inventory: a container has none. Here, `zkctl health` and `zkServer.sh status` show the server's state, and \
-             `zkctl shell` its znodes; start, stop and configure it through its container"
+            "no inventory: a container does not use one. Use `zkctl health` or `zkServer.sh status` to \
+             see the server's state, and `zkctl shell` to browse znodes. Start, stop and configure the \
+             server through the container runtime"
                 .into(),
         )),
         0 => Err(NotLocated(

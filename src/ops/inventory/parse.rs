@@ -180,7 +180,7 @@ fn report_anchors(document: &Document<'_>) {
         }
     }
     for span in anchors.into_iter().filter(|span| !seen.insert(&document.text[span.clone()])) {
-        let message = "this anchor is defined twice, so its aliases may get another value";
+        let message = "this anchor is defined twice, so its aliases may resolve to the wrong value";
         document.warnings.add(Some(span), message.into(), Some("give each anchor its own name".into()));
     }
 }
@@ -240,8 +240,12 @@ fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
     if let Some(paths) = &shared.paths {
         paths.expect_keys(PATHS);
     }
-    let list =
-        mandatory(top, "nodes", "there are no nodes", "add a list `nodes:` with name, id and host of each")?;
+    let list = mandatory(
+        top,
+        "nodes",
+        "there are no nodes",
+        "add a list `nodes:` with the name, id and host of each node",
+    )?;
     let mut nodes = read_nodes(&list, &shared)?;
     separate_logs(&mut nodes);
     let name = name?;
@@ -372,7 +376,8 @@ fn read_host(node: &At<'_>, connection: Connection, ssh: &mut Ssh) -> Option<Str
     (ssh.user, ssh.port) = (user.or(ssh.user.take()), port.or(ssh.port));
     let help = "write HOST or HOST:PORT; for an ssh alias, add `address`";
     let fits = node.get("address").is_some() || is_address(&host);
-    require(&at, fits, format!("`{host}` is not an address for the other servers"), help).then_some(host)
+    require(&at, fits, format!("`{host}` is not an address that the other servers can connect to"), help)
+        .then_some(host)
 }
 
 /// A node's `address` or `bind`. `ports` are the keys for the ports that go with it.
@@ -384,7 +389,7 @@ fn read_address(at: &At<'_>, ports: &str) -> Option<String> {
             format!("write the address alone, and the port as {ports}; the ssh port is `ssh.port`"),
         ),
         Some(Destination { user: Some(_), .. }) => {
-            ("has a user", "write that in `host`, or as `ssh.user`".into())
+            ("has a user", "write the user name in `host`, or as `ssh.user`".into())
         }
         Some(Destination { host, .. }) if is_address(&host) => return Some(host),
         _ => ("is not a valid address", format!("write a name or an IP address, and ports as {ports}")),
@@ -422,7 +427,12 @@ fn read_node(at: &At<'_>, shared: &Shared<'_>) -> Option<Node> {
     let name = mandatory(at, "name", "this node has no name", "add `name: zk1` or the like");
     let is_deployed = |earlier: &str| was_deployed(shared.base, shared.cluster, Some(earlier));
     let name = name.and_then(|found| read_name(&found, false, is_deployed));
-    let sid = mandatory(at, "id", "this node has no id", "add `id: N`, the number of its myid file");
+    let sid = mandatory(
+        at,
+        "id",
+        "this node has no id",
+        "add `id: N`, where N is the number in the node's myid file",
+    );
     let sid = sid.and_then(|found| found.number(0..=255, "id").map(Sid));
     let mut ssh = read_ssh(at.get("ssh").as_ref(), shared.base, &shared.ssh);
     let host = read_host(at, shared.connection, &mut ssh);
@@ -450,7 +460,7 @@ fn read_node(at: &At<'_>, shared: &Shared<'_>) -> Option<Node> {
         service.apache = Some(method.for_node(name).into());
     }
     if service.commands().is_some_and(|commands| commands.start.is_none()) {
-        at.problem("its `service` has commands, but none to start the server", Some("add `start`".into()));
+        at.problem("its `service` defines commands, but no `start` command", Some("add `start`".into()));
     }
     Some(Node {
         name: name?,
@@ -500,7 +510,12 @@ fn read_ssh(at: Option<&At<'_>>, base: &Path, otherwise: &Ssh) -> Ssh {
         let items = if found.value.text().is_some() { vec![found.clone()] } else { found.items() };
         let message =
             format!("there are more than {JUMPS_MAX} jump hosts, which is the limit for an inventory");
-        require(&found, items.len() <= JUMPS_MAX, message, "list only those on the way to the host");
+        require(
+            &found,
+            items.len() <= JUMPS_MAX,
+            message,
+            "list only the jump hosts that are needed to reach the host",
+        );
         let jump = |item: &At<'_>| item.text().filter(|jump| valid_jump(item, jump));
         ssh.jump = items.iter().take(JUMPS_MAX).filter_map(jump).collect();
     }

@@ -71,7 +71,9 @@ impl PathContext<'_> {
             return Some(normal(&text));
         }
         if self.connection == Connection::Ssh && text.starts_with('~') {
-            let message = format!("`{text}` is in a home directory on the host, which is not known here");
+            let message = format!(
+                "`{text}` is in a home directory on the host, and zkctl does not know that directory's path"
+            );
             return refuse(message, "write it out, as in /home/USER/zookeeper");
         }
         if self.connection == Connection::Ssh {

@@ -44,18 +44,18 @@ pub(super) fn read_config(at: &At<'_>, connection: Connection, into: &mut BTreeM
         }
         if key.is_empty() || key.chars().any(|c| c.is_whitespace() || matches!(c, '=' | ':' | '\\')) {
             let help = "write `key: value`, with a space after the colon";
-            value.key_problem("this key does not fit on a line of zoo.cfg", Some(help.into()));
+            value.key_problem("this key is not valid in zoo.cfg", Some(help.into()));
             continue;
         }
         if let Some(help) = flattened(&key, value.value) {
-            value.problem("a setting has one plain value, as in zoo.cfg", Some(help));
+            value.problem("a setting must have a single plain value, as in zoo.cfg", Some(help));
             continue;
         }
         let Some(text) = value.text() else { continue };
         // `|` and `>` end a value with a line break.
         let text = text.trim_end_matches('\n');
         if text.contains(['\n', '\r']) {
-            value.problem("this does not fit on a line of zoo.cfg", None);
+            value.problem("a value in zoo.cfg cannot contain a line break", None);
             continue;
         }
         let meant = meant(&value, &key, text, connection);
@@ -67,7 +67,9 @@ pub(super) fn read_config(at: &At<'_>, connection: Connection, into: &mut BTreeM
 fn flattened(key: &str, value: &Value) -> Option<String> {
     match value {
         _ if is_secret(key) => None,
-        Value::List(_) => Some(format!("write `{key}: A, B`, or quote a text that starts with `[`")),
+        Value::List(_) => {
+            Some(format!("write `{key}: A, B`, or quote the value if it is a string that starts with `[`"))
+        }
         Value::Map(entries) => match entries.first()? {
             (_, Value::Null(_)) => None,
             (inner, _) => Some(format!("join the keys with dots, as in `{key}.{inner}: VALUE`")),

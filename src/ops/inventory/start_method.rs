@@ -171,7 +171,7 @@ mod tests {
             "start=up;stop=sv down a;disable=true;"
         );
         assert_eq!(read("start: up", "unit: z.service").unwrap(), "");
-        assert!(read("stop: down", "user: zk").unwrap_err().contains("none to start"));
+        assert!(read("stop: down", "user: zk").unwrap_err().contains("no `start` command"));
         assert!(read("start: up, unit: z", "user: zk").unwrap_err().contains("two ways"));
     }
 }

@@ -5,7 +5,7 @@ use super::spans::line_start;
 use super::yaml::{Fault, YamlError};
 
 const QUOTE: &str = "put the whole value in single quotes";
-const INDENT: &str = "start the keys of one mapping, and the dashes of one list, in the same column";
+const INDENT: &str = "indent all keys of a mapping equally, and do the same for all dashes of a list";
 
 /// An error's position, cause and fix.
 pub(super) struct Cause {
@@ -59,7 +59,11 @@ fn context(text: &str, message: &str) -> Option<usize> {
 fn of_line(text: &str, at: usize, message: &str) -> Option<Cause> {
     let (start, line) = (line_start(text, at), line_at(text, at));
     if let Some(marker) = text.find("<<<<<<< ").filter(|marker| line_start(text, *marker) == *marker) {
-        return Some(cause(marker, "this marks a merge conflict", "resolve it, and remove its markers"));
+        return Some(cause(
+            marker,
+            "this marks a merge conflict",
+            "resolve the conflict, and remove its markers",
+        ));
     }
     let indent = &line[..line.len() - line.trim_start_matches([' ', '\t', '-']).len()];
     let tab = indent.find('\t').map(|tab| start + tab);
@@ -70,7 +74,7 @@ fn of_line(text: &str, at: usize, message: &str) -> Option<Cause> {
         return Some(cause(start, "this is a Markdown code fence, not YAML", "remove the line"));
     }
     if let Some(open) = line.find("{{").or(line.find("{%")) {
-        let help = "fill in the template first; if the braces belong to a value, quote it";
+        let help = "fill in the template first; if the braces belong to a value, quote the value";
         return Some(cause(start + open, "this is the placeholder of a template", help));
     }
     let is_address = |open: &usize| {
@@ -93,7 +97,7 @@ fn of_value(text: &str, at: usize, message: &str) -> Option<Cause> {
         return Some(Cause { help, ..needs_quotes(at, '*') });
     }
     if says("while parsing a quoted scalar") {
-        let help = "write it twice, or use single quotes";
+        let help = "double the backslash, or use single quotes";
         return Some(cause(
             at,
             "a backslash in double quotes starts an escape, and this escape is not valid",
@@ -172,7 +176,7 @@ fn of_structure(text: &str, at: usize, message: &str) -> Cause {
     if says("not allowed in this context") || says("while parsing a block") || says("<document start>") {
         let line = line_at(text, at);
         let first = line_start(text, at) + line.len() - line.trim_start().len();
-        return cause(first, "this line is not indented like the lines that it belongs to", INDENT);
+        return cause(first, "this line is not indented like the other lines of its block", INDENT);
     }
     cause(at, "this is not valid YAML", "check the quotes, brackets and indentation here")
 }

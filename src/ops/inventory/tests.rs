@@ -147,7 +147,7 @@ fn what_is_used_twice_is_refused() {
         ("- {name: c, id: 3, host: h3, id: 4}", "inv.yaml:5:30: `id` appears twice, first in line 5"),
         ("- {name: c, id: 3, host: h3, config: {dataDir: /x}}", "`dataDir` is written by zkctl"),
         ("- {name: c, id: 3, host: h3, config: {server.4: x}}", "`server.4` is written by zkctl"),
-        ("- {name: c, id: 3, host: h3, config: {a: \"x\\ny\"}}", "does not fit on a line"),
+        ("- {name: c, id: 3, host: h3, config: {a: \"x\\ny\"}}", "cannot contain a line break"),
         ("- {name: c, id: 3, host: h3, paths: {data: rel}}", "`rel` is not absolute"),
         (
             "- {name: c, id: 3, host: h3, paths: {dir: \"/o'brien\"}}",
@@ -170,7 +170,7 @@ fn nobody_or_an_even_number_votes() {
         format!("cluster: c\nnodes:\n{}", roles.iter().enumerate().map(node).collect::<String>())
     };
     assert!(problems(&text(&["observer"]))[0].contains("no node votes"));
-    assert!(problems(&text(&["participant", "observer"]))[0].contains("one voter alone"));
+    assert!(problems(&text(&["participant", "observer"]))[0].contains("only one voter"));
     for (roles, warning) in [
         (vec!["participant"; 2], "two voters tolerate no failure"),
         (vec!["participant"; 4], "4 voters tolerate no more failures than 3"),
@@ -285,7 +285,7 @@ fn what_cannot_be_placed_is_said_and_nothing_changes() {
 fn an_edit_that_would_be_wrong_says_what_is_wrong_with_it() {
     let two = "cluster: c\nnodes:\n- {name: a, id: 1, host: h}\n- {name: b, id: 2, host: i}\n";
     let error = set_role("f", two, Path::new("/"), "a", Role::Observer).unwrap_err().to_string();
-    assert!(error.contains("f was not changed") && error.contains("one voter alone"), "{error}");
+    assert!(error.contains("f was not changed") && error.contains("only one voter"), "{error}");
     let new = NewNode { ports: [2181, 2182, 2183].map(Some), ..observer("d", "h") };
     let error = add_node("f", two, Path::new("/"), &new).unwrap_err();
     assert!(matches!(&error, EditError::Wrong { problems, .. } if !problems.is_empty()), "{error}");
@@ -384,7 +384,7 @@ fn the_inventory_is_found_in_the_documented_order() {
     assert!(error.contains(&format!("{}/inventories/a.yaml", dir.display())), "{error}");
     remember(&dir, &dir.join("inventories/b.yml")).unwrap();
     fs::remove_file(dir.join("inventories/b.yml")).unwrap();
-    assert!(locate(&dir, None, None).unwrap_err().0.contains("which is not there"));
+    assert!(locate(&dir, None, None).unwrap_err().0.contains("which does not exist"));
 }
 
 proptest::proptest! {
@@ -438,7 +438,7 @@ fn nodes_of_apache_are_read_and_exchanged_in_place() {
             dynamic,
             "Apache's server writes into the directory of zoo.cfg, but `zookeeper` may not write there",
         ),
-        (unnamed, "a runs Apache ZooKeeper, and neither its archive nor its zoo.cfg is named"),
+        (unnamed, "a runs Apache ZooKeeper, but the inventory specifies neither a release archive nor"),
     ] {
         assert!(problems(&text)[0].contains(part), "{part}");
     }

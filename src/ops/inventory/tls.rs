@@ -113,7 +113,8 @@ fn said(top: &At<'_>, cluster: &str, base: &Path) -> Option<Tls> {
             made(authority)
         }
         _ => {
-            let help = "write all of `cert`, `key` and `ca` for certificates of your own, or none of them";
+            let help =
+                "to use your own certificates, set all of `cert`, `key` and `ca`; otherwise set none of them";
             at.problem("it is not clear where the certificates come from", Some(help.into()));
             return None;
         }

@@ -162,7 +162,11 @@ impl<'a> At<'a> {
                     Some("write a colon and a space after the key".into()),
                 );
             } else {
-                let free = if is_top { "; a key that only holds an anchor starts with `x-`" } else { "" };
+                let free = if is_top {
+                    "; a key that exists only to define an anchor must start with `x-`"
+                } else {
+                    ""
+                };
                 let help = nearest(name, known.iter().copied())
                     .map(|k| format!("did you mean `{k}`?"))
                     .unwrap_or_else(|| format!("known keys: {}{free}", known.join(", ")));
@@ -195,7 +199,8 @@ impl<'a> At<'a> {
             Value::Scalar { text, .. } => return Some(text.clone()),
             Value::Null(_) => (
                 "this key has no value",
-                "`~`, `null`, and text that starts with `#` or `&` need quotes; in braces, so does text with a comma",
+                "`~`, `null`, and text that starts with `#` or `&` need quotes; inside \
+                 braces, text with a comma also needs quotes",
             ),
             _ => ("a plain value is expected here", "text that starts with `[` or `{` needs quotes"),
         };

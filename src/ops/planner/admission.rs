@@ -47,8 +47,8 @@ pub(super) fn steps(seen: &Observation, views: &[NodeView], change: &mut Change)
 
 /// With `reconfigEnabled`, a host is listed only after its server has joined.
 pub(super) fn obstacles(views: &[NodeView]) -> Vec<Finding> {
-    let what = "Apache's servers would refuse it: with Kerberos between servers, they admit only the hosts that were members when \
-                the servers started";
+    let what = "Apache's servers would refuse this node: with Kerberos between servers, they admit only the hosts \
+     that were members when the servers started";
     let fix = advice!(
         "disable quorum authentication while the members change, or first run `{}`",
         zkctl!("migrate", "--to", "zkctl")

@@ -14,7 +14,7 @@ use zkctl_proto::vitals::{CrowdedAddress, FailingClient, LargeItem, LargeKind, V
 
 /// An older election is not mentioned.
 const RECENT_MS: u64 = 10 * 60 * 1000;
-const SEE_LOGS: &str = "the servers' logs of that time give the reason";
+const SEE_LOGS: &str = "for the reason, see the servers' logs from that time";
 const DIVERGED: &str = "see \"A server's data has diverged\" in docs/operating/disaster-recovery.md";
 
 /// What is known of one server.
@@ -75,7 +75,7 @@ fn by_digests(servers: &[ExaminedServer]) -> Vec<Divergence> {
 /// Of two servers that differ, the one that differs from more others gets the finding, or both do.
 fn divergence_of(server: &ExaminedServer, all: &[Divergence]) -> Option<Finding> {
     if server.vitals.has_diverged {
-        return Some(Finding::warning("its znodes are not the leader's", DIVERGED));
+        return Some(Finding::warning("its znodes differ from the leader's", DIVERGED));
     }
     let count = |name: &String| all.iter().filter(|pair| pair.servers.contains(name)).count();
     let is_own = |pair: &&Divergence| {
@@ -89,7 +89,7 @@ fn notes_of(server: &ExaminedServer, is_divergence_proven: bool) -> Vec<Finding>
     let (vitals, mut notes) = (&server.vitals, Vec::new());
     if vitals.is_disk_full {
         let fix = advice!(
-            "free some space on its host, where `{}` deletes old snapshots and logs",
+            "free some space on the host; `{}` deletes old snapshots and logs",
             zkctl!("purge"; "--config", "ZOO_CFG", "--count", "3")
         );
         notes.push(Finding::warning("its disk is full", fix));
@@ -104,7 +104,8 @@ fn notes_of(server: &ExaminedServer, is_divergence_proven: bool) -> Vec<Finding>
     }
     if vitals.doubtful_mismatches > 0 && !is_divergence_proven {
         let what = format!(
-            "it has counted {} digest mismatches, which Apache ZooKeeper also does when no znode differs",
+            "it has counted {} digest mismatches, but Apache ZooKeeper can report \
+             mismatches even when all znodes are identical",
             vitals.doubtful_mismatches
         );
         let fix = advice!(
@@ -115,11 +116,14 @@ fn notes_of(server: &ExaminedServer, is_divergence_proven: bool) -> Vec<Finding>
     }
     for CrowdedAddress { address, limit } in &vitals.crowded {
         let address = address.as_deref().unwrap_or("one address");
-        let what =
-            format!("{address} has used up maxClientCnxns={limit}, so its further connections are refused");
+        let what = format!(
+            "{address} has reached maxClientCnxns={limit}, so further \
+             connections from that address are refused"
+        );
         notes.push(Finding::warning(
             what,
-            "`ss -tnp` there shows which program holds the connections; fix that program, or raise the limit",
+            "`ss -tnp` on that client's host shows which program holds the connections; \
+             fix that program, or raise the limit",
         ));
     }
     for FailingClient { address, requests, last_error } in &vitals.failing {
@@ -149,10 +153,11 @@ fn large_items(servers: &[ExaminedServer]) -> Vec<Finding> {
         let (subject, effect) = match kind {
             LargeKind::Value => (format!("the value of {znode} has"), "writes fail"),
             LargeKind::ChildList => (format!("the child list of {znode} has"), "Java clients cannot read it"),
-            LargeKind::Write => ("a write under this leader had".to_owned(), "writes fail"),
-            LargeKind::Answer => {
-                ("a value or child list that a client has read had".to_owned(), "Java clients cannot read it")
-            }
+            LargeKind::Write => ("a write under this leader had a size of".to_owned(), "writes fail"),
+            LargeKind::Answer => (
+                "a value or child list returned to a client had a size of".to_owned(),
+                "Java clients cannot read it",
+            ),
         };
         let what = format!(
             "{subject} {} KB, {} % of {setting}; beyond that limit, {effect}",
@@ -168,7 +173,8 @@ fn unequal_buffers(servers: &[ExaminedServer]) -> Option<Finding> {
     let known = || servers.iter().filter_map(|server| Some((&server.name, server.vitals.max_buffer?)));
     let values: Vec<String> = known().map(|(name, bytes)| format!("{name} has {bytes}")).collect();
     let what = format!(
-        "jute.maxbuffer differs ({}), so a large write works through only some servers",
+        "jute.maxbuffer differs ({}), so a large write succeeds or fails \
+         depending on the server that receives it",
         values.join(", ")
     );
     let differs = known().map(|(_, bytes)| bytes).collect::<BTreeSet<_>>().len() > 1;
@@ -186,7 +192,7 @@ fn leader_and_epoch(servers: &[ExaminedServer]) -> Option<(&ExaminedServer, u64)
 pub(crate) fn likely_election(servers: &[ExaminedServer], ago_ms: u64) -> Option<String> {
     let (leader, epoch) = leader_and_epoch(servers)?;
     let what = format!(
-        "{} was elected {} ago, unless all its followers have merely reconnected",
+        "{} was elected {} ago (inferred from when its followers connected; they may only have reconnected)",
         leader.name,
         duration(ago_ms)
     );

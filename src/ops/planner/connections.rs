@@ -237,7 +237,7 @@ impl Progress {
     pub(super) fn later(&self) -> Vec<String> {
         let waits = if self.is_unknown { self.unfinished() } else { Vec::new() };
         let text =
-            |at: usize| format!("{} between servers, when all of them can be reached", PROTECTIONS[at].name);
+            |at: usize| format!("{} between servers, once all servers can be reached", PROTECTIONS[at].name);
         waits.into_iter().map(text).collect()
     }
 
@@ -256,8 +256,9 @@ impl Progress {
         let text = |at: usize| {
             let end = self.targets.values().map(|targets| targets[at]).max().unwrap_or(Adoption::Off);
             format!(
-                "{} between servers: the changes of zoo.cfg are those of the first restart. {again} of each server will follow, so \
-                 that any two servers can always connect. In the end servers connect {}",
+                "{} between servers: the zoo.cfg changes shown are for the first restart only. {again} \
+                 of each server will follow, so that any two servers can always connect. In the end \
+                 servers connect {}",
                 PROTECTIONS[at].name,
                 PROTECTIONS[at].outcome(end)
             )
@@ -289,8 +290,8 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
         return Vec::new();
     }
     let obstacle = |(view, by_hand): (&NodeView, bool)| {
-        let what = "its server would get other certificates for quorum connections and trust another CA in the same restart. \
-                    Until all servers are restarted, they would refuse each other";
+        let what = "its server would get new certificates for quorum connections and trust a different CA in the \
+         same restart. Servers with the old and the new certificates would refuse each other";
         let fix = if by_hand {
             "first deploy only the new `ssl.quorum.trustStore.location`, with a file that holds both CAs; then the new \
              `ssl.quorum.keyStore.location`"

@@ -198,7 +198,7 @@ fn of_own_nodes(wanted: &Control, views: &[NodeView]) -> Plan {
 /// A server must not start while its restore is incomplete.
 fn half_restored(wanted: &Control, view: &NodeView) -> Option<Finding> {
     (view.is_half_restored() && wanted.verb != Verb::Stop).then(|| {
-        let fix = advice!("run the same `{}` again, which completes it", zkctl!("restore"; "FILE"));
+        let fix = advice!("run the same `{}` again to complete the restore", zkctl!("restore"; "FILE"));
         Finding::error("a restore was interrupted there", fix).on(&view.node.name)
     })
 }
@@ -223,7 +223,10 @@ fn not_as_deployed(wanted: &Control, view: &NodeView) -> Option<Finding> {
     if facts.retired && facts.process.is_none() {
         return refuse(
             "this node was moved, replaced or removed, so its data is out of date",
-            advice!("`{}` lets it join again, if this is the ensemble's current inventory", zkctl!("deploy")),
+            advice!(
+                "if this is the ensemble's current inventory, run `{}` to let the node rejoin",
+                zkctl!("deploy")
+            ),
         );
     }
     let is_there = match view.node.installation() {
@@ -252,7 +255,7 @@ fn not_as_deployed(wanted: &Control, view: &NodeView) -> Option<Finding> {
         return None;
     }
     refuse(
-        "unit, user, logs or ports in the inventory are not what was deployed",
+        "the inventory's settings for the unit, user, logs or ports differ from what was deployed",
         advice!("run `{}`, which restarts the servers that need it", zkctl!("deploy")),
     )
 }
@@ -280,8 +283,10 @@ fn stop(wanted: &Control, seen: &Observation, views: &[NodeView], due: Set, plan
             plan.notes.push(what);
         } else {
             let force = zkctl!("stop", "--force").args(&wanted.nodes).worded("pass --force");
-            let finding =
-                Finding::error(what, advice!("start other voters first, or {} to stop them anyway", force));
+            let finding = Finding::error(
+                what,
+                advice!("start other voters first, or {} to stop these nodes anyway", force),
+            );
             plan.refusals.push(Refusal::new(exit::QUORUM, finding));
         }
     }
@@ -301,7 +306,7 @@ fn writes_stop(names: &[String], up: u32, needed: Option<u32>) -> String {
     let left = if up == 1 { "1 voter is".to_owned() } else { format!("{up} voters are") };
     let why = match needed {
         Some(needed) => format!("and a majority is {needed}"),
-        None => "which are not a quorum by the groups and weights".to_owned(),
+        None => "which are not a quorum under the configured groups and weights".to_owned(),
     };
     format!("writes stop without {}: {left} left, {why}", names.join(", "))
 }
@@ -311,7 +316,7 @@ fn unasked(views: &[NodeView]) -> String {
     let unknown = views.iter().filter(|view| view.facts.is_err());
     match unknown.map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(", ") {
         names if names.is_empty() => names,
-        names => format!(" ({names} could not be asked, so more voters may serve)"),
+        names => format!(" ({names} could not be asked, so more voters may be serving)"),
     }
 }
 
@@ -319,7 +324,7 @@ fn unasked(views: &[NodeView]) -> String {
 fn restart(wanted: &Control, seen: &Observation, views: &[NodeView], mut due: Set, plan: &mut Plan) {
     let mut change = seen.change.clone();
     if change.model.leader().is_none() && change.model.running() & due != 0 {
-        plan.notes.push("no writes are served now, so these nodes are restarted at once".into());
+        plan.notes.push("no writes are served now, so these nodes are restarted at the same time".into());
     }
     while let Some(next) = change.restart(due) {
         due &= !next.servers;
@@ -386,8 +391,10 @@ fn lead(seen: &Observation, views: &[NodeView], due: Set, plan: &mut Plan) {
 fn foreign(view: &NodeView) -> Option<Finding> {
     let facts = view.facts.as_ref().ok().filter(|facts| facts.process.is_none())?;
     let port = facts.taken_ports.first()?.port;
-    let what =
-        format!("something that zkctl did not start listens on port {port}, and may use the node's data");
+    let what = format!(
+        "port {port} is in use by a process that zkctl did not start. That \
+         process may be using the node's data"
+    );
     Some(Finding::error(what, "stop it first").on(&view.node.name))
 }
 
@@ -401,9 +408,12 @@ pub(crate) fn restore(wanted: &Control, backup: &Arc<Backup>, views: &[NodeView]
         return plan;
     }
     let stranger = |view: &&NodeView| {
-        let what = "it is a member of the ensemble and not in the inventory".to_owned();
-        Finding::error(what, advice!("run `{}` first, which takes it out", zkctl!("deploy")))
-            .on(&view.node.name)
+        let what = "it is a member of the ensemble but is not in the inventory".to_owned();
+        Finding::error(
+            what,
+            advice!("run `{}` first to remove the server from the ensemble", zkctl!("deploy")),
+        )
+        .on(&view.node.name)
     };
     let strangers = outside.iter().filter(|view| view.is_running()).map(stranger);
     let obstacles = known.iter().filter_map(|view| not_as_deployed(wanted, view).or_else(|| foreign(view)));
@@ -411,8 +421,10 @@ pub(crate) fn restore(wanted: &Control, backup: &Arc<Backup>, views: &[NodeView]
     plan.refusals.extend(super::refusals(obstacles, exit::PREFLIGHT));
     for view in &known {
         if let Err(gone) = &view.facts {
-            let text =
-                format!("{}: {gone}. It takes the database from the others when it is back", view.node.name);
+            let text = format!(
+                "{}: {gone}. When the node is back, it receives the database from the leader",
+                view.node.name
+            );
             plan.notes.push(text);
         }
     }

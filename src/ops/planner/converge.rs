@@ -167,7 +167,7 @@ impl<'a> Draft<'a> {
     fn check_keep_old(&mut self) {
         if self.goal.allowed.keep_old && !self.seen.change.live {
             let what = "to keep serving without a vote, servers need release 0.2.0 or later";
-            let fix = "upgrade them first, or leave out --keep-old";
+            let fix = "upgrade the servers first, or leave out --keep-old";
             self.verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix)]);
         }
     }
@@ -187,7 +187,7 @@ impl<'a> Draft<'a> {
         self.plan.initialize = true;
         if self.goal.ensemble.leaving.is_empty() {
             self.verdict.refuse(exit::PREFLIGHT, self.reachable_nodes().filter_map(missing_disk));
-            self.plan.notes.push("no node has data, so this founds a new, empty ensemble".into());
+            self.plan.notes.push("no node has data, so this command creates a new, empty ensemble".into());
         } else {
             let what = "none of the old nodes has data, so there is nothing to move";
             let fix = advice!("`{}` begins a new ensemble", zkctl!("deploy"));
@@ -228,7 +228,7 @@ impl<'a> Draft<'a> {
             self.plan.steps.push(self.seen.make(views, &mut self.predicted, &restart));
         }
         self.plan.notes.extend(survivors::describe(histories, views));
-        self.plan.notes.push(format!("the ensemble goes on with the database of {}", chosen.node.name));
+        self.plan.notes.push(format!("the ensemble continues with the database of {}", chosen.node.name));
         Ok(())
     }
 
@@ -265,7 +265,8 @@ impl<'a> Draft<'a> {
     fn check_quorum_loss(&mut self) {
         self.plan.may_lose_writes |= self.seen.change.gives_up_a_majority();
         if self.plan.may_lose_writes && self.forgotten != 0 {
-            let what = "the other voters are not a majority without the members named by --forget, which may still run";
+            let what = "the members named by --forget may still be running, and the \
+             remaining voters are not a majority";
             let fix = "start those members, or use --gone if they are permanently lost";
             self.verdict.refuse(exit::QUORUM, [Finding::error(what, fix)]);
         }
@@ -486,7 +487,8 @@ pub fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
 
 /// Servers of two ensembles cannot become one: they may hold different data.
 fn two_leaders(views: &[NodeView]) -> Option<Finding> {
-    let what = format!("{}. If that lasts, they are in different ensembles", several_leaders(views)?);
+    let what =
+        format!("{}. If this persists, these servers are in different ensembles", several_leaders(views)?);
     let fix = advice!(
         "stop the servers whose data you want to discard (`{}`), then {}",
         zkctl!("stop", "NODE", "--force"),
@@ -501,7 +503,8 @@ fn vanished_databases(recovery: &Recovery, views: &[NodeView]) -> Vec<Finding> {
         return Vec::new();
     }
     let fix = advice!(
-        "no node has data, so an empty ensemble would begin. If disks are not mounted, mount them and run `{}`. {}",
+        "no node has data, so an empty ensemble would be created. If disks are not \
+         mounted, mount them and run `{}`. {}",
         zkctl!("restart"),
         databases::without_survivors(views, &recovery.attempt())
     );
@@ -517,10 +520,12 @@ fn missing_disk(view: &NodeView) -> Option<Finding> {
     let facts = view.facts.as_ref().ok()?;
     let (dir, has_unit) = (&view.node.paths.dir, facts.unit.is_some());
     (has_unit && facts.zoo_cfg.is_none() && !facts.retired).then(|| {
-        let what =
-            format!("it was deployed before, and its files in {dir} are gone: the disk may not be mounted");
+        let what = format!(
+            "it was deployed before, but its files in {dir} are missing: the disk may not be mounted"
+        );
         let fix = advice!(
-            "mount the disk; if the data is permanently lost, `{}` clears the way for a new ensemble",
+            "mount the disk; if the data is permanently lost, run `{}` so \
+             that a new ensemble can be deployed",
             zkctl!("destroy")
         );
         Finding::error(what, fix).on(&view.node.name)

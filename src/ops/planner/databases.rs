@@ -33,7 +33,8 @@ pub(crate) fn has_stray_logs(view: &NodeView) -> bool {
 pub(crate) fn stray_logs(view: &NodeView, set_aside: Advice) -> Option<Finding> {
     let lack = Lack::of(view).filter(|_| has_stray_logs(view))?;
     let fix = advice!(
-        "mount the disk; if it is permanently lost, {}, so that the server takes the database from the others",
+        "mount the disk; if it is permanently lost, {}, so that the server \
+         receives the database from the leader",
         set_aside
     );
     Some(Finding::error(lack.describe(view), fix).on(&view.node.name))
@@ -73,7 +74,7 @@ pub(crate) fn shortage(
         return None;
     }
     if lacking.iter().any(|(_, lack)| *lack == Lack::HalfRestored) {
-        let fix = advice!("run the same `{}` again, which completes it", zkctl!("restore"; "FILE"));
+        let fix = advice!("run the same `{}` again to complete the restore", zkctl!("restore"; "FILE"));
         return Some(Finding::error("no leader can be elected: a restore was interrupted", fix));
     }
     let line = |(view, lack): &(&NodeView, Lack)| format!("\n  {}: {}", view.place(), lack.describe(view));
@@ -91,8 +92,8 @@ pub(crate) fn shortage(
     let lost = list.voters().map(|voter| voter.sid).filter(is_lost);
     let deploy = attempt.command().args(lost.flat_map(|sid| ["--gone".to_owned(), sid.to_string()]));
     let fix = advice!(
-        "{}. If those databases are permanently lost, `{}` continues with the database of {survivors}, \
-         without the writes that only the others had",
+        "{}. If those databases are permanently lost, `{}` continues with the database of {survivors}. \
+         Writes that existed only in the lost databases are not recovered",
         mount,
         deploy
     );
@@ -106,7 +107,7 @@ pub(super) fn without_survivors(views: &[NodeView], attempt: &Attempt) -> Advice
     };
     let away = names(|view| view.facts.is_err(), ", ");
     if !away.is_empty() {
-        return format!("Otherwise bring back {away}, where the last database may be").into();
+        return format!("Otherwise bring back {away}, which may have the last remaining database").into();
     }
     if attempt.move_arguments.is_some() {
         return "If the data is permanently lost, there is nothing to move: destroy the nodes of both inventories, deploy the new \
@@ -114,8 +115,9 @@ pub(super) fn without_survivors(views: &[NodeView], attempt: &Attempt) -> Advice
     }
     let lacking = names(|view| view.in_inventory && Lack::of(view).is_some_and(Lack::is_loss), ",");
     advice!(
-        "If the data is permanently lost, `{}` renames the remaining files, and creates an empty ensemble for a restore. \
-         docs/operating/disaster-recovery.md says how to go on with incomplete databases instead",
+        "If the data is permanently lost, `{}` renames the remaining files and creates an empty \
+         ensemble, into which you can restore a backup. To continue with the incomplete databases \
+         instead, see docs/operating/disaster-recovery.md",
         attempt.command().args(["--set-aside", &lacking])
     )
 }
@@ -148,7 +150,7 @@ pub(crate) fn remark(view: &NodeView) -> Option<Finding> {
         .into_iter()
         .find(|(_, directory)| !directory.has_files)?
         .0;
-    let what = format!("its files in {gone} are gone, and process {} serves from memory", process.pid);
+    let what = format!("its files in {gone} are missing, and process {} is serving from memory", process.pid);
     let fix = advice!(
         "mount the disk again, or restart the server while other servers with intact files are serving. \
          If no server has its files, first save the znodes with `{}`",

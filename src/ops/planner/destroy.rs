@@ -17,7 +17,8 @@ pub(crate) fn destroy(cluster: &str, data: bool, older: Option<&str>, views: &[N
     let ownership = Ownership::new(cluster, views);
     let mut refused = ownership.refusals(named(), |obstacle| obstacle != Obstacle::ForeignDatabase);
     if refused.is_empty() && data {
-        let fix = "leave out --data, or correct the inventory; delete those files by hand only if no stopped ensemble needs them";
+        let fix = "leave out --data, or correct the inventory; before you delete those files by hand, check \
+         whether a stopped ensemble still needs them";
         let foreign = named().filter_map(|view| Some(ownership.conflict(view)?.finding(fix)));
         refused = refusals(foreign.chain(named().filter_map(unreadable)), exit::PREFLIGHT);
     }
@@ -106,7 +107,8 @@ fn voters_of_another_list(cluster: &str, older: Option<&str>, views: &[NodeView]
         return Some(finding);
     }
     let what = format!(
-        "the ensemble would lose the voters {named}, and the inventory does not have its other voters: {others}"
+        "the ensemble would lose the voters {named}, and the inventory does not list \
+         the ensemble's other voters: {others}"
     );
     let fix = advice!(
         "add the other voters to the inventory to destroy them too, or first let `{}` remove them",
@@ -127,8 +129,9 @@ fn unrecorded_change(list: &MemberList, voters: &str, views: &[NodeView]) -> Opt
     };
     Some(Finding::error(
         format!(
-            "this inventory may be older than the ensemble ({sign}), and it names current voters: {voters}"
+            "this inventory may be older than the ensemble ({sign}), and some of \
+             its nodes are current voters: {voters}"
         ),
-        format!("get the current inventory, or {edit} this one"),
+        format!("get the current inventory, or {edit} this inventory"),
     ))
 }

@@ -93,7 +93,7 @@ pub(super) fn of(
         }
     };
     if facts.enabled == Some(false) && need != Need::Start {
-        why.push("systemd would not start it after a reboot".into());
+        why.push("systemd would not start the server after a reboot".into());
     }
     why.extend(view.old_unit_problem().map(|finding| finding.what));
     why.extend(why_new.filter(|_| facts.certificate.is_some()).map(str::to_owned));
@@ -133,7 +133,7 @@ pub(super) fn reasons_to_restart(goal: &Goal, view: &NodeView, facts: &NodeFacts
         None => sha256(files.zoo_cfg.as_bytes()) == process.config_sha256,
     };
     if process.config_sha256.is_empty() {
-        why.push("zoo.cfg has changed since it was started".into());
+        why.push("zoo.cfg has changed since the server was started".into());
     } else if !goal.render(view, &list).is_ok_and(|files| same_but_for_members(&files)) {
         why.push("settings in zoo.cfg change".into());
     }
@@ -141,7 +141,7 @@ pub(super) fn reasons_to_restart(goal: &Goal, view: &NodeView, facts: &NodeFacts
     if process.engine == view.node.engine
         && !goal.render(view, &list).is_ok_and(|files| files.apache.iter().all(is_there))
     {
-        let of = if process.engine.profile().runs_on_jvm { "of Java or of the log" } else { "of JAAS" };
+        let of = if process.engine.profile().runs_on_jvm { "for Java or logging" } else { "for JAAS" };
         why.push(format!("its settings {of} change"));
     }
     let lacking = crate::hosts::agent::lacking_flags(facts, &view.node.config);
@@ -163,7 +163,7 @@ pub(super) fn reasons_to_restart(goal: &Goal, view: &NodeView, facts: &NodeFacts
     let kept = spec(goal, view);
     let before = facts.node_file.as_deref().and_then(NodeSpec::from_node_file);
     if before.is_some_and(|before| !before.is_kept_as(&kept)) {
-        why.push("its user, logs or unit change".into());
+        why.push("its user, log or unit settings change".into());
     } else if view.under_systemd()
         && let Ok(files) = goal.render(view, &list)
         && facts.unit.as_ref().is_some_and(|unit| *unit != files.unit)

@@ -28,7 +28,7 @@ pub(super) fn obstacles(goal: &Goal, view: &NodeView, uploads: bool) -> Vec<Find
     out.extend(needs_root(view));
     if let Some(mut finding) = facts.finding() {
         if facts.lacks_user() {
-            finding.fix = "create it, set service.create_user: true, or change service.user".into();
+            finding.fix = "create the user, set service.create_user: true, or change service.user".into();
         }
         out.push(finding);
     }
@@ -47,12 +47,13 @@ pub(super) fn obstacles(goal: &Goal, view: &NodeView, uploads: bool) -> Vec<Find
     let apache = if engine.may_be_foreign { None } else { apache_server(facts) };
     if let Some(version) = apache {
         let what = format!(
-            "Apache's server {version} runs on {host} in the node's place. It may not follow a change of members, and would count \
-             votes by the old list"
+            "Apache's server {version} runs on {host} instead of zkctl's server. It might miss a \
+             membership change, and would then count votes using the old member list"
         );
         out.push(Finding::error(
             what,
-            "stop it and keep it from starting again; zkctl will use the data in its directories",
+            "stop that server and prevent it from starting again; zkctl will \
+             use the data in its directories",
         ));
     }
     if !engine.runs_on_jvm
@@ -66,7 +67,7 @@ pub(super) fn obstacles(goal: &Goal, view: &NodeView, uploads: bool) -> Vec<Find
         for taken in &facts.taken_ports {
             let by = taken.by.as_ref().map(|by| format!(" by {by}")).unwrap_or_default();
             let what = format!("port {} on {host} is taken{by}", taken.port);
-            out.push(Finding::error(what, "free it, or give the node another port"));
+            out.push(Finding::error(what, "free the port, or give the node another port"));
         }
     }
     if uploads {
@@ -75,7 +76,10 @@ pub(super) fn obstacles(goal: &Goal, view: &NodeView, uploads: bool) -> Vec<Find
     out.extend(lacks_java(view));
     let needed = bytes_needed(goal, view, uploads);
     if let Some(free) = facts.free_bytes.filter(|free| *free < needed) {
-        out.push(Finding::error(lacks_room(view, free, needed), "make room, or change its paths"));
+        out.push(Finding::error(
+            lacks_room(view, free, needed),
+            "free some disk space, or change the node's `paths`",
+        ));
     }
     out.into_iter().map(|finding| finding.on(name)).collect()
 }
@@ -90,7 +94,7 @@ pub fn lacks_room(view: &NodeView, free: u64, needed: u64) -> String {
         }
     }
     let (host, dirs) = (&view.node.host, dirs.join(" or "));
-    format!("only {} MB are free on {host} for {dirs}, {} MB are needed", free >> 20, (needed >> 20) + 1)
+    format!("only {} MB are free on {host} for {dirs}, but {} MB are needed", free >> 20, (needed >> 20) + 1)
 }
 
 /// The version of an Apache ZooKeeper that answers on the node's port but is not the node's server.
@@ -143,7 +147,7 @@ pub(crate) fn lacks_java(view: &NodeView) -> Option<Finding> {
     let what = match (&view.host.java, &view.node.apache.java) {
         (Some(java), _) if java.version >= oldest => return None,
         (Some(Java { home, version }), _) => {
-            format!("the Java in {home} on {host} is version {version}, and Apache ZooKeeper needs {oldest}")
+            format!("the Java in {home} on {host} is version {version}, but Apache ZooKeeper needs {oldest}")
         }
         (None, Some(home)) => format!("there is no {home}/bin/java on {host}"),
         (None, None) => format!("there is no Java on {host}, and Apache ZooKeeper needs it"),
@@ -167,6 +171,6 @@ pub fn needs_root(view: &NodeView) -> Option<Finding> {
         }
         _ => return None,
     };
-    let what = format!("commands there run as user {}, and root is needed {for_what}", view.host.uid);
+    let what = format!("commands there run as user {}, but root is needed {for_what}", view.host.uid);
     Some(Finding::error(what, format!("set ssh.become: sudo, or {otherwise}")))
 }

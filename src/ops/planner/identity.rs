@@ -52,10 +52,11 @@ pub(crate) fn other_id(view: &NodeView) -> Option<Finding> {
     if found == RESTORING {
         return Some(Finding::error(
             format!("{file} marks {RESTORING}"),
-            advice!("run the same `{}` again, which completes it", zkctl!("restore"; "FILE")),
+            advice!("run the same `{}` again to complete the restore", zkctl!("restore"; "FILE")),
         ));
     }
-    let what = format!("{file} holds id {found}, the inventory says {sid}, and an id never changes");
+    let what =
+        format!("{file} holds id {found}, but the inventory says {sid}; a node's id cannot be changed");
     (my_id_from_text(found) != Ok(sid))
         .then_some(Finding::error(what, "correct the inventory, or use another directory"))
 }
@@ -131,7 +132,8 @@ fn other_members(goal: &Goal, view: &NodeView, views: &[NodeView]) -> Option<Fin
     (!moved).then(|| {
         let (sid, host) = (unknown.sid, &unknown.address().host);
         let what = format!(
-            "{dir} belongs to an ensemble with server {sid} on {host}, which the inventory does not have"
+            "{dir} belongs to an ensemble that includes server {sid} on {host}, but \
+             that server is not in the inventory"
         );
         let fix = advice!("add that node, or {} if its host is permanently lost", deploy_without(sid));
         Finding::error(what, fix).on(node)
@@ -155,10 +157,13 @@ fn paths(goal: &Goal, view: &NodeView, config: &ServerConfig, refuse: &mut impl 
             && !goal.allowed.moves.contains(&node.name)
         {
             let what = format!(
-                "its {what} directory would change from {old} to {new}, and what is in {old} would stay behind"
+                "its {what} directory would change from {old} to {new}, but the \
+                 files in {old} would not be moved"
             );
-            let fix =
-                advice!("move it first and {}, or correct the inventory", Advice::allow_move(&node.name));
+            let fix = advice!(
+                "move the directory first and {}, or correct the inventory",
+                Advice::allow_move(&node.name)
+            );
             refuse(Finding::error(what, fix).on(&node.name));
         }
     }
@@ -193,11 +198,12 @@ pub(super) fn unknown_voters(goal: &Goal, views: &[NodeView]) -> Option<Finding>
     let unknown: Vec<String> =
         unknown.map(|voter| format!("server {} ({})", voter.sid, voter.address().host)).collect();
     let what = format!(
-        "the ensemble's voters are {}, which the inventory does not have: a move is unfinished, or the inventory is out of date",
+        "the ensemble's voters are {}, but the inventory does not list them: either a move is \
+         unfinished, or the inventory is out of date",
         unknown.join(", ")
     );
     let fix = advice!(
-        "run the same `{}` again, which completes it; or get the current inventory",
+        "run the same `{}` again to complete the move, or get the current inventory",
         zkctl!("move"; "NEW.yaml", "--from", "OLD.yaml")
     );
     Some(Finding::error(what, fix))
@@ -209,23 +215,24 @@ fn unlisted(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: 
         return;
     }
     let view = views.iter().find(|view| view.node.sid == sid);
-    let by_hand = "stop it there by hand and keep it from starting again";
+    let by_hand = "stop the server by hand on its host and prevent it from starting again";
     let (why, fix) = match view.map(|view| (&view.facts, &view.node.name)) {
         Some((Ok(_), _)) => return,
         Some((Err(gone), name)) => (
             gone.reason.clone(),
             advice!(
-                "if its host is permanently lost, run: {}; else {by_hand}",
+                "if its host is permanently lost, run: {}; otherwise {by_hand}",
                 zkctl!("remove", name, "--gone")
             ),
         ),
-        None => ("no host has a record of how to reach it".into(), by_hand.into()),
+        None => ("no host has a record of how to reach this server".into(), by_hand.into()),
     };
     let what = format!(
-        "server {sid} ({}) is a member of the ensemble and not in the inventory, and it cannot be stopped from here: {why}",
+        "server {sid} ({}) is a member of the ensemble but is not in the inventory. \
+         It cannot be stopped from here: {why}",
         member.address().host
     );
-    let fix = advice!("{}, then {}; or add it to the inventory", fix, deploy_without(sid));
+    let fix = advice!("{}, then {}; or add the server to the inventory", fix, deploy_without(sid));
     refuse(Finding::error(what, fix));
 }
 
@@ -249,8 +256,8 @@ fn address(goal: &Goal, node: &Node, member: &Member, views: &[NodeView], refuse
         let again = zkctl!("deploy", "--allow-move", name)
             .worded(format!("run the command again with --allow-move {name}"));
         let fix = advice!(
-            "{old} may still have its database, so name that host in the inventory until the ensemble serves again. If that host has no database, \
-             power it off, and {}",
+            "{old} may still have the node's database, so keep that host in the inventory until the \
+             ensemble serves again. If that host has no database, power it off, and {}",
             again
         );
         refuse(Finding::error(format!("it would move from {old} to {new}"), fix).on(name));
@@ -274,7 +281,8 @@ pub(super) fn id_of_a_successor(goal: &Goal, views: &[NodeView]) -> Option<Findi
         let time = told().filter(|(sid, _)| *sid == id).map(|(_, time)| *time).max()?;
         let joined = view.node.joined.max(goal.ensemble.node(name)?.joined);
         let what = format!(
-            "an unfinished command has given id {id} to another server, so the leader would reject this one"
+            "an unfinished command has given id {id} to another server, so \
+             the leader would reject this node"
         );
         let fix = format!(
             "get the current inventory; to give the id back to this host instead, set `joined: {}` for the node",

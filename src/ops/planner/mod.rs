@@ -152,7 +152,7 @@ pub fn arithmetic(list: &MemberList) -> String {
         None => format!("a majority is {}", list.majority()),
         Some(groups) => {
             let line = groups.to_string().trim_end().replace('\n', ", ");
-            format!("a quorum has most of the weight in most groups ({line})")
+            format!("a quorum needs a majority of the weight in a majority of the groups ({line})")
         }
     };
     format!("{}{observing}: {quorum}, {failures}", voters(list.voters().count()))

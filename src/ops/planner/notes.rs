@@ -26,8 +26,8 @@ pub(super) fn add_postponed(goal: &Goal, views: &[NodeView], end: &Change, plan:
     if end.model.configured() != 0 && !end.is_complete() {
         let voters: Vec<&str> = goal.ensemble.voters().map(|node| node.name.as_str()).collect();
         plan.later.push(format!(
-            "the voters become {} when all of them can be reached and serve: an unreachable voter may \
-             return with the old member list",
+            "the voters become {} once all of them are reachable and serving. The change is postponed \
+             because an unreachable voter could return with the old member list",
             voters.join(", ")
         ));
     }
@@ -64,8 +64,8 @@ pub(super) fn changed_by_clients(goal: &Goal, views: &[NodeView], live: &MemberL
     let is_theirs = live.is_from_reconfig() && views.iter().filter(is_ours).any(is_dynamic);
     (is_theirs && !changes.is_empty()).then(|| {
         format!(
-            "clients have changed the members since the last deploy, and this changes them back; to keep the clients' changes, the \
-             inventory needs {}",
+            "clients have changed the members since the last deploy, and this plan reverts their \
+             changes; to keep the clients' changes, the inventory needs {}",
             changes.join(", ")
         )
     })
@@ -106,7 +106,8 @@ fn stranded_clients(goal: &Goal, views: &[NodeView], plan: &mut Plan) {
         let counts: Vec<String> =
             connected.iter().map(|(name, count)| format!("{name} has {count}")).collect();
         plan.notes.push(format!(
-            "clients are still connected to servers that stop: {}. Those that know no other addresses lose their sessions",
+            "clients are still connected to servers that will be stopped: {}. Clients that know no \
+             other server address will lose their sessions",
             counts.join(", ")
         ));
     }
@@ -144,16 +145,15 @@ fn shut_out(views: &[NodeView]) -> Option<String> {
         Some(count) if use_tls => format!("; {count} are connected now"),
         Some(count) => format!("; {count} are connected now, and `zkctl tls check` names them"),
     };
-    Some(format!("clients that {which} TLS lose their connection and cannot come back{now}"))
+    Some(format!("clients that {which} TLS lose their connection and cannot reconnect{now}"))
 }
 
 /// Adds what the operator should know before agreeing.
 pub(super) fn add_consequences(goal: &Goal, views: &[NodeView], members: &MemberList, plan: &mut Plan) {
     if let Some((a, b)) = split(views) {
         plan.notes.push(format!(
-            "{a} and {b} count votes by different member lists, and each could have a majority \
-             independently of the other: make this change now, and do not start other servers until it \
-             is complete"
+            "{a} and {b} use different member lists, so each could form a separate majority. Make this \
+             change now, and do not start other servers until it is complete"
         ));
     }
     if plan.may_lose_writes {
@@ -165,8 +165,8 @@ pub(super) fn add_consequences(goal: &Goal, views: &[NodeView], members: &Member
     let is_away = |sid: &&Sid| !views.iter().any(|view| view.node.sid == **sid && view.facts.is_ok());
     if plan.may_lose_writes && goal.allowed.gone.iter().any(|sid| is_away(&sid)) {
         plan.notes.push(
-            "if the lost hosts come back, their servers form a second ensemble that takes writes: keep \
-             them powered off until they are reinstalled"
+            "if the lost hosts come back, their servers form a second ensemble that accepts writes: keep \
+             those hosts powered off until they are reinstalled"
                 .into(),
         );
     }
@@ -191,11 +191,11 @@ pub(super) fn add_consequences(goal: &Goal, views: &[NodeView], members: &Member
     let together = |step: &Step| step.nodes.len() > 1 && step.starts();
     let serves = views.iter().any(|view| matches!(view.service(), Service::As(_)));
     if runs && !serves && plan.steps.iter().any(|step| together(step) && step.writes == Effect::None) {
-        plan.notes.push("no writes are served now, so these nodes are started at once".into());
+        plan.notes.push("no writes are served now, so these nodes are started at the same time".into());
     } else if plan.steps.iter().any(|step| together(step) && step.writes != Effect::None) {
         plan.notes.push(
-            "no rolling restart would keep a majority that agrees on the members and their addresses, \
-             so these nodes are restarted at once"
+            "these nodes are restarted at the same time, because a rolling restart could not keep a \
+             majority that agrees on the members and their addresses"
                 .into(),
         );
     }
@@ -207,7 +207,8 @@ pub(super) fn add_consequences(goal: &Goal, views: &[NodeView], members: &Member
     });
     if let Some((release, newest_is, newest)) = old {
         plan.notes.push(format!(
-            "the nodes run release {release}, {newest_is} is {newest}: `zkctl upgrade` changes the release"
+            "the nodes run release {release}, but {newest_is} is {newest}: \
+             `zkctl upgrade` changes the release"
         ));
     }
 }

@@ -43,11 +43,13 @@ impl Conflict {
     pub(crate) fn for_other_commands(&self) -> Finding {
         self.finding(match self.obstacle {
             Obstacle::OtherCluster => {
-                "name that cluster's inventory with -i, or give the node another directory in this inventory".into()
+                "name that cluster's inventory with -i, or give the node another directory in this inventory"
+                    .into()
             }
             Obstacle::SharedDirectory => Advice::from(OWN_PATHS),
             Obstacle::ForeignDatabase => advice!(
-                "mount the right disk, or correct the inventory; or `{}` keeps that database under another name",
+                "mount the right disk, or correct the inventory; or run `{}` to set \
+                 aside that database under another name",
                 zkctl!("deploy", "--set-aside", self.node)
             ),
         })
@@ -190,7 +192,10 @@ impl<'a> Ownership<'a> {
         if view.is_deployed() {
             return self.is_ahead_of_all_leaders(view, storage).then(|| {
                 let epoch = storage.data.epoch;
-                format!("{path} holds a database of unknown origin: no leader of cluster `{name}` has had its epoch {epoch}")
+                format!(
+                    "{path} holds a database of unknown origin: no leader of cluster `{name}` \
+                 has used the database's epoch {epoch}"
+                )
             });
         }
         if self.was_member(view, storage) || self.is_peers_copy(view, directory) {

@@ -83,7 +83,7 @@ pub(crate) fn prepare(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]
 
 pub(super) fn note_on_setting_aside(view: &NodeView) -> String {
     format!(
-        "{} begins without the database in {}, which stays there as version-2.set-aside-TIME",
+        "{} starts without the database in {}; that database is kept there as version-2.set-aside-TIME",
         view.place(),
         view.database_dirs()
     )
@@ -120,7 +120,7 @@ pub(super) fn conflicts(goal: &Goal, choices: &DatabaseChoices, views: &[NodeVie
     let ownership = Ownership::new(&goal.ensemble.name, views);
     let adoption = match why_not_adoptable(&ownership, views) {
         None => "; to start this cluster with that data, for example from copied disks or after a `destroy`, pass --adopt".to_owned(),
-        Some(why) if choices.adopt => format!("; --adopt does not take these databases, because {why}"),
+        Some(why) if choices.adopt => format!("; --adopt cannot be used for these databases, because {why}"),
         Some(_) => String::new(),
     };
     let named = || views.iter().filter(|view| view.in_inventory);
@@ -130,11 +130,13 @@ pub(super) fn conflicts(goal: &Goal, choices: &DatabaseChoices, views: &[NodeVie
     let foreign: Vec<&NodeView> = foreign.map(|(view, _)| *view).collect();
     let finding = |(_, conflict): &(&NodeView, Conflict)| {
         conflict.finding(match conflict.obstacle {
-            Obstacle::OtherCluster => format!("give the node another directory, or correct the inventory{adoption}").into(),
+            Obstacle::OtherCluster => {
+                format!("give the node another directory, or correct the inventory{adoption}").into()
+            }
             Obstacle::SharedDirectory => OWN_PATHS.into(),
             Obstacle::ForeignDatabase => advice!(
-                "mount the right disk, or correct the inventory if a stopped ensemble uses that directory; to keep that database under another name and begin without it, \
-                 {}{adoption}",
+                "mount the right disk. If a stopped ensemble uses that directory, correct the inventory. \
+                 To rename that database and start without it, {}{adoption}",
                 with_set_aside(choices, &foreign)
             ),
         })

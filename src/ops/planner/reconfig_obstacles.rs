@@ -91,13 +91,13 @@ fn skips_acl(view: &NodeView) -> bool {
 /// A server that would ignore a reconfig, and keep counting votes by the old list.
 fn ignores_reconfigs(view: &NodeView) -> Option<Finding> {
     let (what, fix) = if !allows(&view.node) {
-        ("the inventory does not have `reconfigEnabled: true` for it", "write that into `config:`")
+        ("the inventory does not set `reconfigEnabled: true` for this node", "write that into `config:`")
     } else if view.is_deployed() && !allows_reconfig(view.zoo_cfg().unwrap_or_default()) {
         ("its zoo.cfg does not have reconfigEnabled=true yet", "leave the members as they are")
     } else {
         return None;
     };
-    let what = format!("{what}, and it would count votes by the old list of members");
+    let what = format!("{what}, so the server would count votes using the old member list");
     Some(
         Finding::error(what, advice!("{fix} and run `{}`; then change the members", zkctl!("deploy")))
             .on(&view.node.name),

@@ -53,8 +53,10 @@ fn diagnose_with(ensemble: &Ensemble, views: &[NodeView], is_useful: impl Fn(&Ad
             None => problems(ensemble, view, live.as_ref()),
         };
         if databases::can_rejoin(view, &ensemble.members(), views) {
-            let fix =
-                advice!("`{}` lets it take the database from the others", zkctl!("start", view.node.name));
+            let fix = advice!(
+                "run `{}`; the server then receives the database from the leader",
+                zkctl!("start", view.node.name)
+            );
             of_node.push(Finding::warning("a restore was interrupted there", fix));
         }
         if view.says_it_leads() {
@@ -82,8 +84,8 @@ fn diagnose_with(ensemble: &Ensemble, views: &[NodeView], is_useful: impl Fn(&Ad
             health = Health::Degraded;
         }
         summary = advice!(
-            "{}\nDANGER: {a} and {b} count votes by different member lists, and each could have a \
-             majority independently of the other; `{}` gives all servers the same list",
+            "{}\nDANGER: {a} and {b} use different member lists, so each could form a separate \
+             majority; `{}` gives all servers the same list",
             summary,
             zkctl!("deploy")
         );
@@ -130,14 +132,16 @@ fn summary(health: Health, views: &[NodeView], nodes: &[Row], list: &MemberList)
     let word = if health == Health::Healthy { "healthy" } else { "degraded" };
     let text = match health {
         Health::Unknown if up == 0 => {
-            format!("unknown: whether writes are acknowledged is not known{unasked}")
+            format!("unknown: cannot tell whether writes are acknowledged{unasked}")
         }
         Health::Unknown => format!(
-            "unknown: at least {up} of {voters} voters serve{leads}; whether writes are acknowledged is not known{unasked}"
+            "unknown: at least {up} of {voters} voters serve{leads}; cannot tell \
+             whether writes are acknowledged{unasked}"
         ),
         Health::Healthy | Health::Degraded if !list.is_quorum(serves) => {
             format!(
-                "{word}: writes are acknowledged, so a quorum of the {voters} voters serves{leads}{unasked}"
+                "{word}: writes are acknowledged, so a quorum of the {voters} \
+                 voters is serving{leads}{unasked}"
             )
         }
         Health::Healthy | Health::Degraded => {
@@ -150,7 +154,7 @@ fn summary(health: Health, views: &[NodeView], nodes: &[Row], list: &MemberList)
                 .any(|view| view.is_half_restored() && !databases::can_rejoin(view, list, views)) =>
         {
             return advice!(
-                "NO QUORUM: a restore was interrupted; run the same `{}` again, which completes it",
+                "NO QUORUM: a restore was interrupted; run the same `{}` again to complete the restore",
                 zkctl!("restore"; "FILE")
             );
         }
@@ -200,8 +204,8 @@ fn unknown_learners(leader: &NodeView, views: &[NodeView]) -> Option<Finding> {
     let count = learners.checked_sub(known).filter(|count| *count > 0)?;
     let servers_follow = if count == 1 { "server follows" } else { "servers follow" };
     let what = format!(
-        "{count} {servers_follow} it without being known to any inventory or host here; a server that was removed with \
-         --gone may have come back"
+        "{count} {servers_follow} this leader but cannot be found in the inventory or in the hosts' \
+         records; a server that was removed with --gone may have come back"
     );
     Some(Finding::warning(what, advice!("`{}` names them", zkctl!("logs", leader.node.name))))
 }
@@ -249,7 +253,7 @@ fn problems(ensemble: &Ensemble, view: &NodeView, live: Option<&MemberList>) -> 
     out.extend(databases::replaced(view));
     if facts.digest_mismatches > 0 && !view.runs(|engine| !engine.has_reliable_digest) {
         out.push(Finding::warning(
-            "its znodes are not the leader's",
+            "its znodes differ from the leader's",
             "see docs/operating/disaster-recovery.md",
         ));
     }
@@ -320,7 +324,7 @@ fn no_quorum(nodes: &[Row], up: usize, list: &MemberList, is_quorum: bool, unask
     let voters = list.voters().count();
     let all = |state: NodeState| nodes.iter().all(|r| r.state == state);
     if all(NodeState::NotDeployed) {
-        return advice!("NO QUORUM: nothing is deployed yet; `{}` does it", zkctl!("deploy"));
+        return advice!("NO QUORUM: nothing is deployed yet; run `{}`", zkctl!("deploy"));
     }
     if all(NodeState::Stopped) {
         return advice!("NO QUORUM: every node is stopped; `{}` starts them", zkctl!("start"));
@@ -336,13 +340,16 @@ fn no_quorum(nodes: &[Row], up: usize, list: &MemberList, is_quorum: bool, unask
     let start = if !stopped.is_empty() {
         advice!("; `{}` starts what is stopped", zkctl!("start").args(stopped))
     } else if all(NodeState::NoQuorum) {
-        advice!("; every server runs, so look in `{}` for corrupt files or unreachable peers", zkctl!("logs"))
+        advice!(
+            "; every server is running, so look in `{}` for corrupt files or unreachable peers",
+            zkctl!("logs")
+        )
     } else {
         Advice::default()
     };
     let needed = match &list.groups {
         None => format!("{} are needed", list.majority()),
-        Some(_) => "which are not a quorum by their groups and weights".to_owned(),
+        Some(_) => "which are not a quorum under the configured groups and weights".to_owned(),
     };
     advice!("NO QUORUM: {up} of {voters} voters serve, {needed}; no write is acknowledged{unasked}{}", start)
 }
@@ -353,7 +360,10 @@ fn hung_leader_hint(nodes: &[Row]) -> Advice {
     let silent = |row: &&Row| matches!(row.state, NodeState::Silent | NodeState::Unreachable);
     match nodes.iter().filter(silent).map(|row| row.node.as_str()).collect::<Vec<_>>()[..] {
         [name] if !nodes.iter().any(leads) => {
-            advice!(". {name} leads and does not answer; `{}` replaces it", zkctl!("restart", name))
+            advice!(
+                ". {name} is the leader but does not answer; run `{}` to force a new election",
+                zkctl!("restart", name)
+            )
         }
         _ => Advice::default(),
     }
@@ -391,7 +401,7 @@ fn deviations(
     let mut out = Vec::new();
     if facts.enabled == Some(false) {
         out.push(Finding::warning(
-            "systemd would not start it after a reboot",
+            "systemd would not start the server after a reboot",
             advice!("`{}` enables it", zkctl!("deploy")),
         ));
     }
@@ -424,7 +434,7 @@ fn deviations(
         ));
     } else if view.members().is_some_and(|list| !list.is_same_but_for_clients(&ensemble.members())) {
         out.push(Finding::warning(
-            "its member list is not the inventory's",
+            "its member list differs from the inventory's",
             advice!("`{}` changes it", zkctl!("deploy")),
         ));
     }
@@ -507,7 +517,7 @@ mod tests {
         let stopped = || Some(NodeFacts { zoo_cfg: Some(String::new()), ..NodeFacts::default() });
         assert!(summary(&[stopped(), stopped(), stopped()]).ends_with("`zkctl start` starts them"));
         let nothing = || Some(NodeFacts::default());
-        assert!(summary(&[nothing(), nothing(), nothing()]).ends_with("`zkctl deploy` does it"));
+        assert!(summary(&[nothing(), nothing(), nothing()]).ends_with("run `zkctl deploy`"));
         let start = "NO QUORUM: 0 of 3 voters serve, 2 are needed; no write is acknowledged";
         assert_eq!(
             summary(&[stopped(), nothing(), stopped()]),
@@ -521,7 +531,10 @@ mod tests {
         let list =
             MemberList::from_dynamic_text("", "server.1=a:1:2\nserver.2=b:1:2\nserver.3=d:1:2").unwrap();
         let said = no_quorum(&electing, 0, &list, false, "").to_string();
-        assert!(said.starts_with(&format!("{start}; every server runs, so look in `zkctl logs`")), "{said}");
+        assert!(
+            said.starts_with(&format!("{start}; every server is running, so look in `zkctl logs`")),
+            "{said}"
+        );
     }
 
     /// Each letter is a voter: it acknowledges a `w`rite, `f`ails one, is `s`topped, is `u`nreachable, answers only on its
@@ -552,7 +565,7 @@ mod tests {
                 10,
                 "degraded: writes are acknowledged, so a quorum of the 3 voters serves; b, d could not",
             ),
-            ("uuu", 4, "unknown: whether writes are acknowledged is not known; a, b, d could not be asked"),
+            ("uuu", 4, "unknown: cannot tell whether writes are acknowledged; a, b, d could not be asked"),
             ("suu", 4, "unknown: "),
             ("fuu", 4, "unknown: at least 1 of 3 voters serve"),
             ("ppp", 4, "unknown: at least 3 of 3 voters serve"),
@@ -590,7 +603,12 @@ mod tests {
         }
         views[1].facts = Err(crate::hosts::facts::Unreachable::new("x".into()));
         let summary = status(&ensemble, &views).summary;
-        assert!(summary.ends_with("b leads and does not answer; `zkctl restart b` replaces it"), "{summary}");
+        assert!(
+            summary.ends_with(
+                "b is the leader but does not answer; run `zkctl restart b` to force a new election"
+            ),
+            "{summary}"
+        );
     }
 
     const THREE: &str = "cluster: c\nnodes:\n- {name: a, id: 1, host: h1}\n- {name: b, id: 2, host: h2}\n\
@@ -666,7 +684,10 @@ mod tests {
         views.iter_mut().for_each(|view| view.facts.as_mut().unwrap().session = None);
         views[0].facts.as_mut().unwrap().answer = Answer::NotServing;
         let summary = status(&ensemble, &views).summary;
-        assert!(summary.contains("2 of 3 voters serve, which are not a quorum by their groups"), "{summary}");
+        assert!(
+            summary.contains("2 of 3 voters serve, which are not a quorum under the configured groups"),
+            "{summary}"
+        );
     }
 
     #[test]
@@ -677,7 +698,7 @@ mod tests {
         let cases = [
             (Mode::Follower, members.as_str(), 2181, ""),
             (Mode::Leader, &members, 2181, "a and b all say that they lead"),
-            (Mode::Follower, &shorter, 2181, "its member list is not the inventory's"),
+            (Mode::Follower, &shorter, 2181, "its member list differs from the inventory's"),
             (Mode::Follower, &members, 2191, "its client port is 2191, but the inventory says 2181"),
         ];
         for (mode, list, port, remark) in cases {
@@ -710,8 +731,7 @@ mod tests {
         assert_eq!(remark(&views, 2), expected);
         for (learners, says_so) in [(0, false), (2, false), (3, true)] {
             views[0].facts.as_mut().unwrap().learners = learners;
-            let is_said =
-                remark(&views, 0).contains("1 server follows it without being known to any inventory");
+            let is_said = remark(&views, 0).contains("1 server follows this leader but cannot be found");
             assert_eq!(is_said, says_so, "{learners}");
         }
     }

@@ -281,7 +281,7 @@ impl Step {
                 CertificatePurpose::Reissue => format!("reissue the server's certificate on {nodes}"),
                 CertificatePurpose::DropOldAuthority => format!("drop the old CA on {nodes}"),
                 CertificatePurpose::Revoke { subject } => {
-                    format!("refuse all present certificates of {subject} on {nodes}")
+                    format!("refuse all existing certificates of {subject} on {nodes}")
                 }
             },
             Action::SwitchPasswords(switch) => {
@@ -301,7 +301,7 @@ impl Step {
             Effect::None => "",
             Effect::Election => ": another server becomes leader",
             Effect::Gap | Effect::LongGap | Effect::Stuck if stays_down => ": no majority is left",
-            Effect::Gap | Effect::LongGap | Effect::Stuck => ": writes wait until it is done",
+            Effect::Gap | Effect::LongGap | Effect::Stuck => ": writes wait until this step is done",
         }
     }
 }

@@ -47,13 +47,16 @@ pub(super) fn choose<'a>(
     let refuse = |cause: String| {
         let lines: String = describe(histories, views).iter().map(|line| format!("\n  {line}")).collect();
         let deploy = zkctl!("deploy").args(flags).args(["--survivor", "NODE"]);
-        let fix = advice!("Choose the database to keep: `{}`. The writes that it lacks are lost", deploy);
+        let fix = advice!(
+            "Choose the database to keep: `{}`. Any writes that are missing from that database will be lost",
+            deploy
+        );
         Box::new(Finding::error(format!("{cause}:{lines}\n"), fix))
     };
     if let Some(name) = named {
         let chosen = survivors(views).find(|view| view.in_inventory && view.node.name == name);
         return chosen
-            .ok_or_else(|| refuse(format!("--survivor {name} is not one of the inventory's survivors")));
+            .ok_or_else(|| refuse(format!("--survivor {name} is not a surviving node in the inventory")));
     }
     let last = |view: &NodeView| histories.get(&view.node.sid)?.as_ref().ok();
     let rank =
@@ -64,12 +67,13 @@ pub(super) fn choose<'a>(
         return Err(refuse("cannot tell which survivor has the newest data".into()));
     }
     if last(newest).is_some_and(|last| !last.lacks_that_of.is_empty()) {
-        return Err(refuse("the survivors have diverged, so none has all of their writes".into()));
+        return Err(refuse("the survivors have diverged, so no single database contains all writes".into()));
     }
     if !newest.in_inventory {
         let name = &newest.node.name;
         return Err(refuse(format!(
-            "{name} has the newest data, and its database can be used only if the node is added to the inventory"
+            "{name} has the newest data, but its database can be used only if \
+             the node is added to the inventory"
         )));
     }
     Ok(newest)

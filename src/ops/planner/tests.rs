@@ -127,7 +127,7 @@ fn what_needs_root_is_refused_before_anything_is_done() {
     assert_eq!(refused(&converge(&own_user, &fresh(&own_user))), "");
     let text = refused(&converge(&own_user, &as_user(&own_user, false)));
     let expected =
-        "8 zk2: commands there run as user 1000, and root is needed to run its server as `zookeeper`; ";
+        "8 zk2: commands there run as user 1000, but root is needed to run its server as `zookeeper`; ";
     assert!(text.starts_with(expected), "{text}");
     let plain = goal(PROD);
     assert_eq!(refused(&converge(&plain, &as_user(&plain, false))), "");
@@ -220,13 +220,13 @@ fn a_changed_identity_is_refused_until_it_is_allowed() {
     let gone = goal(&PROD.replace("  - { name: zk3, id: 3, host: 192.168.10.128 }\n", ""));
     let text = refused(&converge(&gone, &views[..2]));
     assert!(
-        text.contains("server 3 (192.168.10.128) is a member of the ensemble and not in the inventory"),
+        text.contains("server 3 (192.168.10.128) is a member of the ensemble but is not in the inventory"),
         "{text}"
     );
 
     let mut views = views;
     facts_mut(&mut views, "zk1").my_id = Some("7\n".into());
-    assert!(refused(&converge(&old, &views)).contains("holds id 7, the inventory says 1"));
+    assert!(refused(&converge(&old, &views)).contains("holds id 7, but the inventory says 1"));
 }
 
 #[test]
@@ -236,8 +236,8 @@ fn what_several_nodes_have_in_common_is_said_once() {
     views.iter_mut().for_each(|view| (view.host.uid, view.host.systemd) = (1000, true));
     views[2].host.uid = 1001;
     let text = refused(&converge(&goal, &views));
-    let expected = "8 zk1, zk2: commands there run as user 1000, and root is needed to write a system unit\n\
-                    8 zk3: commands there run as user 1001, and root is needed to write a system unit; set ssh.become: sudo";
+    let expected = "8 zk1, zk2: commands there run as user 1000, but root is needed to write a system unit\n\
+                    8 zk3: commands there run as user 1001, but root is needed to write a system unit; set ssh.become: sudo";
     assert!(text.starts_with(expected), "{text}");
 }
 
@@ -299,7 +299,7 @@ fn quorum_ports_that_change_for_all_are_announced_as_one_restart() {
     let new = goal(&PROD.replace("_port: 2182", "_port: 2888").replace("_port: 2183", "_port: 3888"));
     let plan = converge(&new, &with(&new, running(&old, "zk2")));
     assert_eq!(shown(&plan), ["restart zk1 zk2 zk3 gap"]);
-    assert!(plan.notes.join("\n").contains("restarted at once"), "{:?}", plan.notes);
+    assert!(plan.notes.join("\n").contains("restarted at the same time"), "{:?}", plan.notes);
 }
 
 /// Runs without a leader.
@@ -429,7 +429,7 @@ fn members_do_not_change_beside_an_apache_server() {
     facts.taken_ports = vec![TakenPort { port: 2181, by: Some("process 5 (java)".into()) }];
     let text = refused(&converge(&new, &views));
     assert!(
-        text.starts_with("8 zk3: Apache's server 3.8.0 runs on 192.168.10.128 in the node's place"),
+        text.starts_with("8 zk3: Apache's server 3.8.0 runs on 192.168.10.128 instead of zkctl's server"),
         "{text}"
     );
 }
@@ -538,7 +538,7 @@ fn a_plan_says_what_comes_after_the_first_restart() {
     let (plain, locked) = (goal(PROD), goal(&format!("{PROD}tls: auto\n")));
     let notes = converge(&locked, &with(&locked, running(&plain, "zk3"))).notes.join("\n");
     assert!(
-        notes.contains("those of the first restart. Up to 2 more restarts of each server will follow"),
+        notes.contains("the first restart only. Up to 2 more restarts of each server will follow"),
         "{notes}"
     );
     assert!(notes.contains("In the end servers connect only with TLS"), "{notes}");
@@ -546,7 +546,7 @@ fn a_plan_says_what_comes_after_the_first_restart() {
     assert!(notes.contains("In the end servers connect without TLS"), "{notes}");
     assert_eq!(
         converge(&locked, &fresh(&locked)).notes,
-        ["no node has data, so this founds a new, empty ensemble"]
+        ["no node has data, so this command creates a new, empty ensemble"]
     );
 }
 
@@ -564,7 +564,7 @@ fn certificates_and_their_authority_are_not_exchanged_in_one_restart() {
     let text = |from: &Goal, to: &Goal| refused(&converge(to, &with(to, running(from, "zk3"))));
     for (from, to) in [(&own, &made), (&made, &own)] {
         let text = text(from, to);
-        assert!(text.starts_with("8 zk1, zk2, zk3: its server would get other certificates"), "{text}");
+        assert!(text.starts_with("8 zk1, zk2, zk3: its server would get new certificates"), "{text}");
         assert!(text.contains("keep the CA for this change"), "{text}");
     }
     let other = by_hand("/etc/node-2.pem", "/etc/ca-2.pem");
@@ -586,7 +586,7 @@ fn tls_between_servers_waits_for_one_that_cannot_be_reached() {
     let mut views = with(&locked, running(&plain, "zk3"));
     views[0].facts = Err(Unreachable::new("it is off".into()));
     let plan = converge(&locked, &views);
-    let later = "TLS between servers, when all of them can be reached";
+    let later = "TLS between servers, once all servers can be reached";
     assert!(plan.later.iter().any(|text| text == later), "{:?}", plan.later);
     for view in &views[1..] {
         let files = locked.next_stage(&views).render(view, &locked.ensemble.members()).unwrap();

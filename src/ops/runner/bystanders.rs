@@ -56,7 +56,12 @@ impl<'a> Handling<'a> {
             Some((own, runs)) if own < runs => (format!("would downgrade it to {release}"), true),
             _ => (format!("would run {release}, with JVM flags of its own"), false),
         };
-        Some((format!("service.script is {script}, which did not start the server and {result}"), is_harmful))
+        Some((
+            format!(
+                "service.script is {script}, but the server was not started by that script. The script {result}"
+            ),
+            is_harmful,
+        ))
     }
 
     fn query(&self) -> Option<Query> {
@@ -86,14 +91,19 @@ impl<'a> Handling<'a> {
         let commands = node.service.commands();
         match (node.apache_unit(), &found.shared_with, &found.supervisor) {
             (Some(unit), Some(other), _) => {
-                let what =
-                    format!("service.unit is {unit}, which is not the server's own: it also runs {other}");
+                let what = format!(
+                    "service.unit is {unit}, but that unit is not dedicated to \
+                     the server: it also runs {other}"
+                );
                 Some((what, stops_it || (self.starts && node.is_foreign())))
             }
             (Some(unit), ..) if found.is_unshown && (stops_it || self.foreign_pid().is_some()) => {
-                let unless = if self.view.is_running() { "" } else { " while that is stopped" };
+                let unless = if self.view.is_running() { "" } else { " while the server is stopped" };
                 Some((
-                    format!("service.unit is {unit}, and nothing shows that it is the server's own{unless}"),
+                    format!(
+                        "service.unit is {unit}, but zkctl cannot verify that this \
+                     unit belongs to the server{unless}"
+                    ),
                     stops_it,
                 ))
             }
@@ -103,7 +113,8 @@ impl<'a> Handling<'a> {
                     && commands.is_none_or(|commands| commands.stop.is_none()) =>
             {
                 let what = format!(
-                    "its server runs under {supervisor}, and the inventory does not say how to stop it there"
+                    "its server runs under {supervisor}, and the inventory does not say how to \
+                     stop the server through that supervisor"
                 );
                 Some((what, stops_it))
             }
@@ -116,8 +127,7 @@ impl<'a> Handling<'a> {
         let node = &self.view.node;
         let commands = node.service.commands()?;
         if self.takes_over() && commands.stop.is_some() && commands.disable.is_none() {
-            let what =
-                "nothing would keep the host from starting Apache ZooKeeper beside zkctl's server at boot";
+            let what = "at boot, the host could still start Apache ZooKeeper in addition to zkctl's server";
             return Some(Finding::error(
                 what,
                 "add `disable` and `enable` commands below `service`; use `true` where no command is needed",
@@ -131,7 +141,8 @@ impl<'a> Handling<'a> {
         let what = format!("its JVM lacks {lacking}, which zkctl cannot pass through service.start");
         (!lacking.is_empty()).then_some(Finding::error(
             what,
-            "add it to the JVM's flags in that launcher, and restart the server there",
+            "add the missing JVM flags to the launcher that service.start runs, and \
+             restart the server with that launcher",
         ))
     }
 
@@ -142,8 +153,10 @@ impl<'a> Handling<'a> {
             return;
         };
         if !found.late_drop_ins.is_empty() {
-            let what =
-                format!("{unit} would still start Apache ZooKeeper, by {}", found.late_drop_ins.join(", "));
+            let what = format!(
+                "{unit} would still start Apache ZooKeeper, because of {}",
+                found.late_drop_ins.join(", ")
+            );
             let finding =
                 Finding::error(what, "rename that file so that it sorts before zz-zkctl.conf").on(name);
             if self.takes_over() {
@@ -155,7 +168,9 @@ impl<'a> Handling<'a> {
         if self.takes_over() {
             let (hooks, fix) = match found.hooks.join(", ") {
                 hooks if hooks.is_empty() => (hooks, ""),
-                hooks => (format!(", nor {hooks}"), "move what is still needed into a unit of its own"),
+                hooks => {
+                    (format!(", nor {hooks}"), "move any commands that you still need into a separate unit")
+                }
             };
             let what = format!("{unit} is disabled, and no longer runs its start and stop commands{hooks}");
             verdict.warn([Finding::warning(what, fix).on(name)]);
@@ -168,10 +183,10 @@ impl<'a> Handling<'a> {
             return;
         }
         let units = found.failed.join(" ");
-        let what = format!("{units} was restarted with its server, and has failed");
+        let what = format!("{units} was restarted together with the ZooKeeper server, and has failed");
         let fix = format!(
-            "run `systemctl start {units}` there; to leave it stopped, run `systemctl stop` and \
-                 `systemctl reset-failed` for it"
+            "run `systemctl start {units}` on the host; to leave a unit stopped, run `systemctl \
+             stop` and `systemctl reset-failed` for it"
         );
         let finding = Finding::error(what, fix).on(&self.view.node.name);
         let any = |is: fn(&Step) -> bool| plan.steps.iter().any(is);
@@ -191,9 +206,11 @@ impl<'a> Handling<'a> {
                 found.commands.entries().map(|(key, line)| format!("\n  {key}: {}", quoted(line))).collect();
             let fix = match known.concat() {
                 lines if lines.is_empty() => {
-                    "below `service`, name the server's own `unit`, or commands as `start`, `stop`, `disable` and `enable`".into()
+                    "under `service`, set `unit` to a unit that runs only the server, or define the \
+                     commands `start`, `stop`, `disable` and `enable`"
+                        .into()
                 }
-                lines => format!("below `service`, write in place of `unit` or `script`:{lines}"),
+                lines => format!("under `service`, replace `unit` or `script` with these lines:{lines}"),
             };
             if is_used {
                 return verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix).on(name)]);
@@ -201,7 +218,8 @@ impl<'a> Handling<'a> {
             verdict.warn([warning(what, &fix)]);
         }
         if let Some((what, is_harmful)) = self.other_script(found) {
-            let fix = "below `service`, name the server's own `script`, or its command as `start`";
+            let fix = "under `service`, set `script` to the script that starts this server, or set \
+             `start` to the server's start command";
             if is_harmful && self.stops && self.starts {
                 verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix).on(name)]);
             } else {
@@ -209,26 +227,31 @@ impl<'a> Handling<'a> {
             }
         }
         if self.takes_over() && !self.view.node.has_apache() {
-            let what = "there is no way back, even if zkctl's server fails to start: the inventory does not say how Apache \
-                        ZooKeeper is started";
+            let what = "zkctl cannot roll back, even if zkctl's server fails to start: the inventory \
+             does not say how Apache ZooKeeper is started";
             verdict.warn([warning(
                 what.into(),
-                "first name its `unit`, `script` or `start` command below `service`",
+                "first specify Apache ZooKeeper's `unit`, `script` or `start` command under `service`",
             )]);
         }
         verdict.refuse(exit::PREFLIGHT, self.lacking_command().map(|finding| finding.on(name)));
         let units = found.dependants.join(", ");
         if !units.is_empty() {
             let what = if self.starts {
-                format!("restarted with its server, and must be active before the next step: {units}")
+                format!(
+                    "these units are restarted with the server, and must be \
+                 active before the next step: {units}"
+                )
             } else {
-                format!("stopped with its server, until `zkctl start`: {units}")
+                format!(
+                    "these units are stopped with the server, and stay stopped until `zkctl start`: {units}"
+                )
             };
             verdict.warn([warning(what, "")]);
         }
         if !found.others.is_empty() {
             let what = format!(
-                "Apache ZooKeeper may be started beside zkctl's server by {}",
+                "Apache ZooKeeper may be started in addition to zkctl's server by {}",
                 found.others.join(", ")
             );
             verdict.warn([warning(what, "remove ZooKeeper there")]);
@@ -257,7 +280,8 @@ pub(super) async fn check(job: &Job<'_>, plan: &Plan, views: &[NodeView]) -> Ver
                 node.judge_failed(&found, plan, &mut verdict);
             }
             Err(why) if node.stops || node.takes_over() => {
-                let what = format!("cannot tell what else would stop with its server: {why}");
+                let what =
+                    format!("cannot tell which other services would stop together with the server: {why}");
                 let finding = Finding::error(what, "run the command again").on(&node.view.node.name);
                 verdict.refuse(exit::PARTIAL, [Finding { severity: Severity::Unreachable, ..finding }]);
             }

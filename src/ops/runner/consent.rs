@@ -70,7 +70,7 @@ fn not_agreed(agreed: &Plan, step: &Step) -> Failure {
                  since the plan was made"
         );
         return Failure::new(exit::QUORUM, what).advise(advice!(
-            "`{}` shows which one; bring it back first, then run this again",
+            "`{}` shows which voter is unavailable; bring that voter back, then run the command again",
             zkctl!("status")
         ));
     }

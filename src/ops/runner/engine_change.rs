@@ -45,7 +45,8 @@ pub(super) async fn check_engine_change(job: &Job<'_>, plan: &Plan, views: &[Nod
         let obstacle = match seen.as_ref().map(|before| before.would_open(&view.node)) {
             Ok(Some((port, true))) => {
                 let what = format!(
-                    "on port {port} its server refuses clients that do not authenticate, and zkctl's server would admit them"
+                    "on port {port} its server refuses clients that do not authenticate, \
+                     but zkctl's server would admit them"
                 );
                 let fix = "write `sessionRequireClientSASLAuth`, `enforce.auth.*` or `ssl.clientAuth` below `config:`, with \
                            the values that the running server uses";
@@ -53,7 +54,7 @@ pub(super) async fn check_engine_change(job: &Job<'_>, plan: &Plan, views: &[Nod
             }
             // A server without a quorum answers no client, and is judged by its settings.
             Ok(Some((port, false))) if matches!(view.service(), Service::As(_)) => {
-                Some(unknown(&format!("it opens no session on port {port}")))
+                Some(unknown(&format!("no session could be opened on port {port}")))
             }
             Ok(_) => None,
             Err(why) => Some(unknown(why)),
@@ -64,7 +65,8 @@ pub(super) async fn check_engine_change(job: &Job<'_>, plan: &Plan, views: &[Nod
         }
         let lines = match seen {
             Ok(before) if is_predictable(view) && before.ports.is_empty() => {
-                let unseen = "ports other than the inventory's may close, since the ssh user cannot see the server's sockets";
+                let unseen = "ports that are not in the inventory may be closed; zkctl cannot list them, because \
+                 the ssh user cannot see the server's sockets";
                 [vec![unseen.to_owned()], before.differences(&before.expected(&view.node))].concat()
             }
             Ok(before) if is_predictable(view) => before.differences(&before.expected(&view.node)),
@@ -156,11 +158,11 @@ async fn check_release(executor: &Executor, old: &NodeView, view: &NodeView) -> 
 async fn put_back(executor: &Executor, old: &NodeView, serves: bool) -> Option<String> {
     let (name, title) = (&old.node.name, old.process()?.engine.profile().title);
     Some(match executor.put_back(old, serves).await {
-        Ok(()) if serves => format!("{title} was put back on {name}, and acknowledges writes"),
-        Ok(()) => format!("{title} was put back on {name}, and runs"),
+        Ok(()) if serves => format!("{title} was restored on {name} and acknowledges writes"),
+        Ok(()) => format!("{title} was restored on {name} and is running"),
         Err(why) => {
             let answer = why.answer.as_ref().map(|answer| format!(": {answer}")).unwrap_or_default();
-            format!("{title} could not be put back on {name}: {}{answer}", why.what)
+            format!("{title} could not be restored on {name}: {}{answer}", why.what)
         }
     })
 }
@@ -210,9 +212,10 @@ async fn compare(
             return Ok(());
         }
         if begun.elapsed() > OPENING {
-            let what = format!("{name} runs {title} and serves, but not as the plan said: {found}");
+            let what =
+                format!("{name} runs {title} and serves, but its behavior differs from the plan: {found}");
             let next = advice!(
-                "`{}` may say why. Run the command again to go on, or `{}`",
+                "`{}` may show the cause. Run the command again to continue, or roll back with `{}`",
                 zkctl!("logs", name),
                 zkctl!("migrate", "--to", "apache", name)
             );

@@ -39,8 +39,10 @@ fn steps_still_hold(views: &[NodeView], done: &[Step]) -> Result<(), Failure> {
 /// Fails if a server runs that a step has stopped.
 fn stays_stopped(view: &NodeView) -> Result<(), Failure> {
     if view.is_running() {
-        let what = format!("{}: its server was stopped, and runs again", view.node.name);
-        return Err(Failure::new(exit::FAILED, what).next("find out what starts it, such as a supervisor"));
+        let what = format!("{}: its server was stopped, but is running again", view.node.name);
+        return Err(
+            Failure::new(exit::FAILED, what).next("find out what restarts the server, such as a supervisor")
+        );
     }
     Ok(())
 }
@@ -74,7 +76,7 @@ pub(crate) fn serves(view: &NodeView, views: &[NodeView]) -> Result<(), Failure>
     let (code, what) = match view.service() {
         _ if view.facts.is_err() => return Ok(()),
         Service::As(_) => return Ok(()),
-        Service::Unknown => (exit::PARTIAL, "does not say whether it serves"),
+        Service::Unknown => (exit::PARTIAL, "does not report whether it is serving"),
         Service::No if views.iter().all(|other| other.service() == Service::No) => {
             (exit::NO_QUORUM, "does not serve: there is no quorum")
         }

@@ -59,7 +59,7 @@ impl Stopped<'_> {
         let (node, facts) = (&self.view.node, self.view.facts.as_ref().ok()?);
         if node.is_foreign() && !node.has_apache() {
             let fix = "add `service: { unit: NAME.service }` or `service: { script: /PATH/bin/zkServer.sh }` to the inventory, or `service: { start: COMMAND }`";
-            return Some(Finding::error("the inventory does not say how it is started", fix));
+            return Some(Finding::error("the inventory does not say how the server is started", fix));
         }
         if self.is_redeployed() {
             return None;
@@ -182,10 +182,10 @@ pub(crate) async fn check(job: &Job<'_>, plan: &Plan, views: &[NodeView]) -> Ver
             Ok(None) => {}
             Ok(Some((kind, why))) => {
                 let fix = match kind {
-                    "directory" => "move it away, and put the directory back".into(),
+                    "directory" => "move that file away, and restore the directory".into(),
                     "file" => redeploy(),
                     _ if server.view.node.is_foreign() => {
-                        "put it back, or correct `service` in the inventory".into()
+                        "restore what is missing, or correct `service` in the inventory".into()
                     }
                     _ => redeploy(),
                 };

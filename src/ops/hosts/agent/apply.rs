@@ -388,7 +388,7 @@ pub(super) fn destroy(node: &NodeSpec, data: bool) -> Done<Vec<String>> {
         let left = owner::remove_files(Path::new(&dir), with_apache_logs)?;
         match left {
             0 => changed.push(format!("removed {dir}")),
-            _ => changed.push(format!("removed zkctl's files in {dir}; {left} other files stay")),
+            _ => changed.push(format!("removed zkctl's files in {dir}; {left} other files were kept")),
         }
     }
     // This fails for a directory that holds other files.

@@ -76,7 +76,10 @@ async fn start_locked(
     launcher::install_stand_in(node)?;
     if let Some(taken) = process::taken_ports(node, None).into_iter().next() {
         let by = taken.by.map(|by| format!(" by {by}")).unwrap_or_default();
-        return Err(format!("port {} is taken{by}; free it, or give the node another port", taken.port));
+        return Err(format!(
+            "port {} is taken{by}; free the port, or give the node another port",
+            taken.port
+        ));
     }
     let (engine, layout) = (node.engine.profile(), node.layout());
     engine.driver.check_database(&layout)?;

@@ -54,7 +54,14 @@ impl ExtraFacts {
     /// The findings that `status` shows.
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let fix = "see docs/operating/disaster-recovery.md";
-        let copy = |dir| Finding::warning(format!("{dir} holds writes that a leader lacked"), fix);
+        let copy = |dir| {
+            Finding::warning(
+                format!(
+                    "{dir} contains writes that this server discarded because the leader did not have them"
+                ),
+                fix,
+            )
+        };
         let tree = self.full_tree.filter(|tree| tree.is_enforced).map(FullTree::finding);
         self.truncated.iter().map(copy).chain(tree).collect()
     }
@@ -88,7 +95,8 @@ impl FullTree {
         let (bytes, limit) = (self.bytes >> 20, self.limit >> 20);
         let what = if self.is_enforced {
             format!(
-                "its tree takes {bytes} MB, and cannot grow beyond {limit} MB: writes that would exceed that fail"
+                "its tree uses {bytes} MB, and cannot grow beyond {limit} MB: a write \
+                 fails if it would exceed this limit"
             )
         } else {
             format!("its tree takes about {bytes} MB, and this release limits it to {limit} MB")

@@ -68,7 +68,7 @@ pub(super) fn stop_unit(node: &NodeSpec, unit: &Unit) -> Done<()> {
         && let Ownership::Shared(other) = ownership(node, unit)
     {
         return Err(format!(
-            "{} also runs {other}, so it is not stopped; `zkctl check` says more",
+            "{} also runs {other}, so zkctl does not stop the unit; run `zkctl check` for details",
             unit.name
         ));
     }

@@ -92,10 +92,10 @@ fn journal(node: &NodeSpec, from: Option<LogPlace>, lines: usize) -> Result<LogP
     command.args([format!("--lines={}", most.max(1)), format!("--since=@{}", last / 1_000_000)]);
     let output = command
         .output()
-        .map_err(|error| format!("{} has no log file, and journalctl: {error}", node.logs))?;
+        .map_err(|error| format!("{} has no log file, and journalctl failed: {error}", node.logs))?;
     if !output.status.success() {
         return Err(format!(
-            "{} has no log file, and journalctl: {}",
+            "{} has no log file, and journalctl failed: {}",
             node.logs,
             String::from_utf8_lossy(&output.stderr).trim()
         ));

@@ -47,8 +47,8 @@ pub fn foreign_database(zoo_cfg: &Path) -> Option<String> {
     [&config.data_dir, &config.data_log_dir].into_iter().find_map(|dir| {
         let owner = mark_in(dir).filter(|mark| !cluster.owns(mark) && has_data(dir))?;
         Some(format!(
-            "{dir} holds the database of {}, and this server belongs to cluster `{}`; mount the right disk, or see what \
-             `zkctl check` advises",
+            "{dir} holds the database of {}, but this server belongs to cluster `{}`; mount the \
+             right disk, or see what `zkctl check` advises",
             owner.describe_beside(&cluster.name),
             cluster.name
         ))

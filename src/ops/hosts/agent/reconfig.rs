@@ -67,7 +67,7 @@ async fn reconfigure(client: &Client, members: &str) -> Result<u64, String> {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     Err(format!(
-        "the connection was lost, and the members were still the old ones {} s later",
+        "the connection was lost, and the member list was still unchanged {} s later",
         RECONFIG_TIMEOUT.as_secs()
     ))
 }
@@ -88,7 +88,7 @@ fn explained(error: &ClientError) -> String {
         ClientError::Server(ErrorCode::RECONFIGDISABLED) => "the leader lacks reconfigEnabled=true",
         ClientError::Server(ErrorCode::RECONFIGINPROGRESS) => "another change is under way; try again",
         ClientError::Server(ErrorCode::NEWCONFIGNOQUORUM) => {
-            "too few of the new voters have the leader's data to form a majority of the new voters"
+            "a majority of the new voters must be in sync with the leader, but too few are"
         }
         _ => return error.to_string(),
     };

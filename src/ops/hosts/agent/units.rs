@@ -114,7 +114,7 @@ pub(super) fn settle(node: &NodeSpec, content: Option<&str>, changed: &mut Vec<S
 
 fn install(node: &NodeSpec, content: &str, changed: &mut Vec<String>) -> Done<()> {
     if node.user_unit && enable_lingering()? {
-        changed.push("enabled lingering, so that it runs when no user is logged in".into());
+        changed.push("enabled lingering, so that the server runs when no user is logged in".into());
     }
     let path = unit_file(node);
     let directory =
@@ -123,7 +123,7 @@ fn install(node: &NodeSpec, content: &str, changed: &mut Vec<String>) -> Done<()
     if let Some(before) = before.filter(|before| Some(before) != directory(content).as_ref())
         && is_active(&of_node(node))
     {
-        return Err(format!("{} runs a server in {before}; stop it first", node.unit));
+        return Err(format!("{} runs a server in {before}; stop that server first", node.unit));
     }
     let adapted = adapt(node, &path, content)?;
     let written = write(&path, content, 0o644, None)? || adapted;
@@ -235,7 +235,8 @@ fn enable_lingering() -> Done<bool> {
         Err(error) => error.to_string(),
     };
     Err(format!(
-        "service.scope is user, but user {me} does not linger here: its servers would stop at logout. Enabling \
-         lingering failed: {why}; run `loginctl enable-linger {me}` as root on this host"
+        "service.scope is user, but lingering is disabled for user {me}, so the servers would stop at \
+         logout. Enabling lingering failed: {why}; run `loginctl enable-linger {me}` as root on this \
+         host"
     ))
 }

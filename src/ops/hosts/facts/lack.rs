@@ -56,7 +56,7 @@ impl Lack {
         match self {
             Lack::NeverHadOne => format!("{data} holds no database"),
             Lack::DataDirectory => format!("its database in {data} is gone"),
-            Lack::LogDirectory => format!("its txn logs in {txlog} are gone"),
+            Lack::LogDirectory => format!("its txn logs in {txlog} are missing"),
             Lack::Mismatch => format!("the txn logs in {txlog} do not belong to the database in {data}"),
             Lack::Incomplete => {
                 format!("its database is incomplete ({data}/version-2/zkctl.untrusted says why)")

@@ -171,7 +171,7 @@ impl NodeView {
     /// Names a server that runs and does not answer.
     pub(crate) fn hang(&self) -> Option<Finding> {
         let hangs = self.is_running() && matches!(self.facts.as_ref().ok()?.answer, Answer::Silent(_));
-        let what = "its server runs, and does not answer";
+        let what = "its server is running but does not answer";
         let fix = advice!("`{}` and `{}` show more", zkctl!("status"), zkctl!("logs"));
         hangs.then(|| Finding::warning(what, fix).on(&self.node.name))
     }
@@ -214,7 +214,8 @@ impl NodeView {
             return None;
         }
         let what = format!("{}, the unit of Apache ZooKeeper, {how}", self.node.apache_unit()?);
-        let fix = advice!("remove it from any configuration management, then `{}`", zkctl!("deploy"));
+        let fix =
+            advice!("remove the unit from any configuration management, then run `{}`", zkctl!("deploy"));
         Some(Finding::warning(what, fix))
     }
 

@@ -71,13 +71,15 @@ fn problems(nodes: &[Node], said: &[u8]) -> Vec<Finding> {
         let (what, fix) = match (word, &node.service.user) {
             ("missing", _) => ("is not there", format!("copy it to {host}, or change `{key}`")),
             ("unreadable", Some(user)) => (
-                "may not be read by its server",
-                format!("let the user `{user}` read it, and enter its directories"),
+                "is not readable by its server",
+                format!(
+                    "give the user `{user}` read access to the file and search access to its parent directories"
+                ),
             ),
-            ("unreadable", None) => ("may not be read by its server", "change its permissions".into()),
+            ("unreadable", None) => ("is not readable by its server", "change its permissions".into()),
             ("open", _) if *key == KEY_FILE && node.engine.profile().reads_zkctl_settings => (
                 "can be read or written by other users, so its server would refuse it",
-                "make the server's user its owner, and `chmod 600` it".into(),
+                "`chown` the file to the server's user, and `chmod 600` it".into(),
             ),
             _ => return None,
         };
@@ -117,7 +119,7 @@ mod tests {
         set_mode(if rustix::process::geteuid().is_root() { 0o600 } else { 0o200 });
         let missing = format!("{dir}/jaas on h, which `java.security.auth.login.config` names, is not there");
         let secret = format!(
-            "{dir}/secret on h, which `ssl.keyStore.passwordPath` names, may not be read by its server"
+            "{dir}/secret on h, which `ssl.keyStore.passwordPath` names, is not readable by its server"
         );
         assert_eq!(ask(), [missing.clone(), secret]);
         set_mode(0o644);

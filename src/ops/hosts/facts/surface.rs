@@ -230,7 +230,7 @@ impl Surface {
             out.extend((!names.is_empty() && !rest.is_empty()).then(|| format!("{what}: {names}")));
         };
         missing("four-letter words that no longer answer", &self.words, &later.words);
-        missing("four-letter words that begin to answer", &later.words, &self.words);
+        missing("four-letter words that become enabled", &later.words, &self.words);
         missing("admin commands that no longer answer", &self.commands, &later.commands);
         for (port, subject) in
             self.subjects.iter().filter(|(port, was)| later.subjects.get(port) != Some(was))
@@ -287,7 +287,7 @@ mod tests {
                 "port 8080 listens on 127.0.0.1 instead of all addresses",
                 jmx,
                 "four-letter words that no longer answer: ruok",
-                "four-letter words that begin to answer: mntr",
+                "four-letter words that become enabled: mntr",
                 reset
             ]
         );

@@ -81,7 +81,7 @@ impl Fleet {
         let first = match &host.agent {
             Some(agent) => Some(connected.ask(agent, request, within).await),
             None if facts.zoo_cfg.is_none() && facts.process.is_none() => {
-                return Err("it is not deployed yet; `zkctl deploy` does it".into());
+                return Err("it is not deployed yet; run `zkctl deploy`".into());
             }
             None => None,
         };

@@ -88,7 +88,7 @@ fn named(ensemble: &Ensemble) -> Result<&'static [Arc<Program>], Unfit> {
     let known = locked(&READ).get(path).copied();
     known.map_or_else(|| read(path), Ok).map_err(|error| {
         Box::new(Finding::error(
-            format!("needs another binary than this one: {error}"),
+            format!("needs a different zkctl binary: {error}"),
             "correct `binary` in the inventory",
         ))
     })
@@ -140,7 +140,7 @@ pub(crate) fn agent_for(
     let Some(other) = named(ensemble)?.first() else { return Err(unfit) };
     let other = server_for(ensemble, other, host)?;
     Err(Box::new(Finding::error(
-        format!("{}; {} is too old to be its agent", unfit.what, other.file.display()),
+        format!("{}; {} is too old to act as zkctl's agent on this host", unfit.what, other.file.display()),
         supply(ensemble, OWN_VERSION, &other.arch),
     )))
 }
@@ -171,18 +171,21 @@ fn fits(ensemble: &Ensemble, program: &Program, host: &HostFacts) -> Result<(), 
     // Remote hosts run Linux, and named binaries are for Linux.
     let is_linux = |is_this_machine: bool| cfg!(target_os = "linux") || !is_this_machine;
     let (what, fix) = match (is_linux(ensemble.connection == Connection::Local), is_linux(program.is_own)) {
-        (true, false) => (format!("needs a binary for Linux, which {name} is not"), other_binary()),
+        (true, false) => (
+            format!("needs a binary for Linux, but {name} is built for another operating system"),
+            other_binary(),
+        ),
         (false, true) => (
-            format!("does not run Linux, which {name} is for"),
-            "use the running zkctl binary: leave out --binary, and `binary` in the inventory".into(),
+            format!("does not run Linux, but {name} is a Linux binary"),
+            "to use the running zkctl binary, omit --binary and remove `binary` from the inventory".into(),
         ),
         _ if arch != program.arch => {
-            (format!("has the architecture {arch}, and {name} is for {}", program.arch), other_binary())
+            (format!("has the architecture {arch}, but {name} is built for {}", program.arch), other_binary())
         }
         _ => match (&host.glibc, &program.glibc) {
             (Some(has), Some(needs)) if rank(has) < rank(needs) => (
                 format!("has glibc {has}, and {name} needs {needs}"),
-                "`make dist` builds a zkctl for older hosts; name it with --binary".into(),
+                "`make dist` builds a zkctl for older hosts; pass that binary with --binary".into(),
             ),
             _ => return Ok(()),
         },
@@ -311,7 +314,11 @@ pub(crate) mod tests {
             Ok::<_, String>(agent.release.clone())
         };
         release(&dir, "0.1.0", OTHER_ARCH);
-        assert!(agent(OTHER_ARCH, None).unwrap_err().contains("is too old to be its agent; put zkctl-"));
+        assert!(
+            agent(OTHER_ARCH, None)
+                .unwrap_err()
+                .contains("is too old to act as zkctl's agent on this host; put zkctl-")
+        );
         let newer = release(&dir, "99.0.0", OTHER_ARCH);
         assert_eq!(agent(OTHER_ARCH, None), Ok(newer));
         let [here, there] = [OWN_ARCH, OTHER_ARCH].map(|arch| release(&dir, OWN_VERSION, arch));

@@ -352,9 +352,7 @@ impl<'a> Login<'a> {
         if answer.is_none() {
             self.attempt = None;
             if !is_local {
-                return Err(format!(
-                    "the login was refused: no password was given that is accepted for {user}@{host}"
-                ));
+                return Err(format!("the login was refused: no valid password was given for {user}@{host}"));
             }
         }
         // Without a passphrase, ssh goes on to the next key.

@@ -68,14 +68,15 @@ impl FailedLogin<'_> {
             let asks =
                 if self.can_ask { "" } else { ". A passphrase or password is asked for only at a terminal" };
             return format!(
-                "the login was refused: no key of yours is accepted there. Check ssh.user and ssh.key, or load the key \
-                 into your agent{asks} ({cause})"
+                "the login was refused: the host accepts none of your keys. Check ssh.user and ssh.key, \
+                 or load the key into your agent{asks} ({cause})"
             );
         }
         if log.turned_away {
             return format!(
-                "sshd turns this machine away for now{}, after failed logins (PerSourcePenalties) or too many at once \
-                 (MaxStartups); try again in a minute",
+                "sshd temporarily refuses connections from this machine{}, because of failed logins \
+                 (PerSourcePenalties) or too many simultaneous logins (MaxStartups); try again in a \
+                 minute",
                 self.via_jump_hosts()
             );
         }
@@ -99,8 +100,9 @@ impl FailedLogin<'_> {
             let file = self.ssh.known_hosts.as_ref().filter(|_| !is_users_own);
             let file = file.map(|file| format!("-f {} ", quote(&file.to_string_lossy())));
             return format!(
-                "{whose} has CHANGED: either the machine was reinstalled, or the connection is being intercepted. Nothing was \
-                 sent. If you know why, remove the old key: ssh-keygen {}-R {name}",
+                "{whose} has CHANGED: either the machine was reinstalled, or the connection is being \
+                 intercepted. Nothing was sent. If you know why the key changed, remove the old key: \
+                 ssh-keygen {}-R {name}",
                 file.unwrap_or_default()
             );
         }

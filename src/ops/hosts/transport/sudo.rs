@@ -134,7 +134,7 @@ impl SudoTurn<'_> {
                 Password::Given(_) => {
                     format!("sudo: the password of {user} in ssh.become_password is not accepted")
                 }
-                _ => format!("sudo: no password was given that is accepted for {user}"),
+                _ => format!("sudo: no valid password was given for {user}"),
             });
         }
         self.refusal().unwrap_or_else(|| failure(&self.wording(process.preamble())))
@@ -177,7 +177,9 @@ pub(crate) fn fix(said: &str, user: &str) -> String {
         format!("let {user} run all commands: {}", write(format!("{user} ALL=(ALL) ALL")))
     } else {
         let without = write(format!("{user} ALL=(ALL) NOPASSWD: ALL"));
-        format!("type the right password at a terminal, name it in ssh.become_password, or {without}")
+        format!(
+            "type the right password at a terminal, refer to the password in ssh.become_password, or {without}"
+        )
     }
 }
 

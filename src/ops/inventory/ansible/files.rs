@@ -16,7 +16,8 @@ use zkctl_proto::text::Kind;
 
 /// How a file begins that ansible-vault has encrypted.
 const VAULT: &str = "$ANSIBLE_VAULT;";
-const USE_LIST: &str = "save the output of `ansible-inventory -i INVENTORY --list`, and name that file";
+const USE_LIST: &str =
+    "save the output of `ansible-inventory -i INVENTORY --list` to a file, and pass that file instead";
 /// Ends of the names that Ansible skips in a directory of inventories.
 const SKIPPED: [&str; 16] = [
     "~",
@@ -225,10 +226,9 @@ fn read_tree(top: &Value, groups: &mut Groups) -> Result<(), String> {
         return Err(format!("it configures an inventory plugin; {USE_LIST}"));
     }
     if !matches!(top, Value::Map(_) | Value::Null(_)) {
-        return Err(
-            "it is not an Ansible inventory, which maps groups to their `hosts`, `children` and `vars`"
-                .into(),
-        );
+        return Err("it is not an Ansible inventory: such an inventory maps groups to \
+             their `hosts`, `children` and `vars`"
+            .into());
     }
     let listed = top.get("_meta").and_then(|meta| meta.get("hostvars"));
     let named = entries(top).into_iter().filter(|(name, _)| *name != "_meta");
@@ -261,7 +261,8 @@ fn read_tree_group(
             }
             _ => {
                 return Err(format!(
-                    "`{name}` is not an Ansible group, which has only `hosts`, `children` and `vars`"
+                    "`{name}` is not an Ansible group: a group can contain only \
+                     `hosts`, `children` and `vars`"
                 ));
             }
         }

@@ -44,8 +44,9 @@ fn value(vars: &Vars, names: &[&str]) -> Result<Option<String>, String> {
     let or_flag = if name.ends_with("_user") { ", or pass --user" } else { "" };
     let text = resolved(vars, text, &mut 0).ok_or_else(|| {
         format!(
-            "`{name}` is encrypted, or a value that needs Ansible; make sure that `ansible-playbook` can read this inventory on \
-             this machine, or write the plain value into the inventory, in quotes if it is text{or_flag}"
+            "`{name}` is encrypted, or only Ansible can evaluate it. Make sure that `ansible-playbook` \
+             can read this inventory on this machine, or write the plain value into the inventory (in \
+             quotes if it is a string){or_flag}"
         )
     })?;
     Ok(Some(text.trim().to_owned()).filter(|text| !text.is_empty()))
@@ -89,7 +90,9 @@ pub(super) fn of(
     let host = get(&["ansible_ssh_host", "ansible_host"])?.unwrap_or_else(|| name.to_owned());
     let user = get(&["ansible_ssh_user", "ansible_user"])?;
     if !is_host(&host) || !user.as_deref().is_none_or(is_user) {
-        return Err("its name, `ansible_host` or `ansible_user` has characters that ssh does not take".into());
+        return Err(
+            "its name, `ansible_host` or `ansible_user` has characters that ssh does not accept".into()
+        );
     }
     let port = get(&["ansible_ssh_port", "ansible_port"])?.map(|port| port.parse::<u16>());
     let port = port.transpose().map_err(|_| "`ansible_port` is not a port number")?;
@@ -114,7 +117,11 @@ pub(super) fn of(
         warnings.push("`ansible_become_method` is not sudo, the only method that zkctl supports; log in as root, or pass --sudo".into());
     }
     if PASSWORDS.iter().any(|name| vars.contains_key(*name)) {
-        warnings.push("passwords were not copied: zkctl asks at a terminal, and `ssh.become_password` can refer to the sudo password".into());
+        warnings.push(
+            "passwords were not copied: zkctl prompts for them at a terminal. To avoid the sudo prompt, \
+         set `ssh.become_password` to a secret reference"
+                .into(),
+        );
     }
     let key = key.and_then(|key| {
         let path = local(project, &key);

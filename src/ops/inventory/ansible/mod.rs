@@ -84,7 +84,7 @@ fn group_of(
     if out.logins.iter().any(|login| login.id.is_none()) && out.logins.iter().any(|login| login.id.is_some())
     {
         return Err(format!(
-            "{}: only some hosts have a server id; give one to all, or to none",
+            "{}: only some hosts have a server id; set an id either for every host or for none",
             source.display()
         ));
     }

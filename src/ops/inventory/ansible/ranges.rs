@@ -22,9 +22,10 @@ pub(super) fn expand(pattern: &str) -> Result<(Vec<String>, Option<&str>), Strin
     let (mut names, mut rest) = (vec![String::new()], hosts);
     while let Some((head, after)) = rest.split_once('[') {
         let (range, tail) = after.split_once(']').ok_or("a `[` has no `]`")?;
-        let values = values(range).ok_or("a range is not like `[1:3]`, `[01:10]`, `[1:9:2]` or `[a:c]`")?;
+        let values = values(range)
+            .ok_or("a range must have a form such as `[1:3]`, `[01:10]`, `[1:9:2]` or `[a:c]`")?;
         if names.len() * values.len() > HOSTS_MAX {
-            return Err(format!("a pattern stands for more than {HOSTS_MAX} hosts"));
+            return Err(format!("a pattern expands to more than {HOSTS_MAX} hosts"));
         }
         names = names
             .iter()

@@ -144,8 +144,9 @@ fn has_own_certificates(config: &BTreeMap<String, String>) -> bool {
 
 /// A warning, if Apache ZooKeeper may need `fips-mode=false` and zkctl cannot safely add it.
 pub(crate) fn fips_warning(config: &BTreeMap<String, String>) -> Option<String> {
-    let text = "config: Apache ZooKeeper 3.9 refuses SASL with passwords unless `fips-mode: false` is set, which also makes it check \
-                the host names in certificates; write `fips-mode: false` or `true`";
+    let text = "config: Apache ZooKeeper 3.9 refuses SASL with passwords unless `fips-mode: false` is set. That \
+     setting also enables host name verification for certificates. Set `fips-mode` explicitly to `false` \
+     or `true`";
     (blocks_digest_md5(config) && has_own_certificates(config)).then(|| text.to_owned())
 }
 

@@ -196,13 +196,14 @@ pub(crate) fn missed(settings: &[Setting], zoo_cfg: &str, config: &BTreeMap<Stri
     }
     if let Some((_, file)) = settings.iter().find(|(key, _)| key == UNREAD_OPTIONS) {
         let what = format!(
-            "Apache's server has options from {file}, which cannot be read, so zkctl's server might lack settings"
+            "Apache's server was started with options from {file}, which cannot be read. Those options \
+             might therefore be missing from zkctl's server"
         );
         return vec![Finding::error(what, "let the ssh user read that file, or use sudo")];
     }
     let Hidden { portable, unsupported } = hidden(settings, zoo_cfg, config);
-    let fix = "keep running Apache ZooKeeper; or, to migrate without this setting, give its key to `zkctl \
-         migrate` with --accept-setting";
+    let fix = "keep running Apache ZooKeeper; or, to migrate without this setting, pass \
+     --accept-setting KEY to `zkctl migrate`";
     let refusal = |what| Finding::error(format!("Apache's server was started with {what}"), fix);
     let mut out: Vec<_> = unsupported.into_iter().map(refusal).collect();
     if !portable.is_empty() {
@@ -213,7 +214,8 @@ pub(crate) fn missed(settings: &[Setting], zoo_cfg: &str, config: &BTreeMap<Stri
         out.push(Finding::error(
             what,
             advice!(
-                "`{}` carries them over; or write them below `config:`",
+                "`{}` copies these settings into the inventory; you can also \
+                 add them by hand under `config:`",
                 zkctl!("migrate", "--to", "zkctl")
             ),
         ));

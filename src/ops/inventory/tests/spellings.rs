@@ -254,7 +254,7 @@ fn a_host_is_what_ssh_takes() {
         ("-o@h", "is not a valid host"),
         ("a:b@h", "is not a valid host"),
         ("a b@h", "is not a valid host"),
-        ("h:2182:2183", "is not an address for the other servers"),
+        ("h:2182:2183", "is not an address that the other servers"),
         ("h:22\n    ssh: {port: 24}", "`ssh.port` disagree"),
         ("h\n    address: h:2182", "`quorum_port` or `election_port`; the ssh port is `ssh.port`"),
         ("h\n    address: root@h", "has a user"),

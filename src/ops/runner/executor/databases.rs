@@ -46,7 +46,8 @@ impl Executor {
         self.run_on_all(nodes, "writing myid", database::bar).await?;
         self.run_on_all(nodes, "replacing the database", |node| database::swap(node, &aside)).await?;
         self.run_on_all(nodes, "writing myid", database::admit).await?;
-        self.reporter.report(&Event::Note(format!("the old databases are beside the new ones, as {aside}")));
+        self.reporter
+            .report(&Event::Note(format!("the old databases are kept next to the new ones, as {aside}")));
         Ok(())
     }
 

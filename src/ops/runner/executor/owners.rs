@@ -34,8 +34,10 @@ impl Executor {
             if !directories.is_empty()
                 && let Err(why) = self.run_script(view, database::mark(&owner, &directories)).await
             {
-                let text =
-                    format!("{}: its directories could not be marked as its own: {why}", view.node.name);
+                let text = format!(
+                    "{}: the ownership marker could not be written to its directories: {why}",
+                    view.node.name
+                );
                 self.reporter.report(&Event::Warning(text));
             }
         }
@@ -51,7 +53,7 @@ impl Executor {
             let command = database::set_aside(&view.node, &aside, &self.owner_of(view, views)?);
             let done = self.run_script(view, command).await;
             done.map_err(|why| self.failure_on(&view.node, "its database could not be set aside", why))?;
-            let text = format!("the old database is beside the new one, as {aside}");
+            let text = format!("the old database is kept next to the new one, as {aside}");
             self.reporter.report(&Event::Done { node: view.node.name.clone(), text });
         }
         Ok(())

@@ -150,7 +150,7 @@ impl Executor {
         match self.fleet.ask(&self.ensemble, node, &request, SERVE + Duration::from_secs(15)).await {
             Ok(Response::Awaited(awaited)) => match *awaited {
                 Awaited { session_ms: Some(_), reason: Some(late), .. } => {
-                    let what = "its server serves, but a unit that was restarted with it is not active";
+                    let what = "its server is serving, but a unit that was restarted with it is not active";
                     Err(self.failure_on(node, what, late))
                 }
                 Awaited { session_ms: Some(ms), answer: Answer::Serving(srvr), .. } => {
@@ -188,8 +188,10 @@ impl Executor {
                 return Ok(());
             }
             if begun.elapsed() > ELECT {
-                let what =
-                    format!("after {after}, the others acknowledged no write for {} s", ELECT.as_secs());
+                let what = format!(
+                    "after {after}, the other servers acknowledged no write for {} s",
+                    ELECT.as_secs()
+                );
                 return Err(Failure::new(exit::FAILED, what)
                     .advise(advice!("`{}` shows each server's state", zkctl!("status"))));
             }

@@ -95,7 +95,8 @@ fn expected_sum(file: &Path, apache: &Apache) -> Result<Option<String>, Box<Find
 /// before or after the archive's name.
 fn sum_beside(file: &Path) -> Result<Option<String>, Box<Finding>> {
     let path = beside(file);
-    let fix = "download it again from the same place as the archive, or write `apache: { sha512: ... }`";
+    let fix = "download the checksum file again from the same place as the archive, \
+     or write `apache: { sha512: ... }`";
     let text = match fs::File::open(&path).and_then(|opened| Kind::Other.read(opened)) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
@@ -111,7 +112,8 @@ fn sum_beside(file: &Path) -> Result<Option<String>, Box<Finding>> {
 
 /// Downloads an archive, and optionally its `.sha512`, with curl, which knows the operator's proxies and certificates.
 fn download(url: &str, to: &Path, with_sum: bool) -> Result<(), Box<Finding>> {
-    let fix = "download it by hand, and name the file as `apache: { archive: ... }` in the inventory";
+    let fix =
+        "download the archive by hand, and name the file as `apache: { archive: ... }` in the inventory";
     let failed = |why: String| refused(format!("downloading {url} failed: {why}"), fix);
     let directory = to.parent().unwrap_or(Path::new("/"));
     fs::create_dir_all(directory).map_err(|error| failed(format!("{}: {error}", directory.display())))?;

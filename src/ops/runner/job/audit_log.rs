@@ -61,7 +61,7 @@ impl Job<'_> {
     /// Writes the entry that `end` completes. Returns the hosts that lack it, each with the reason.
     pub(crate) async fn open_entry(&self, nodes: Vec<Node>, entry: Entry) -> Vec<(String, String)> {
         if let Err(why) = entry.write_here(&self.context.directory) {
-            self.context.warning(format!("the audit log here could not be written: {why}"));
+            self.context.warning(format!("the local audit log could not be written: {why}"));
         }
         let mut noted = self.noted.lock().await;
         let open = noted.insert(OpenEntry { entry, nodes, directory: self.context.directory.clone() });

@@ -56,19 +56,20 @@ fn describe(rereading: &Rereading) -> Finding {
     match rereading {
         Rereading::Secret { key, file: None, .. } => Finding::error(
             format!(
-                "the secret `{key}` would change: an earlier zkctl took it for a number or a boolean, and deployed it with \
-                 a spelling that differs from the inventory's"
+                "the secret `{key}` would change: an earlier zkctl parsed it as a number or a boolean, \
+                 and deployed it with a spelling that differs from the inventory's"
             ),
-            "to keep the deployed value, copy it from the node's zoo.cfg into the inventory, in quotes; to take the value as \
-             typed, put that in quotes",
+            "to keep the deployed value, copy it from the node's zoo.cfg into the inventory, in quotes; \
+             to use the inventory's value as typed, put that value in quotes",
         ),
         Rereading::Secret { key, file: Some(file), .. } => Finding::error(
             format!(
-                "the secret `{key}` would change: an earlier zkctl deployed it with the byte order mark or the invisible \
-                 characters that {file} has"
+                "the secret `{key}` would change: an earlier zkctl deployed it together with a byte \
+                 order mark or other invisible characters from {file}"
             ),
             format!(
-                "to keep the deployed value, write \"cmd:cat '{file}'\"; to take only the visible text, save the file without those characters"
+                "to keep the deployed value, write \"cmd:cat '{file}'\"; to use only the visible \
+                 text, save the file without those characters"
             ),
         ),
         Rereading::Name { of_cluster, now, earlier } => {
@@ -78,14 +79,15 @@ fn describe(rereading: &Rereading) -> Finding {
                     "an earlier zkctl read `{key}: {now}` as `{earlier}`, and deployed it under that name"
                 ),
                 format!(
-                    "to keep that name, write `{key}: \"{earlier}\"`; `{key}: \"{now}\"` is another name, which starts without that data"
+                    "to keep that name, write `{key}: \"{earlier}\"`; `{key}: \"{now}\"` is a different \
+                     name, under which the existing data would not be used"
                 ),
             )
         }
         Rereading::Path { node, key, earlier, now, keep } => {
             let take = now.as_ref().map(|now| {
                 advice!(
-                    "; to use {now}, run `{}`, move it there, and {}",
+                    "; to use {now}, run `{}`, move the files there, and {}",
                     zkctl!("stop"),
                     Advice::allow_move(node)
                 )

@@ -61,8 +61,8 @@ pub(crate) fn program(path: Option<&std::path::Path>) -> Result<Arc<Program>, Fa
     };
     let found = binaries::read(path).map_err(|error| {
         Failure::new(exit::USAGE, error.to_string()).next(
-            "--binary, or `binary` in the inventory, takes a zkctl binary, an intact zkctl-VERSION-linux-ARCH.tar.gz, or a \
-             directory of such archives",
+            "--binary (or `binary` in the inventory) must point to a zkctl binary, an intact \
+             zkctl-VERSION-linux-ARCH.tar.gz, or a directory of such archives",
         )
     })?;
     Ok(Arc::clone(&found[0]))

@@ -143,7 +143,7 @@ pub fn confirm(context: &Context, question: &Question) -> Result<(), Failure> {
                 }
                 _ => (String::new(), "--yes".into()),
             };
-            let what = format!("this needs a confirmation{needed}, and there is no terminal");
+            let what = format!("this command needs confirmation{needed}, but there is no terminal");
             Err(Failure::new(exit::DECLINED, what).next(format!("pass {flag} to agree beforehand")))
         }
     }

@@ -29,7 +29,8 @@ pub(crate) fn finding(
     }
     let line = |list: &DeployedList| format!("\n  {}, {}: {}", list.at, list.by, list.change);
     let what = format!(
-        "this inventory is older than the ensemble, whose members were changed since:{}\nA deploy would undo that",
+        "this inventory is older than the ensemble. The members have changed since it was \
+         written:{}\nA deploy would undo those changes",
         since.iter().map(line).collect::<String>()
     );
     let fix = "get the current inventory; to return to these members on purpose, pass --allow-older";

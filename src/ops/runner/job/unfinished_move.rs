@@ -29,7 +29,8 @@ pub(crate) fn finding(directory: &Path, cluster: &str) -> Option<Finding> {
     let [new, "--from", old, flags @ ..] = arguments.as_slice() else { return None };
     let file = file.display();
     let fix = advice!(
-        "`{}` completes it. If that was done from another directory, remove {file}",
+        "run `{}` to complete the move. If the move was already completed \
+         from another directory, remove {file}",
         zkctl!("move", new, "--from", old).args(flags)
     );
     Some(Finding::error(format!("a move of cluster `{cluster}` is unfinished"), fix))

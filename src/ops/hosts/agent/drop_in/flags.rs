@@ -159,7 +159,7 @@ impl JvmFlags {
 /// The arguments in a file that `java` is given as `@FILE`.
 fn argument_file(file: &str) -> Result<Vec<String>, String> {
     let text = fs::File::open(file).and_then(|opened| Kind::Other.read(opened));
-    let text = text.map_err(|error| format!("the JVM's flags name the argument file {file}: {error}"))?;
+    let text = text.map_err(|error| format!("cannot read the JVM argument file {file}: {error}"))?;
     let lines = text.as_str().lines().filter(|line| !line.trim_start().starts_with('#'));
     let words: Result<Vec<_>, _> = lines.map(zkctl_client::shell::split).collect();
     Ok(words.map_err(|_| format!("the argument file {file} lacks a closing quote"))?.concat())

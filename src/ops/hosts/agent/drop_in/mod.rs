@@ -195,8 +195,8 @@ impl ScriptCall {
             // A deployed node's own pid file outlives a reboot, and its number may have gone to the node beside it.
             PidFileContent::Server { pid, config } if target.node.is_none() || self.pid_file.is_some() => {
                 return Err(format!(
-                    "{shown} names process {pid}, which runs {}, not {}; nothing was stopped. Name that file after `stop`, or \
-                     correct the pid file",
+                    "{shown} names process {pid}, which runs with {}, not {}; nothing was stopped. Pass \
+                     that process's configuration file to `stop`, or correct the pid file",
                     config.display(),
                     self.config.display()
                 ));
@@ -220,7 +220,9 @@ impl ScriptCall {
                 format!("{STOPPING}no zookeeper to stop (could not find file {shown})\n"),
                 0,
             ),
-            _ => stopped.because(&format!("{shown} named no running server, and was removed")),
+            _ => {
+                stopped.because(&format!("{shown} was removed, because it did not refer to a running server"))
+            }
         })
     }
 

@@ -27,7 +27,7 @@ pub(super) async fn status(call: &ScriptCall, target: &Target) -> ScriptOutput {
     let output = ScriptOutput::new(said + "Error contacting service. It is probably not running.\n", 1);
     match asked {
         Err(why) if *is_tls => output.because(&format!(
-            "{why}\nThe port takes only TLS. CLIENT_JVMFLAGS can name the stores for it: \
+            "{why}\nThe port accepts only TLS. Specify the trust store and key store in CLIENT_JVMFLAGS: \
              -Dzookeeper.ssl.trustStore.location=FILE -Dzookeeper.ssl.keyStore.location=FILE"
         )),
         _ => output,
