@@ -194,7 +194,7 @@ impl Shadow {
             return Ok(());
         }
         Err(format!(
-            "the shadow gives up: it has cost the leader {SNAPSHOTS_MAX} snapshots, and would need another"
+            "the shadow gives up: the leader has already sent it {SNAPSHOTS_MAX} snapshots, and it would need another"
         ))
     }
 
@@ -225,8 +225,9 @@ impl Shadow {
             && taken_ms > self.snapshot_ms.saturating_add(self.link.received_bytes / SNAPSHOT_BYTES_PER_MS)
         {
             return Err(LinkEnd::Final(format!(
-                "the snapshot arrives too slowly ({} MB in {} s), and the leader queues every transaction meanwhile. Run the shadow \
-                 nearer to the leader. Raise --snapshot-timeout only if the leader's free heap can hold the writes of that time",
+                "the snapshot arrives too slowly ({} MB in {} s), and the leader queues every transaction \
+                 meanwhile. Run the shadow nearer to the leader. Raise --snapshot-timeout only if the \
+                 leader's free heap can hold all writes made during the transfer",
                 self.link.received_bytes >> 20,
                 taken_ms / 1000
             )));
@@ -267,7 +268,7 @@ impl Shadow {
                 Ok((message, length)) => self.on_message(now, message, out).map(|()| length),
                 Err(Error::Short(_)) => Ok(0),
                 Err(_) if !self.is_admitted() => {
-                    Err(LinkEnd::Retry("it does not answer like a ZooKeeper leader".into()))
+                    Err(LinkEnd::Retry("the server does not answer like a ZooKeeper leader".into()))
                 }
                 Err(error) => Err(unreadable(error)),
             },
@@ -327,7 +328,7 @@ impl Shadow {
             (CatchingUp, Message::Ping { .. }) | (Following, Message::UpToDate) => {}
             (_, other) => {
                 return Err(LinkEnd::Retry(format!(
-                    "it sent {} while the shadow was {}",
+                    "the leader sent {} while the shadow was {}",
                     other.name(),
                     self.state()
                 )));

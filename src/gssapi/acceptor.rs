@@ -122,7 +122,7 @@ impl Keys {
     }
 
     fn accept_as_it_is(&self, token: &[u8]) -> Result<(Context, Vec<u8>), Error> {
-        let foreign = || Error::new(Cause::BadToken, "the first token is not one of Kerberos 5");
+        let foreign = || Error::new(Cause::BadToken, "the first token is not a Kerberos 5 token");
         if token.first() != Some(&0x60) {
             return Err(foreign());
         }
@@ -150,12 +150,16 @@ impl ServerExchange {
                 context
             }
             State::Proved(context) if token.is_empty() => context,
-            State::Proved(_) => return Err(malformed("the answer to the server's proof is not empty")),
+            State::Proved(_) => {
+                return Err(malformed(
+                    "the client's reply to the server's authentication token should be empty, but contains data",
+                ));
+            }
             State::Offered(mut context) => {
                 let choice = context.verify(token).map_err(|error| malformed(&error.detail))?;
                 let [NO_LAYER, _, _, _, id @ ..] = &choice[..] else {
                     return Err(malformed(
-                        "the client wants a security layer, which ZooKeeper does not have",
+                        "the client requests a SASL security layer, which ZooKeeper does not support",
                     ));
                 };
                 let id = str::from_utf8(id).map_err(|_| malformed("the authorization id is not UTF-8"))?;

@@ -45,7 +45,7 @@ impl Cause {
             Cause::KdcUnreachable => "KDC unreachable",
             Cause::UnknownPrincipal => "unknown principal",
             Cause::UnknownService => "unknown service principal",
-            Cause::WrongKey => "the keytab's key is not the KDC's",
+            Cause::WrongKey => "the key in the keytab does not match the key in the KDC",
             Cause::ClockSkew => "clock skew",
             Cause::UnknownKeyVersion => "unknown key version",
             Cause::EncryptionType => "refused encryption type",

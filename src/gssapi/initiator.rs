@@ -232,7 +232,11 @@ impl ClientExchange {
         }
         match self.context.verify(challenge).map_err(|error| malformed(&error.detail))?[..] {
             [layers, _, _, _] if layers & NO_LAYER != 0 => {}
-            _ => return Err(malformed("the server wants a security layer, which ZooKeeper does not have")),
+            _ => {
+                return Err(malformed(
+                    "the server requires a SASL security layer, which ZooKeeper does not support",
+                ));
+            }
         }
         let choice = self.context.wrap(&[&LAYERS, self.principal.as_bytes()].concat())?;
         self.is_complete = true;

@@ -203,10 +203,10 @@ pub fn difference(path: &str, files: &dyn Files) -> Option<String> {
     let (java, mit) = match (Reading::of_java(path, files), Reading::of_mit(path, files)) {
         (Ok(java), Ok(mit)) => (java, mit),
         (Err(line), Ok(_)) => {
-            return Some(format!("{line}: MIT's Kerberos library reads this line, and Java fails on it"));
+            return Some(format!("{line}: MIT's Kerberos library accepts this line, but Java rejects it"));
         }
         (Ok(_), Err(line)) => {
-            return Some(format!("{line}: Java reads this line, and MIT's Kerberos library fails on it"));
+            return Some(format!("{line}: Java accepts this line, but MIT's Kerberos library rejects it"));
         }
         (Err(line), Err(_)) => {
             return Some(format!("{line}: neither Java nor MIT's Kerberos library can read this line"));
@@ -228,7 +228,7 @@ pub fn difference(path: &str, files: &dyn Files) -> Option<String> {
                     "{section}: this section is indented, so Java reads its `{key}` and MIT's Kerberos library does not"
                 )
             }
-            None => format!("{line}: Java and MIT's Kerberos library take different values for `{key}`"),
+            None => format!("{line}: Java and MIT's Kerberos library use different values for `{key}`"),
         },
     )
 }

@@ -13,8 +13,8 @@ const RESERVED_BYTES: u64 = 128 << 20;
 const ALLOCATOR_PART: u64 = 12;
 
 /// Why a database is not read beside its server. The released signature of that function has only text for its errors.
-pub const CONTAINER_TOO_SMALL: &str = "reading it takes as much memory as a second server, and this container has too little \
-    left; give the container twice the memory (in the Helm chart, resources.limits.memory)";
+pub const CONTAINER_TOO_SMALL: &str = "reading the database takes as much memory as a second server, and this container has too little free \
+    memory; give the container twice the memory (in the Helm chart, resources.limits.memory)";
 
 /// A cgroup that limits a process.
 struct Cgroup {

@@ -45,14 +45,14 @@ pub(super) fn sync_file(file: &File, force_sync: bool) -> io::Result<()> {
     static WARNED: Once = Once::new();
     match sync_content(file) {
         Err(e) if is_unsupported(&e) && force_sync => Err(io::Error::other(format!(
-            "{e}. This file system cannot sync files: use another one, or set forceSync=no and accept that a power cut \
-             loses acknowledged writes"
+            "{e}. This file system cannot sync files: use another file system, or set forceSync=no and \
+             accept that a power cut loses acknowledged writes"
         ))),
         Err(e) if is_unsupported(&e) => {
             WARNED.call_once(|| {
                 logging::warn(&format!(
-                    "cannot fsync files: {e}. The server goes on because of forceSync=no, but a power cut can corrupt \
-                     its snapshots and epoch files too"
+                    "cannot fsync files: {e}. The server keeps running because of forceSync=no, but a \
+                     power cut can corrupt its snapshots and epoch files too"
                 ));
             });
             Ok(())
@@ -69,8 +69,9 @@ pub(super) fn sync_dir(dir: &Path) -> io::Result<()> {
         Err(e) if is_unsupported(&e) || e.kind() == ErrorKind::PermissionDenied => {
             WARNED.call_once(|| {
                 logging::warn(&format!(
-                    "cannot fsync the directory {}: {e}. The server goes on, as Apache ZooKeeper does, but a power cut \
-                     can lose the newest files with acknowledged writes, unless the file system persists new directory entries immediately",
+                    "cannot fsync the directory {}: {e}. The server keeps running, as Apache ZooKeeper \
+                     does. Unless the file system persists new directory entries immediately, a power \
+                     failure can lose the newest files and the acknowledged writes in them",
                     dir.display()
                 ));
             });

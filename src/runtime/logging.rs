@@ -74,7 +74,7 @@ static FILTER: OnceLock<Filter> = OnceLock::new();
 pub(super) fn set_level(level: &str) -> Result<String, String> {
     let level: tracing::Level = level
         .parse()
-        .map_err(|_| format!("`{level}` is not a log level: error, warn, info, debug, trace"))?;
+        .map_err(|_| format!("`{level}` is not a log level; use error, warn, info, debug or trace"))?;
     let filter = Targets::new().with_default(level);
     let handle = FILTER.get().ok_or("this server does not log")?;
     handle.reload(filter).map_err(|e| e.to_string())?;

@@ -54,7 +54,9 @@ fn start(parsed: &ServerConfig, options: &ServeOptions) -> Preflight {
     let mut found = Preflight { errors: Vec::new(), warnings, is_elsewhere };
     for line in failures.iter().flat_map(|failure| failure.message.lines()) {
         match is_elsewhere && line.contains("No such file") {
-            true => found.warnings.push(format!("{line}; the server's host must have it")),
+            true => found
+                .warnings
+                .push(format!("{line}; the file must exist on the host where the server will run")),
             false => found.errors.push(line.into()),
         }
     }

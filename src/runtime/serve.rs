@@ -71,7 +71,9 @@ pub fn serve_announcing(
         if !logging::logs_json()
             && std::env::var("ZKCTL_LOG_FORMAT").is_ok_and(|f| !matches!(&*f, "" | "text"))
         {
-            logging::warn("ZKCTL_LOG_FORMAT has no effect: write text or json");
+            logging::warn(
+                "ZKCTL_LOG_FORMAT has no effect because its value is unknown; set it to text or json",
+            );
         }
         run(&its_options, record, stop, announce)
     });

@@ -74,7 +74,7 @@ impl Validator {
     ) -> Result<(), Refusal> {
         let leaf = Certificate::leaf(first)?;
         revoked_names::check(&self.revoked, &leaf)?;
-        leaf.require(others.len() < CHAIN_MAX, "comes in a chain of more than 10 certificates")?;
+        leaf.require(others.len() < CHAIN_MAX, "is part of a chain of more than 10 certificates")?;
         let shown: Option<Vec<_>> = others.iter().map(|der| Certificate::issuer(der)).collect();
         let shown = shown.ok_or_else(|| leaf.flaw("comes with a malformed certificate"))?;
         [&leaf].into_iter().chain(&shown).try_for_each(Certificate::check_encoding)?;

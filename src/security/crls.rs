@@ -130,13 +130,13 @@ pub(super) fn revoked(certificate: &Certificate<'_>, file: &str) -> Refusal {
 impl Crl {
     fn parse(file: &str, der: &[u8]) -> Result<Crl, &'static str> {
         let (_, list) =
-            CertificateRevocationList::from_der(der).or(Err("it is not a CRL, or it is corrupt"))?;
+            CertificateRevocationList::from_der(der).or(Err("the file is not a CRL, or is corrupt"))?;
         let ids: BTreeSet<_> = list.extensions().iter().map(|raw| raw.oid.as_bytes()).collect();
         if list.tbs_cert_list.signature != list.signature_algorithm
             || list.version().is_some_and(|version| version != X509Version::V2)
             || ids.len() < list.extensions().len()
         {
-            return Err("its CRL is malformed; get a new one from the CA");
+            return Err("the CRL is malformed; get a new CRL from the CA");
         }
         let point = extension!(list, IssuingDistributionPoint);
         let is_unknown = |raw: &X509Extension<'_>| match raw.oid.as_bytes() {
@@ -148,7 +148,7 @@ impl Crl {
             || list.iter_revoked_certificates().flat_map(|entry| entry.extensions()).any(|raw| raw.critical)
         {
             return Err(
-                "its CRL is indirect, or has an unsupported critical extension; use the CA's full CRL",
+                "the CRL is indirect, or has an unsupported critical extension; use the CA's full CRL",
             );
         }
         let is_delta = ids.contains(DELTA);

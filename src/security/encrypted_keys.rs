@@ -21,12 +21,11 @@ const SCRYPT_BYTES_MAX: u64 = 256 << 20;
 /// 1.2.840.113549.1, under which all schemes are.
 const PKCS: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01];
 
-pub(super) const WRONG_PASSWORD: &str = "the password does not open its key";
-const CORRUPT: &str = "its key is corrupt, or of an unknown kind";
-const UNKNOWN_SCHEME: &str = "its key is encrypted with a scheme that zkctl does not support; convert it with `openssl pkcs8 \
-                              -topk8 -v2 aes-256-cbc -in OLD -out NEW`";
-const TOO_COSTLY: &str =
-    "its key takes too long to decrypt; encrypt it again with `openssl pkcs8 -topk8 -in OLD -out NEW`";
+pub(super) const WRONG_PASSWORD: &str = "the password does not open the private key";
+const CORRUPT: &str = "the private key is corrupt, or of an unknown kind";
+const UNKNOWN_SCHEME: &str = "the private key is encrypted with a scheme that zkctl does not support; convert it with `openssl pkcs8 \
+    -topk8 -v2 aes-256-cbc -in OLD -out NEW`";
+const TOO_COSTLY: &str = "the private key takes too long to decrypt; encrypt it again with `openssl pkcs8 -topk8 -in OLD -out NEW`";
 
 /// The key in a PEM section. The content decides whether it is encrypted, as labels are often wrong.
 pub(super) fn open(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, &'static str> {
@@ -48,7 +47,7 @@ pub(super) fn open(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>,
     // The padding is right by chance for one wrong password in 256, and RC4 has none.
     let key = plain.filter(|plain| der::sequence(plain).is_some()).and_then(|plain| plain.try_into().ok());
     key.ok_or(if password.is_empty() {
-        "its key is encrypted, and no password is set"
+        "the private key is encrypted, but no password is set"
     } else {
         WRONG_PASSWORD
     })

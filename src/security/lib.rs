@@ -102,7 +102,7 @@ impl Secrets {
         let own = identity.map(|identity| certified(identity, &provider, &algorithms)).transpose();
         let own = own.map_err(|why| format!("{key_file}: {why}"))?;
         let secrets = configure(settings, own, &provider, &trust).or(Err(
-            "no cipher suite in ciphersuites belongs to an enabled version of TLS; change one of the two",
+            "none of the suites in ciphersuites works with an enabled TLS version; change ciphersuites or enabledProtocols",
         ))?;
         Ok((secrets, Revocations(trust)))
     }
@@ -169,8 +169,8 @@ pub fn member_name_problem(tls: &Tls, pem: &str, hosts: &[String]) -> Option<Str
     }
     let why = check_names(pem_certificates(pem.as_bytes()).ok()?.first()?, hosts).err()?;
     Some(format!(
-        "{why}. zkctl checks host names between servers, which several releases of Apache ZooKeeper 3.9 do not: issue a \
-         certificate for this host, or set ssl.quorum.hostnameVerification=false on every server"
+        "{why}. zkctl checks host names between servers, unlike several releases of Apache ZooKeeper 3.9. \
+         Issue a certificate for this host, or set ssl.quorum.hostnameVerification=false on every server"
     ))
 }
 
@@ -196,8 +196,9 @@ fn certified(
     provider: &CryptoProvider,
     algorithms: &Algorithms,
 ) -> Result<CertifiedKey, String> {
-    let first =
-        chain.first().ok_or("it holds a key, but no certificate; put the certificate into the same file")?;
+    let first = chain
+        .first()
+        .ok_or("the file contains a key, but no certificate; put the certificate into the same file")?;
     let own = Certificate::leaf(first).or(Err("its first certificate is corrupt"))?;
     algorithms.check_key(&own).map_err(|why| why.to_string())?;
     let public = own.public_key();
@@ -205,12 +206,13 @@ fn certified(
         ShortKey::of(&key, public).map(|key| Arc::new(key) as Arc<dyn SigningKey>)
     } else {
         let signer = provider.key_provider.load_private_key(key).or(Err(
-            "its key is corrupt, or of a kind that zkctl does not support; use RSA, Ed25519, or ECDSA with P-256, P-384 or \
-             P-521",
+            "the private key is corrupt, or of a kind that zkctl does not support; use RSA, Ed25519, or \
+             ECDSA with P-256, P-384 or P-521",
         ))?;
         signer.public_key().is_some_and(|of_key| *of_key == *public.raw).then_some(signer)
     };
-    let mismatch = "its key does not belong to its first certificate; put the matching certificate before the CA certificate";
+    let mismatch = "the private key does not match the first certificate in the file; put the matching certificate \
+        before the CA certificate";
     Ok(CertifiedKey::new(chain.clone(), signer.ok_or(mismatch)?))
 }
 

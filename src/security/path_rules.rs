@@ -61,7 +61,7 @@ fn check_dates(certificate: &Certificate<'_>, now: u64) -> Result<(), Refusal> {
     if now < from {
         let [from, now] = [from, now].map(rfc3339);
         return Err(
-            certificate.flaw(&format!("is not valid before {from}, and by this host's clock it is {now}"))
+            certificate.flaw(&format!("is not valid before {from}, but this host's clock reads {now}"))
         );
     }
     check_expiry(certificate, now)

@@ -145,7 +145,7 @@ impl Flaw {
                 format!("has a character that is not base64 in line {line}, column {column}; copy it again")
             }
             Flaw::Corrupt => "is truncated or corrupt; copy it again".into(),
-            Flaw::OpenSsh => "is an SSH key; use the key of the certificate".into(),
+            Flaw::OpenSsh => "is an SSH key; use the private key that belongs to the TLS certificate".into(),
             Flaw::TraditionalEncryption => {
                 "is encrypted in OpenSSL's traditional format, which Apache ZooKeeper does not read either; convert \
                  it with `openssl pkcs8 -topk8 -in OLD -out NEW`"

@@ -21,7 +21,7 @@ pub(super) enum Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Refusal::Untrusted => "another CA has signed it, or an intermediate certificate is missing",
+            Refusal::Untrusted => "the issuing CA is not trusted, or an intermediate certificate is missing",
             Refusal::Invalid(why) | Refusal::Revoked(why) => why,
         })
     }
@@ -62,8 +62,8 @@ pub fn explain(error: &Error) -> String {
         }
         Error::InvalidCertificate(_) => "its certificate is not valid",
         Error::NoCertificatesPresented => {
-            "it has shown no certificate, and one is required. A Java client sends no certificate \
-             unless a CA that this server trusts has signed it"
+            "the other side presented no certificate, but one is required. A Java client sends its \
+             certificate only if this server trusts the issuing CA"
         }
         Error::AlertReceived(alert) => return explain_alert(*alert),
         Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon) => {
@@ -104,7 +104,7 @@ fn explain_alert(alert: Alert) -> String {
             "refuses our certificate; its log says why"
         }
         Alert::ProtocolVersion => "accepts none of our versions of TLS",
-        _ => "has ended the handshake; its log says why",
+        _ => "has aborted the handshake; its log says why",
     };
     format!("the other side {what} (TLS alert {})", u8::from(alert))
 }

@@ -38,7 +38,7 @@ pub(super) fn check(names: &RevokedNames, leaf: &Certificate<'_>) -> Result<(), 
     let is_listed =
         || names.get(&x500::text(leaf.subject())).is_some_and(|until| names::period(leaf).end <= *until);
     if !names.is_empty() && is_listed() {
-        return Err(Refusal::Revoked("it was revoked with `zkctl tls revoke`".into()));
+        return Err(Refusal::Revoked("the certificate was revoked with `zkctl tls revoke`".into()));
     }
     Ok(())
 }

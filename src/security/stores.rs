@@ -50,7 +50,7 @@ pub(super) fn open(store: &Store, role: Role, read: ReadFile<'_>) -> Result<Cont
 pub(super) fn read_at_most(kind: Kind, path: &str, read: ReadFile<'_>) -> Result<Vec<u8>, String> {
     if has_private_key(path) {
         return Err(
-            "a private key is given instead of a file name; save the key in a file, and name that file"
+            "a private key is given instead of a file name; save the key in a file, and specify the path of that file"
                 .into(),
         );
     }
@@ -80,7 +80,8 @@ pub(super) fn parse(
     match kind {
         _ if jks::is_jks(bytes) => jks::read(bytes, password, role),
         _ if bytes.starts_with(&JCEKS) => {
-            Err("it is a JCEKS store; convert it with `keytool -importkeystore -deststoretype PKCS12`".into())
+            Err("the file is a JCEKS store; convert it with `keytool -importkeystore -deststoretype PKCS12`"
+                .into())
         }
         Some(StoreKind::Jks | StoreKind::Pkcs12) => read_pkcs12(bytes, password),
         Some(StoreKind::Pem) | None => read_pem(bytes, password, role),
@@ -92,7 +93,7 @@ fn read_pem(bytes: &[u8], password: &str, role: Role) -> Result<Content, String>
     let keys = if role == Role::Keys { pem_text::sections(bytes, Label::Key)? } else { Vec::new() };
     if trusted.is_empty() && keys.is_empty() && der::sequence(bytes).is_some() {
         return Err(
-            "it is binary, not PEM; set the store's type if it is PKCS12, or else convert it from DER".into(),
+            "the file is binary, not PEM; if it is PKCS12, set the store's type to PKCS12; if it is DER, convert it to PEM".into(),
         );
     }
     let key = keys.first().map(|der| encrypted_keys::open(der, password)).transpose()?;
@@ -103,17 +104,17 @@ fn read_pem(bytes: &[u8], password: &str, role: Role) -> Result<Content, String>
 fn read_pkcs12(bytes: &[u8], password: &str) -> Result<Content, String> {
     let store = KeyStore::from_pkcs12(bytes, password, Pkcs12ImportPolicy::Relaxed).map_err(|e| match e {
         Pkcs12Error::MacError(_) | Pkcs12Error::UnpadError | Pkcs12Error::Pkcs5Error(_) => {
-            "the password does not open it"
+            "the password does not open the store"
         }
         Pkcs12Error::UnsupportedEncryptionScheme
         | Pkcs12Error::UnsupportedMacAlgorithm
         | Pkcs12Error::InvalidParameters => {
-            "it is encrypted in a way that zkctl does not read; convert it with `keytool -importkeystore`"
+            "the store is encrypted with a scheme that zkctl does not support; convert it with `keytool -importkeystore`"
         }
         _ if pem_certificates(bytes).is_ok_and(|found| !found.is_empty()) => {
-            "it is PEM, not JKS or PKCS12; set the store's type to PEM"
+            "the file is PEM, not JKS or PKCS12; set the store's type to PEM"
         }
-        _ => "it is neither JKS nor PKCS12, or it is corrupt",
+        _ => "the file is neither JKS nor PKCS12, or it is corrupt",
     })?;
     let mut content = Content::default();
     for (_, entry) in store.entries() {

@@ -54,7 +54,9 @@ impl Trust {
             let verified =
                 algorithms.verify_handshake(&leaf, (signed.scheme, is_tls13), message, signed.signature());
             verified.map_err(|bad| match bad {
-                BadSignature::Wrong => Refusal::Invalid("the handshake is not signed with its key".into()),
+                BadSignature::Wrong => {
+                    Refusal::Invalid("the handshake is not signed with the certificate's key".into())
+                }
                 _ => Refusal::Invalid(format!("the handshake {}", bad.predicate())),
             })
         });

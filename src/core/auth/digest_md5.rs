@@ -96,10 +96,10 @@ impl Login {
 fn check(accounts: &Accounts, nonce: &str, token: &[u8]) -> Result<Reply, Refusal> {
     let Accounts { service, users, .. } = accounts;
     if token.len() > ANSWER_MAX {
-        return Err("its answer to the challenge is too long");
+        return Err("the response to the challenge is too long");
     }
-    let text = std::str::from_utf8(token).map_err(|_| "its answer to the challenge is not UTF-8")?;
-    let fields = directives(text).ok_or("its answer to the challenge cannot be understood")?;
+    let text = std::str::from_utf8(token).map_err(|_| "the response to the challenge is not UTF-8")?;
+    let fields = directives(text).ok_or("the response to the challenge cannot be parsed")?;
     let field = |name: &str| fields.get(name).map(String::as_str);
     let uri = service.uri();
     let expected = [
@@ -110,11 +110,11 @@ fn check(accounts: &Accounts, nonce: &str, token: &[u8]) -> Result<Reply, Refusa
         ("charset", field("charset").and(Some("utf-8"))),
     ];
     if expected.iter().any(|(name, value)| field(name) != *value) {
-        return Err("its answer is to another challenge");
+        return Err("the response belongs to a different challenge");
     }
     let (Some(user), Some(cnonce), Some(response)) = (field("username"), field("cnonce"), field("response"))
     else {
-        return Err("its answer to the challenge is incomplete");
+        return Err("the response to the challenge is incomplete");
     };
     let password = users.get(user).ok_or("there is no such user, or its password is wrong")?;
     let proof = Proof { user, password, nonce, cnonce, authzid: field("authzid"), service: *service };
@@ -280,7 +280,7 @@ mod tests {
         for name in ["bob", "Chris", "chris ", "chris\0", ""] {
             assert_eq!(refused("\"chris\"", &format!("\"{name}\"")), wrong, "{name}");
         }
-        let other = "its answer is to another challenge";
+        let other = "the response belongs to a different challenge";
         for (from, to) in [
             ("nonce=\"OA", "nonce=\"OB"),
             ("realm=\"elwood.innosoft.com\",", ""),
@@ -290,9 +290,9 @@ mod tests {
         ] {
             assert_eq!(refused(from, to), other, "{to}");
         }
-        assert_eq!(refused("cnonce=", "nonsense="), "its answer to the challenge is incomplete");
+        assert_eq!(refused("cnonce=", "nonsense="), "the response to the challenge is incomplete");
         for (from, to) in [("qop=auth", "qop=auth,qop=auth"), ("\"chris\"", "\"chris"), (",nc=", ",nc,=")] {
-            assert_eq!(refused(from, to), "its answer to the challenge cannot be understood", "{to}");
+            assert_eq!(refused(from, to), "the response to the challenge cannot be parsed", "{to}");
         }
         assert!(login(IMAP, "n", &"a".repeat(5000)).unwrap_err().contains("too long"));
     }

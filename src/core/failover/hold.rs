@@ -56,7 +56,9 @@ impl Continuity {
         }
         // A leader takes the writes of a resumed session only through the observer master that passed on the resumption.
         if client.has_resumed && self.is_observer && !self.is_later_epoch {
-            return Some("its session was resumed on another route to the leader");
+            return Some(
+                "the client resumed its session on this observer, whose route to the leader may have changed",
+            );
         }
         // A write that a later epoch's history lacks can never be committed. The same leader may still propose or commit it.
         if client.is_undecided && mutant!(!self.is_later_epoch, ResubmittedToSameLeader => false) {
@@ -64,7 +66,9 @@ impl Continuity {
         }
         // A leader with full disks has refused the earlier write, and the refusal is lost. Now it would be applied out of order.
         if mutant!(client.has_overtaken_write, OvertakenWriteResubmitted => false) {
-            return Some("one of its writes is unanswered, and a later write has already been decided");
+            return Some(
+                "one of the client's writes is still unanswered, although a later write has already been decided",
+            );
         }
         None
     }

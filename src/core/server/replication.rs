@@ -122,7 +122,7 @@ impl Server {
     /// The tree is about to change without txns. Held clients would miss watch events, and the outcomes of their writes.
     fn on_tree_replaced(&mut self, now: Now, out: &mut Vec<Action>) {
         if self.connections.hold_deadline().is_some() && !mutants::on(Mutant::HeldThroughSnapshot) {
-            let why = "this server's tree is replaced, and the clients would miss changes";
+            let why = "this server's tree is being replaced, so the clients would miss changes";
             self.connections.end_hold(ctx!(self, now, out), &mut self.writes, why);
         }
     }

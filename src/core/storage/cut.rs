@@ -66,7 +66,9 @@ pub(super) fn cut_segment(disk: &mut dyn Disk, file: &FileRef, len: u64) -> Resu
 
 fn missing_last(after: Zxid, kept: Option<KeptSegment>) -> DiskError {
     let (file, offset) = kept.map_or((names::log_name(after), 0), |kept| (kept.file.name, kept.len));
-    let why = format!("it does not hold {after}, the last txn that must stay");
+    let why = format!(
+        "the file does not contain txn {after}, which is the last txn to keep when the log is truncated"
+    );
     RecoveryError::Corrupt { file, offset, why, durable: offset }.into()
 }
 

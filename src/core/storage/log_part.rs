@@ -64,7 +64,9 @@ impl LogPosition {
     /// Checks that no txn is missing before `next`. If it is the first record of its segment, `segment_after` is the txn that
     /// the header names.
     fn check(&self, next: Zxid, segment_after: Option<Option<Zxid>>) -> Result<(), String> {
-        let last = self.last.ok_or_else(|| format!("the log does not lead from {} to {next}", self.after))?;
+        let last = self.last.ok_or_else(|| {
+            format!("the log has no continuous sequence of txns from {} to {next}", self.after)
+        })?;
         if mutant!(self.lacks_learners_txn(), DivergedLearnerGetsLog => false) {
             return Err(format!("the log does not hold {}", self.after));
         }
@@ -139,8 +141,9 @@ fn read_txns(
                 Some((current, _)) => logs.iter().find(|first| **first > current),
                 None => logs.iter().rfind(|first| **first <= position.after).or(logs.first()),
             };
-            let first =
-                *next.ok_or_else(|| format!("the log does not lead from {} to {upto}", position.after))?;
+            let first = *next.ok_or_else(|| {
+                format!("the log has no continuous sequence of txns from {} to {upto}", position.after)
+            })?;
             let opened = LogReader::open(disk, file(first)).map_err(text)?;
             position.segment = Some((first, opened.offset()));
             position.is_own = opened.is_own();

@@ -23,7 +23,7 @@ pub struct End {
 
 impl End {
     fn unreadable(offset: u64, why: &str) -> End {
-        let damage = Some(format!("the disk cannot read what is there ({why})"));
+        let damage = Some(format!("the data at this offset cannot be read from disk ({why})"));
         End { offset, damage, record_follows: true, cannot_be_torn: true }
     }
 }
@@ -284,7 +284,8 @@ impl LogReader {
             return None;
         };
         if self.first.take().is_some_and(|first| first != zxid) {
-            let damage = Some(format!("it begins with zxid {zxid}, as another segment does"));
+            let damage =
+                Some(format!("the first record has zxid {zxid}, which does not match the file name"));
             self.end = Some(End { offset, damage, record_follows: true, cannot_be_torn: true });
             return None;
         }
@@ -297,13 +298,15 @@ impl LogReader {
 fn describe(kind: EndKind) -> String {
     match kind {
         EndKind::Clean => "nothing".into(),
-        EndKind::ShortHead => "the file ends within a record's head".into(),
+        EndKind::ShortHead => "the file ends in the middle of a record header".into(),
         EndKind::ShortBody { len } => format!("the file ends within a record of {len} bytes"),
         EndKind::BadLength { len } => format!("a record of {len} bytes"),
         EndKind::Hole => "a record without its head".into(),
-        EndKind::NoEndByte { len } => format!("a record of {len} bytes without its end byte"),
+        EndKind::NoEndByte { len } => format!("a record of {len} bytes has no end-of-record marker"),
         EndKind::Checksum { len, found, computed } => {
-            format!("a record of {len} bytes has checksum {computed:#x}, and {found:#x} is stored")
+            format!(
+                "a record of {len} bytes has checksum {computed:#x}, but the stored checksum is {found:#x}"
+            )
         }
     }
 }

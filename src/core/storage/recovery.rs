@@ -181,9 +181,9 @@ impl Replay {
         if has_diverged && !self.mismatch_reported {
             self.mismatch_reported = true;
             self.notes.push(format!(
-                "{file}: the tree after txn {} differs from the leader's tree. If a segment before this \
-                 one is missing, stop the server and restore that segment, or move the whole data \
-                 directory away and let the server synchronize from the others",
+                "{file}: the tree after txn {} differs from the leader's tree. If an earlier log segment \
+                 is missing, stop the server and restore that segment, or move the whole data directory \
+                 away and let the server synchronize from the others",
                 record.header.zxid
             ));
         }
@@ -325,7 +325,8 @@ fn read_back(disk: &mut dyn Disk, options: &RecoveryOptions, running: bool) -> R
     if lacks_snapshot && options.trust_empty && !running {
         let name = snapshots::write(disk, &mut replay.tree, &replay.sessions)?;
         replay.notes.push(format!(
-            "snapshot.trust.empty=true: the log was read without a snapshot, and {name} is written. Remove the setting"
+            "snapshot.trust.empty=true: the log was read without a snapshot, and {name} has now been \
+             written. Remove the setting"
         ));
     }
     // If the snapshot is newer than the log, the log's txns do not lead up to `last` and cannot be sent as a DIFF.
@@ -497,7 +498,7 @@ fn replay_logs(
             mutant!(cut_segment(disk, &file, end.offset)?, TornTailKept => ());
             let at = end.offset;
             replay.notes.push(format!(
-                "{name}: cut a torn tail at offset {at} ({damage}), which is normal after a crash"
+                "{name}: truncated a torn tail at offset {at} ({damage}), which is normal after a crash"
             ));
         }
         if is_newest && !marks.running {

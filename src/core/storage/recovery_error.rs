@@ -9,8 +9,8 @@ pub enum RecoveryError {
     #[error(
         "{file} is corrupt at offset {offset}: {why}. Everything up to offset {durable} was on disk, so \
          this is not a torn tail; restore the file, or move the whole data directory away and let the \
-         server synchronize from the others. A server without peers can keep the txns before the \
-         corruption: zkctl txnlog repair"
+         server synchronize from the others. If the server has no peers, run `zkctl txnlog repair` to \
+         keep the txns before the corruption"
     )]
     Corrupt {
         file: String,
@@ -21,7 +21,7 @@ pub enum RecoveryError {
     },
     /// Records are missing between two others.
     #[error(
-        "{file}: zxid {got} follows {after}: a part of the log is missing; bring the deleted log files back, \
+        "{file}: zxid {got} follows {after}: a part of the log is missing; restore the deleted log files, \
          or move the whole data directory away and let the server synchronize from the others"
     )]
     Gap {
@@ -32,8 +32,8 @@ pub enum RecoveryError {
     },
     /// There are logs or snapshots, but no snapshot can be used.
     #[error(
-        "there are log files or snapshots, but no snapshot that can be read ({why}); bring one back, or set \
-         snapshot.trust.empty=true if this database never had one (ZooKeeper 3.4)"
+        "database files exist, but there is no snapshot that can be read ({why}); restore a snapshot, or \
+         set snapshot.trust.empty=true if this database never had a snapshot (ZooKeeper 3.4)"
     )]
     NoSnapshot {
         /// What is wrong with the oldest snapshot that was tried.
@@ -41,8 +41,9 @@ pub enum RecoveryError {
     },
     /// A snapshot cannot be read, and the log before it lacks txns that the snapshot contained.
     #[error(
-        "{file} cannot be read, and the log cannot replace it: the log reaches only zxid {last}; \
-         restore the file, or move the whole data directory away and let the server synchronize from the others"
+        "{file} cannot be read, and its data cannot be rebuilt from the log, which reaches only zxid \
+         {last}; restore the file, or move the whole data directory away and let the server synchronize \
+         from the others"
     )]
     DamagedSnapshot {
         file: String,
@@ -51,9 +52,9 @@ pub enum RecoveryError {
     },
     /// The newest log segment is missing.
     #[error(
-        "{file} is missing, although it had been synced to disk up to offset {offset}; bring it back, or move the whole \
-         data directory away and let the server synchronize from the others (remove zkctl.durable if another \
-         server has cut the log on purpose)"
+        "{file} is missing, although it had been synced to disk up to offset {offset}; restore the file, \
+         or move the whole data directory away and let the server synchronize from the others. If another \
+         server truncated the log on purpose, remove zkctl.durable instead"
     )]
     Missing {
         file: String,
@@ -67,15 +68,15 @@ pub enum RecoveryError {
     Txn { file: String, zxid: Zxid, why: String },
     /// Neither the snapshot nor the log holds the ACL of some znodes (ZOOKEEPER-4846, -4689).
     #[error(
-        "{count} znodes have an ACL that the snapshot does not hold and the log does not restore; move the data \
-         directory away and let the server synchronize from the others"
+        "{count} znodes have an ACL that is in neither the snapshot nor the log; move the data directory \
+         away and let the server synchronize from the others"
     )]
     Acl { count: usize },
     /// `acceptedEpoch` or `currentEpoch` does not hold a number.
-    #[error("{file} does not hold an epoch but {text:?}; write the right number into it")]
+    #[error("{file} contains {text:?}, which is not an epoch number; write the correct epoch into the file")]
     Epoch { file: String, text: String },
     #[error(
-        "acceptedEpoch holds {accepted} and currentEpoch {current}, but acceptedEpoch must not be less \
+        "acceptedEpoch is {accepted} and currentEpoch is {current}, but acceptedEpoch must not be less \
          than currentEpoch; write the right numbers into both files"
     )]
     Epochs { accepted: Epoch, current: Epoch },
@@ -95,10 +96,12 @@ impl RecoveryError {
                 format!("{file}: zxid {got} follows {after}: a part of the log is missing")
             }
             RecoveryError::NoSnapshot { why } => format!("no snapshot can be read ({why})"),
-            RecoveryError::Missing { file, .. } => format!("{file}, the end of the log, is missing"),
+            RecoveryError::Missing { file, .. } => format!("{file}, the newest log file, is missing"),
             RecoveryError::LogDirectory(what) => what.to_string(),
             RecoveryError::DamagedSnapshot { file, last } => {
-                format!("{file} cannot be read, and the log that could replace it reaches only zxid {last}")
+                format!(
+                    "{file} cannot be read, and its data cannot be rebuilt from the log, which reaches only zxid {last}"
+                )
             }
             RecoveryError::Txn { file, zxid, why } => {
                 format!("{file}: the txn {zxid} cannot be applied: {why}")
@@ -106,7 +109,9 @@ impl RecoveryError {
             RecoveryError::Acl { count } => {
                 format!("{count} znodes have an ACL that is in neither the snapshot nor the log")
             }
-            RecoveryError::Epoch { file, text } => format!("{file} does not hold an epoch but {text:?}"),
+            RecoveryError::Epoch { file, text } => {
+                format!("{file} contains {text:?}, which is not an epoch number")
+            }
             RecoveryError::Epochs { accepted, current } => {
                 format!("acceptedEpoch holds {accepted}, less than currentEpoch's {current}")
             }
@@ -127,11 +132,11 @@ pub enum LogDirectory {
         "the log directory (dataLogDir) is out of date: this database was last used with a different log directory"
     )]
     Older,
-    #[error("the log directory (dataLogDir) belongs to another database than the data directory (dataDir)")]
+    #[error("the log directory (dataLogDir) and the data directory (dataDir) belong to different databases")]
     Another,
     /// The log directory belongs to a database, but there are no snapshots and no logs.
     #[error(
-        "the data directory (dataDir) is empty, and the log directory (dataLogDir) belongs to a database"
+        "the data directory (dataDir) is empty, but the log directory (dataLogDir) belongs to an existing database"
     )]
     DataLost,
 }
@@ -140,17 +145,17 @@ impl LogDirectory {
     fn advice(self) -> &'static str {
         match self {
             LogDirectory::Lost | LogDirectory::Older => {
-                "mount or bring back the log directory that was used last. If it is lost, and no other \
-                 server has the database: remove zkctl.database from both directories; this server then \
-                 loses all txns after its newest snapshot"
+                "mount or restore the log directory that was used last. If that directory is lost and no \
+                 other server has the database, remove zkctl.database from dataDir and dataLogDir; this \
+                 server then loses all txns after its newest snapshot"
             }
             LogDirectory::Another => {
                 "set dataDir and dataLogDir to two directories that belong together, or move both away \
                  and let the server synchronize from the others"
             }
             LogDirectory::DataLost => {
-                "mount or bring back the data directory. If it is lost, move the log directory away as well and let \
-                 the server synchronize from the others"
+                "mount or restore the data directory. If it is lost, move the log directory away as well \
+                 and let the server synchronize from the others"
             }
         }
     }

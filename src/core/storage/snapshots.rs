@@ -49,8 +49,8 @@ pub(super) fn load_newest(
         if name.zxid < bound {
             damaged.push(name);
             why = format!(
-                "{name} is older than the database that a leader sent at {bound}, and no txn log \
-                 connects the two; if it is a backup brought back on purpose, remove {}",
+                "{name} is older than the database that a leader sent at {bound}, and no txn log connects \
+                 the two; if you restored this snapshot from a backup on purpose, remove {}",
                 names::RECEIVED
             );
             notes.push(why.clone());
@@ -121,7 +121,7 @@ pub(super) fn load(
             return Ok(None);
         }
         if !reader.read(disk, &mut buffer).map_err(Failure::Disk)? {
-            return Err(Failure::Invalid("the file ends within the tree".into()));
+            return Err(Failure::Invalid("the file ends before the data tree is complete".into()));
         }
     };
     let apply = |part: Part| {
@@ -140,7 +140,9 @@ pub(super) fn load(
     };
     // The tree in an Apache server's snapshot may be newer than the file name says, but never older.
     if let Some(last) = tail.last_zxid.filter(|last| *last < zxid.wire()) {
-        return Ok(Err(format!("it holds the tree of zxid {last:#x}, which belongs to another snapshot")));
+        return Ok(Err(format!(
+            "the snapshot contains the tree as of zxid {last:#x}, which is older than the zxid in the file name"
+        )));
     }
     Ok(loader.finish(zxid).map_err(|e| e.to_string()).map(|(tree, alive)| {
         let is_confirmed = zxid == Zxid::ZERO || tail.digest == Some((zxid.wire(), tree.digest()));

@@ -34,7 +34,7 @@ pub(super) fn record_corruption<T>(
 pub(super) fn describe(reasons: &[u8]) -> String {
     let reasons = String::from_utf8_lossy(reasons);
     let why = match reasons.trim() {
-        "" => "it was empty, or being replaced, when the server stopped",
+        "" => "the database was empty, or was being replaced, when the server stopped",
         reasons => reasons,
     };
     format!(

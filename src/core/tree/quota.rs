@@ -45,7 +45,7 @@ impl fmt::Display for ExceededLimit {
         let ExceededLimit { path, limit, max, usage } = self;
         write!(
             f,
-            "quota of {path}: a write was {result}. With it, the subtree has {usage} {unit}; {}={max}",
+            "quota of {path}: a write was {result}. Including that write, the subtree has {usage} {unit}; {}={max}",
             limit.key()
         )
     }

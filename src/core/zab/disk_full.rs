@@ -64,7 +64,9 @@ impl Zab {
         self.backoff.count += 1;
         self.backoff.until = Some(now + ticks * self.shared.cfg.tick_ms);
         out.push(Action::Note(
-            "this server's disk is full: it joins again when it has space, or when the others need it for a quorum".into(),
+            "this server's disk is full: the server will rejoin when space is available, or when the \
+             other servers need it for a quorum"
+                .into(),
         ));
     }
 

@@ -594,11 +594,15 @@ impl Election {
     pub(super) fn why_ignored(&self, members: &Members, n: &Notification) -> Option<&'static str> {
         // Without a trusted database we do not vote, but wait until the other voters have an established leader.
         if self.is_voter(members) && self.own_state.zxid < 0 {
-            Some("this server's own database is incomplete, so it waits until the others have a leader")
+            Some(
+                "this server's own database is incomplete, so it waits until the other servers have elected a leader",
+            )
         } else if n.zxid == -1 {
-            Some("it proposes no candidate, since its database is incomplete or it lets others go first")
+            Some(
+                "the sender proposes no candidate, because its database is incomplete or it is yielding to other candidates",
+            )
         } else if n.round < self.round && !self.is_of_other_round(members, n) {
-            Some("this server is in a later round")
+            Some("this server is in a later election round")
         } else if !self.may_lead(members, n.leader) {
             Some("according to this server's member list, that server cannot lead")
         } else {

@@ -124,7 +124,7 @@ impl Leader {
         let claimed = mutant!(voters.map(|l| l.accepted_epoch).max(), PromiseCountedTwice => None);
         let promised = claimed.map_or(own, |claimed| claimed.min(believed).max(own));
         let Some(epoch) = promised.successor() else {
-            return NextRole::looking("there is no later epoch: the last one is used up");
+            return NextRole::looking("no new epoch can start: the epoch number has reached its maximum");
         };
         self.learners.epoch = if quorum.decides_alone() {
             promises::epoch_alone(epoch, ctx.shared.cfg.me, quorum.voters().iter().copied())
@@ -417,7 +417,7 @@ impl Leader {
         }
         if self.should_end_epoch(ctx) {
             return NextRole::looking(
-                "the zxids of this epoch are nearly used up, and an election begins the next epoch",
+                "the zxids of this epoch are nearly used up, so an election is held to start the next epoch",
             );
         }
         self.check_disk_space(ctx)

@@ -333,7 +333,7 @@ impl Learner {
         };
         match self.on_ordinary_message(ctx, link, message) {
             NextRole::Same if next_leader != self.leader => NextRole::looking(format!(
-                "a reconfig ends the term of leader {}, which names server {next_leader} as the next one",
+                "a reconfig ends the term of leader {} and designates server {next_leader} as the next leader",
                 self.leader
             )),
             next => next,
@@ -356,7 +356,10 @@ impl Learner {
                 if ctx.shared.alone_in == Some(ctx.shared.durable.epoch()) =>
             {
                 ctx.shared.gap_in = Some(self.epoch);
-                self.rejoin_for_snapshot(ctx, "this server has logged its last txns as the only voter")
+                self.rejoin_for_snapshot(
+                    ctx,
+                    "this server logged its latest txns while it was the only voter",
+                )
             }
             (Phase::Promised, Message::Diff(_) | Message::Trunc(_)) if self.compare_txns(ctx.shared) => {
                 ctx.shared.gap_in = Some(self.epoch);

@@ -227,13 +227,21 @@ impl Learners {
     /// synchronized in the same way. The ensemble may need a follower, so only observers wait for others.
     fn must_come_back(&self, ctx: &Ctx<'_>, link: LinkId, gets_snap: bool) -> Option<&'static str> {
         if gets_snap && !self.is_established && self.keeps_log_behind_snap(ctx, link) {
-            return Some("its log is longer than the new leader's, which is not established yet");
+            return Some(
+                "the learner's log is longer than the new leader's log, and the new leader is not established yet",
+            );
         }
         let cfg = &ctx.shared.cfg;
         let (max, reason) = if gets_snap {
-            (cfg.syncs_max.snap, "other learners are being sent the tree (leader.maxConcurrentSnapSyncs)")
+            (
+                cfg.syncs_max.snap,
+                "too many other learners are receiving a snapshot (leader.maxConcurrentSnapSyncs)",
+            )
         } else {
-            (cfg.syncs_max.diff, "other learners are being sent txns (leader.maxConcurrentDiffSyncs)")
+            (
+                cfg.syncs_max.diff,
+                "too many other learners are receiving a DIFF (leader.maxConcurrentDiffSyncs)",
+            )
         };
         let is_under_way = |l: &&LearnerProgress| l.gets_snap == gets_snap && l.stage == Stage::Synchronizing;
         let is_observer = self.by_link.get(&link).is_some_and(|learner| learner.kind == Kind::Observer);

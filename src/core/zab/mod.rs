@@ -300,7 +300,12 @@ impl Zab {
             if let Some(answer) = self.leadership_message() {
                 out.push(Action::Send { link, message: answer });
             }
-            self.disconnect_learner(now, link, "it has only asked for the leader", out);
+            self.disconnect_learner(
+                now,
+                link,
+                "the peer connected only to ask which server is the leader",
+                out,
+            );
             return NextRole::Same;
         }
         let mut ctx = Ctx { now, shared: &mut self.shared, out };
@@ -871,7 +876,7 @@ impl Zab {
         let members = &self.shared.members;
         match self.role {
             Role::Looking if !members.is_elector(from) => {
-                Some("it is not a voter in this server's member list")
+                Some("that server is not a voter in this server's member list")
             }
             Role::Looking if n.state == PeerState::Looking => self.election.why_ignored(members, n),
             _ => None,

@@ -36,7 +36,9 @@ impl Zab {
         if is_alone != was_alone {
             members.decide_alone(is_alone.then_some(self.shared.cfg.me));
             let how = if is_alone { "without" } else { "only together with" };
-            out.push(Action::Note(format!("the oracle lets this server decide {how} the other voter")));
+            out.push(Action::Note(format!(
+                "the oracle lets this server form a quorum {how} the other voter"
+            )));
         }
     }
 }

@@ -46,7 +46,10 @@ pub(super) fn is_inquiry(message: &Message) -> bool {
 }
 
 fn close(link: LinkId, out: &mut Vec<Action>) {
-    out.push(Action::CloseLink { link, reason: "the connection was opened only to ask who leads".into() });
+    out.push(Action::CloseLink {
+        link,
+        reason: "the connection was opened only to ask which server is the leader".into(),
+    });
 }
 
 impl Zab {
@@ -146,7 +149,9 @@ impl Zab {
     fn replace_leader(&mut self, now: Millis, leader: Sid, out: &mut Vec<Action>) {
         self.shared.failover.on_leader_replaced(now);
         self.silent_leader = Some(leader);
-        let reason = format!("server {leader} did not answer in time to a majority (zkctl.leader.silenceMs)");
+        let reason = format!(
+            "server {leader} did not answer in time, according to a majority of the voters (zkctl.leader.silenceMs)"
+        );
         self.look(now, &reason, out);
     }
 

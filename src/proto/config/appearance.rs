@@ -57,10 +57,12 @@ fn read_lines(file: &str, lines: &[Line<'_>], as_it_looks: bool) -> Result<Readi
         let is_same = java.as_ref().is_ok_and(|java| Some(java) == seen.as_ref());
         let takes_seen = as_it_looks || key.starts_with("zkctl.") || (is_same_key && opens_file(&key));
         let effect = match (is_same, takes_seen, is_same_key) {
-            (false, true, true) if !as_it_looks => ", which Apache ZooKeeper takes for a part of the value",
-            (false, true, _) => "; zkctl reads the line as it looks, but Apache ZooKeeper does not",
-            (false, false, false) => ", so the line is ignored, as it is by Apache ZooKeeper",
-            _ => ", which is part of the value, as it is for Apache ZooKeeper",
+            (false, true, true) if !as_it_looks => ", which Apache ZooKeeper treats as part of the value",
+            (false, true, _) => {
+                "; zkctl reads the line as it appears in an editor, but Apache ZooKeeper does not"
+            }
+            (false, false, false) => ", so both zkctl and Apache ZooKeeper ignore the line",
+            _ => ", which both zkctl and Apache ZooKeeper treat as part of the value",
         };
         // Typographic punctuation in a path or password may be meant.
         let counts = |suspect: &Suspect| suspect.is_blank() || !(is_same_key && is_verbatim(&key));
@@ -129,7 +131,7 @@ fn is_verbatim(key: &str) -> bool {
 pub(super) fn trailing_comment(key: &str, value: &str) -> Option<(String, String)> {
     let at = value.find(['#', '!']).into_iter().chain(value.find(" //")).min()?;
     Some((
-        format!("`{value}` is not a value: a comment cannot follow one on its line"),
+        format!("`{value}` is not a valid value: a comment cannot follow a value on the same line"),
         format!("put the comment on a line of its own and write {key}={}", value[..at].trim()),
     ))
 }
@@ -146,21 +148,23 @@ fn remark(file: &str, line: &Line<'_>, entry: &Entry) -> Option<Problem> {
         |quote: &char| written.len() > 1 && written.starts_with(*quote) && written.ends_with(*quote);
     let (reason, fix) = if let Some(next) = swallowed_key(line) {
         (
-            format!("the line ends with a backslash, so the line of {next} is part of its value"),
+            format!(
+                "the line ends with a backslash, so the following line, which sets {next}, becomes part of this value"
+            ),
             "remove the backslash",
         )
     } else if let Some(mark) = ["#", "//"].into_iter().find(follows_blank).filter(|_| !is_membership_key(key))
     {
         (
-            format!("{shown} is taken as {what}, including `{mark}` and the text after it"),
+            format!("{shown} is read as {what}, including `{mark}` and the text after it"),
             "if this is a comment, put it on a line of its own",
         )
     } else if has_lost_backslash(written) {
         let reason = match is_hidden {
-            true => "a backslash in the value starts an escape".into(),
-            false => format!("is read as {shown}, since a backslash starts an escape"),
+            true => "a backslash in the value starts an escape sequence".into(),
+            false => format!("is read as {shown}, since a backslash starts an escape sequence"),
         };
-        (reason, "write a backslash twice, and paths with forward slashes")
+        (reason, "double each literal backslash, and use forward slashes in paths")
     } else if ['"', '\''].iter().any(is_quoted) {
         ("the quotes are part of the value".into(), "remove them")
     } else if names_file(key)
@@ -169,7 +173,10 @@ fn remark(file: &str, line: &Line<'_>, entry: &Entry) -> Option<Problem> {
         (format!("{shown} is taken literally: `~` and variables are not expanded"), "write the full path")
     } else if !written.is_ascii() && !key.starts_with("zkctl.") && !names_file(key) {
         let reason = "has a character outside ASCII, which Apache ZooKeeper reads as Latin-1";
-        (reason.into(), "write it as a \\uXXXX escape, so that both servers read the same")
+        (
+            reason.into(),
+            "write the character as a \\uXXXX escape, so that zkctl and Apache ZooKeeper read the same value",
+        )
     } else {
         return None;
     };

@@ -24,8 +24,8 @@ fn good(text: &str) -> (ServerConfig, String) {
 #[test]
 fn a_line_that_apache_loses_is_lost_with_a_warning() {
     let (config, warnings) = good(&format!("\u{feff}tickTime=2000\n{ALONE}"));
-    let expected = "zoo.cfg:1: tickTime: column 1 has a byte order mark (BOM), so the line is ignored, as it is by Apache \
-                    ZooKeeper; save the file as UTF-8 without BOM\n";
+    let expected = "zoo.cfg:1: tickTime: column 1 has a byte order mark (BOM), so both zkctl and Apache ZooKeeper \
+         ignore the line; save the file as UTF-8 without BOM\n";
     assert_eq!((config.tick_ms, warnings.as_str()), (3000, expected));
     for hidden in ["\u{3000}server.3", "\u{a0} server.3", "ser\u{200b}ver.3", "s\u{435}rver.3"] {
         let text = THREE.replace("server.3", hidden);
@@ -63,7 +63,7 @@ fn a_file_that_apache_refuses_is_read_as_it_looks() {
     ] {
         let (config, warnings) = good(&text);
         assert_eq!(config, clean, "{text:?}");
-        assert!(warnings.contains("as it looks, but Apache ZooKeeper does not"), "{warnings}");
+        assert!(warnings.contains("as it appears in an editor, but Apache ZooKeeper does not"), "{warnings}");
     }
     let (config, _) = good("\u{feff}dataDir=/a–b（1）\nclientPort=2181\nssl.keyStore.password=“x”\n");
     assert_eq!(
@@ -84,20 +84,20 @@ fn a_dynamic_file_is_read_as_it_looks() {
 fn values_that_are_not_what_they_seem_get_one_warning() {
     for (line, part) in [
         ("dataLogDir=D:\\zk\\txlog", "is read as `D:zk<tab>xlog`"),
-        ("dataLogDir=txlog\t# the fast disk", "is taken as a path, including `#` and the text after it"),
+        ("dataLogDir=txlog\t# the fast disk", "is read as a path, including `#` and the text after it"),
         ("dataLogDir=txlog // the fast disk", "including `//` and the text after it"),
         ("dataLogDir=\"/log\"", "the quotes are part of the value"),
         ("dataLogDir=~/log", "not expanded"),
         ("dataLogDir=${HOME}/log", "not expanded"),
-        ("dataLogDir=/log\\\ntickTime=2000", "the line of tickTime is part of its value"),
+        ("dataLogDir=/log\\\ntickTime=2000", "which sets tickTime, becomes part of this value"),
         (
             "dataLogDir=/log\u{200b}",
-            "column 16 has a zero-width character (U+200B), which is part of the value",
+            "column 16 has a zero-width character (U+200B), which both zkctl and Apache ZooKeeper treat as part of the value",
         ),
         ("dataLogDir=/log\u{a0}", "column 16 has a no-break space"),
         (
             "ssl.keyStore.password=tulip # old",
-            "the value is taken as one value, including `#` and the text after it",
+            "the value is read as one value, including `#` and the text after it",
         ),
         ("ssl.keyStore.password=tulip\\x", "a backslash in the value starts an escape"),
         ("superUser=jürgen", "reads as Latin-1"),
@@ -106,7 +106,7 @@ fn values_that_are_not_what_they_seem_get_one_warning() {
         ("leaderServes=false", "`false` has no effect: only `no` is recognized"),
         ("forceSync=No", "`No` has no effect: only `no` is recognized"),
         ("skipACL=true", "`true` has no effect: only `yes` is recognized"),
-        ("datadir.autocreate=yes", "`yes` counts as false"),
+        ("datadir.autocreate=yes", "`yes` is treated as false"),
         ("client.portUnification=yes", "the line has no effect"),
         ("clientPortAddress=", "means 127.0.0.1"),
     ] {
@@ -254,7 +254,10 @@ fn a_jaas_file_that_java_refuses_is_read_as_it_looks() {
     ] {
         let (found, warnings) = bob(text.as_bytes(), true);
         assert_eq!(found.as_deref(), Some("tulip"), "{text}");
-        assert!(warnings.contains(&format!("Apache ZooKeeper cannot use it: {cause}")), "{text}: {warnings}");
+        assert!(
+            warnings.contains(&format!("Apache ZooKeeper cannot use the file: {cause}")),
+            "{text}: {warnings}"
+        );
     }
     assert_eq!(bob(JAAS.replace("\"tulip\"", "4711").as_bytes(), false).0.as_deref(), Some("4711"));
 }

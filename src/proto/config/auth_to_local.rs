@@ -35,7 +35,8 @@ impl Rule {
             Some((count.parse().ok().filter(|_| !count.starts_with('+'))?, rest.split_once(']')?))
         };
         let (components, (format, mut rest)) = head().ok_or(
-            "is neither DEFAULT nor RULE:[n:format](regex)s/from/to/g, where the regex has no `)` and `from` has no `/`",
+            "is neither DEFAULT nor RULE:[n:format](regex)s/from/to/g; the regex must not contain `)`, \
+             and `from` must not contain `/`",
         )?;
         let (mut filter, mut substitution) = (None, None);
         if let Some((regex, after)) = rest.strip_prefix('(').and_then(|rest| rest.split_once(')')) {
@@ -93,7 +94,7 @@ impl NameMapping {
     /// Why the rules give none. The identity is then the whole principal.
     pub fn identity(&self, principal: &str) -> Result<String, String> {
         let Some(Principal { name, host, realm: Some(realm) }) = Principal::parse(principal) else {
-            return Err("it has neither the form name@REALM nor name/host@REALM".into());
+            return Err("the principal is not of the form name@REALM or name/host@REALM".into());
         };
         let parts: Vec<&str> = [realm, name].into_iter().chain(host).collect();
         for (number, rule) in (1..).zip(&self.rules) {

@@ -64,7 +64,10 @@ impl ExtraSettings {
             self.forbids_digest_md5 = s.value.eq_ignore_ascii_case("true");
         }
         if s.key == "zkctl.election.holdMs" {
-            self.election_hold_ms = s.number(0..=i32::MAX.into(), "milliseconds, or 0 to hold no clients");
+            self.election_hold_ms = s.number(
+                0..=i32::MAX.into(),
+                "milliseconds, or 0 to disconnect clients as soon as an election starts",
+            );
             return true;
         }
         // Its numbers are `ZkctlSettings::leader_silence_ms`.

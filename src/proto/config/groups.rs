@@ -36,7 +36,8 @@ impl Groups {
     /// Parses one `group.G` or `weight.N` entry.
     pub(super) fn read(&mut self, key: &str, value: &str) -> Result<(), String> {
         let id = |text: &str| text.trim_ascii().parse().map_err(|_| format!("`{text}` is not a number"));
-        let (kind, number) = key.split_once('.').ok_or("there is no number after it: group.1, weight.1")?;
+        let (kind, number) =
+            key.split_once('.').ok_or("the key must end with a number, as in group.1 or weight.1")?;
         let number = id(number)?;
         match kind {
             // Apache ZooKeeper also takes `groups.1` and `weights.1`.
@@ -63,12 +64,14 @@ impl Groups {
     pub(super) fn complete(&mut self, voters: impl Iterator<Item = Sid>) -> Result<(), String> {
         for sid in voters {
             if !self.group_of.contains_key(&sid) {
-                return Err(format!("server {sid} is in no group; with groups every voter must be in one"));
+                return Err(format!(
+                    "server {sid} is in no group; when groups are used, every voter must belong to a group"
+                ));
             }
             self.weights.entry(sid).or_insert(1);
         }
         match self.group_of.keys().find(|sid| !self.weights.contains_key(sid)) {
-            Some(sid) => Err(format!("server {sid} is in a group, and is not a voter")),
+            Some(sid) => Err(format!("server {sid} is in a group, but is not a voter")),
             None => Ok(()),
         }
     }

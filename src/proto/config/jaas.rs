@@ -111,8 +111,9 @@ impl Jaas {
                 (_, Err(error)) => (error.line, error.reason),
                 (_, Ok(_)) => (None, "Java does not find a section".into()),
             };
-            let reason =
-                format!("zkctl reads the file as it looks, but Apache ZooKeeper cannot use it: {cause}");
+            let reason = format!(
+                "zkctl reads the file as it appears in an editor, but Apache ZooKeeper cannot use the file: {cause}"
+            );
             jaas.refusal_by_java = Some(Problem { line, ..Problem::in_file(file, reason) });
             jaas.warnings.extend(jaas.refusal_by_java.clone());
         }
@@ -124,9 +125,8 @@ impl Jaas {
         let problem = |reason: &str| Problem::in_file(zoo_cfg, reason).key("java.security.auth.login.config");
         let path = expand(jaas_file, property).map_err(|why| problem(why).fix(PROPERTY_FIX))?;
         if ["http://", "https://", "jar:"].iter().any(|scheme| path.starts_with(scheme)) {
-            return Err(
-                problem("zkctl reads only local files").fix("copy the file to this host, and write its path")
-            );
+            return Err(problem("zkctl reads only local files")
+                .fix("copy the file to this host, and specify its local path"));
         }
         Ok(jaas_path(&path))
     }

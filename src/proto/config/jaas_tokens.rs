@@ -131,8 +131,8 @@ impl<'a> Tokens<'a> {
         (self.line, self.column) = position;
         self.warn_of_suspect(&start[..start.len() - self.rest.len()], Suspect::is_blank);
         if has_lost_backslash {
-            let problem = self.problem("a backslash in a value starts an escape, as in Java");
-            self.warnings.push(problem.fix("write it twice if it is part of the value"));
+            let problem = self.problem("a backslash in a value starts an escape sequence, as in Java");
+            self.warnings.push(problem.fix("double the backslash if it is meant literally"));
         }
         if !is_closed {
             let problem = self.problem("a quotation mark is not closed on its line").fix("close it");
@@ -180,8 +180,9 @@ impl<'a> Tokens<'a> {
             (None, None) => return,
         };
         let column = self.column + column - 1;
-        let reason =
-            format!("column {column} has {name}, which is part of the name or value, as it is for Java");
+        let reason = format!(
+            "column {column} has {name}, which both zkctl and Java treat as part of the name or value"
+        );
         self.warnings
             .push(self.problem(reason).fix("retype the line, and save the file as UTF-8 without BOM"));
     }

@@ -17,10 +17,10 @@ pub(super) fn expand(text: &str, property: Lookup<'_>) -> Result<String, &'stati
         match name {
             _ if is_literal => out.extend(["${", name, "}}"]),
             "/" => out.push('/'),
-            _ => out.push_str(&property(name).ok_or("has a ${property} that is not set")?),
+            _ => out.push_str(&property(name).ok_or("refers to a ${property} that is not set")?),
         }
         if out.len() > text.len() + GROWTH_MAX {
-            return Err("grows by more than 4 KiB through its ${properties}");
+            return Err("grows by more than 4 KiB when its ${properties} are expanded");
         }
         rest = after;
     }

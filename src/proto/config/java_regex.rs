@@ -120,7 +120,8 @@ impl Substitution {
         while let Some(groups) = next.and_then(|at| self.from.captures_at(text, at)) {
             let Some(found) = groups.get(0) else { break };
             out.push_str(&text[copied..found.start()]);
-            self.expand(&groups, &mut out).ok_or("has a replacement that names no group of its regex")?;
+            self.expand(&groups, &mut out)
+                .ok_or("has a replacement that refers to a nonexistent capture group")?;
             copied = found.end();
             let step =
                 if found.is_empty() { text[copied..].chars().next().map(char::len_utf8) } else { Some(0) };

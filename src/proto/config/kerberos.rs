@@ -173,7 +173,7 @@ pub(super) fn apply(properties: &mut BTreeMap<String, String>, s: &mut Setting<'
             if let Err(why) = Rule::parse_all(s.value) {
                 s.warn(
                     &why,
-                    Some("correct it, or a server that takes Kerberos clients will not start".into()),
+                    Some("correct the rule; otherwise the server will not start if it is configured to accept Kerberos clients".into()),
                 );
             }
         }

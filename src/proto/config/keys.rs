@@ -142,7 +142,7 @@ fn zkctl_key(z: &mut ZkctlSettings, s: &mut Setting<'_>) -> bool {
         "zkctl.clientOutputMb" => z.client_output_mb = s.number(1..=MB_MAX, "megabytes, at least 1"),
         "zkctl.fronts" => {
             let most = limits::FRONTS_MAX;
-            let expected = format!("a number from 0 to {most}, or remove the line for the automatic choice");
+            let expected = format!("a number from 0 to {most}, or remove the line to let zkctl choose");
             z.fronts = s.number(0..=most as i64, &expected);
         }
         key => {
@@ -261,7 +261,7 @@ fn storage_property(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
             c.force_sync = !s.is_exactly("no", ["yes", "true"]);
             if !c.force_sync {
                 s.warn(
-                    "an acknowledged write can be lost at a power cut",
+                    "an acknowledged write can be lost in a power failure",
                     Some("remove forceSync=no".into()),
                 );
             }
@@ -284,9 +284,9 @@ fn storage_property(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
             let on = s.bool_or(true);
             c.db_autocreate = Some(on);
             if on {
-                let why = "a server with an empty directory joins as if it had always been there, so a wiped \
-                           majority can forget acknowledged writes";
-                s.warn(why, Some("remove the line; a first start needs no setting".into()));
+                let why = "a server with an empty directory votes as if its database were complete, so acknowledged \
+                    writes can be lost if a majority of the servers are wiped";
+                s.warn(why, Some("remove the line; a new ensemble can start without this setting".into()));
             }
         }
         _ => return false,
@@ -310,10 +310,10 @@ fn property(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
         "leaderServes" => c.leader_serves = !s.is_exactly("no", ["yes", "true"]),
         "leader.maxConcurrentDiffSyncs" => s.int(&mut c.syncs_max.diff, FROM_1, "learners"),
         "leader.maxConcurrentSnapSyncs" => s.int(&mut c.syncs_max.snap, FROM_1, "learners"),
-        "tcpKeepAlive" | "clientTcpKeepAlive" => s.always_on("the system always probes idle connections"),
+        "tcpKeepAlive" | "clientTcpKeepAlive" => s.always_on("TCP keepalive is always enabled"),
         "digest.enabled" => s.always_on("digests are always computed and compared"),
         "closeSessionTxn.enabled" => {
-            s.always_on("a closed session's ephemerals are always listed, as servers from 3.6 on expect");
+            s.always_on("a closeSession txn always lists the session's ephemeral znodes, as ZooKeeper 3.6 and later expect");
         }
         "enforceQuota" => s.bool(&mut c.enforce_quota),
         "audit.enable" => s.bool(&mut c.audit),
@@ -391,7 +391,7 @@ impl Setting<'_> {
         let path = self.path();
         if std::path::Path::new(&path).ends_with("version-2") {
             let reason = "names a version-2 directory; the server ignores the files in it, and uses version-2/version-2";
-            self.warn(reason, Some("to use those files, name the directory above".into()));
+            self.warn(reason, Some("to use those files, specify the parent directory of version-2".into()));
         }
         path
     }
@@ -423,8 +423,10 @@ impl Setting<'_> {
             false => decimal,
         };
         if let Some(octal) = parsed.filter(|n| decimal.is_some_and(|decimal| decimal != *n)) {
-            let reason =
-                format!("`{}` is {octal}, since Java reads a number after a leading 0 as octal", self.value);
+            let reason = format!(
+                "`{}` is read as {octal}, since Java reads a number with a leading 0 as octal",
+                self.value
+            );
             self.warn_because(Cause::MisreadValue, &reason, Some("remove the leading zeros".into()));
         }
         let value = parsed.filter(|n| range.contains(n)).and_then(|n| T::try_from(n).ok());
@@ -516,7 +518,7 @@ impl Setting<'_> {
     pub(super) fn bool_or(&mut self, default: bool) -> bool {
         let parsed: Option<bool> = self.value.to_ascii_lowercase().parse().ok();
         if parsed.is_none() && self.is_property && default {
-            let reason = format!("`{}` counts as false, as in Apache ZooKeeper", self.value);
+            let reason = format!("`{}` is treated as false, as in Apache ZooKeeper", self.value);
             self.warn_because(Cause::MisreadValue, &reason, Some("write true or false".into()));
             return false;
         } else if parsed.is_none() {

@@ -74,7 +74,7 @@ fn dedup(problems: &mut Vec<Problem>) {
 fn compare(first: &ServerConfig, other: &ServerConfig, report: &mut LintReport) {
     let missing = |member: &Member, here: &ServerConfig, there: &ServerConfig| {
         let key = format!("server.{}", member.sid);
-        let reason = format!("is not listed here, but in {}", there.file);
+        let reason = format!("is missing from this file, but is listed in {}", there.file);
         Problem::in_file(&here.file, reason).key(&key).fix(format!("add {key}={member}"))
     };
     for member in &first.members.members {
@@ -84,7 +84,7 @@ fn compare(first: &ServerConfig, other: &ServerConfig, report: &mut LintReport) 
             Some(same) => report.errors.push(
                 Problem::in_file(&other.file, format!("is `{same}` here, but `{member}` in {}", first.file))
                     .key(&format!("server.{}", member.sid))
-                    .fix("every server must have the same list"),
+                    .fix("every server must have the same member list"),
             ),
         }
     }
@@ -106,7 +106,7 @@ fn compare(first: &ServerConfig, other: &ServerConfig, report: &mut LintReport) 
             report.warnings.push(
                 Problem::in_file(&other.file, format!("is {b} here, but {a} in {}", first.file))
                     .key(key)
-                    .fix("make it the same on every server"),
+                    .fix("use the same value on every server"),
             );
         }
     }

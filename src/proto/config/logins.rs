@@ -112,7 +112,7 @@ pub(super) fn apply(l: &mut Logins, s: &mut Setting<'_>) -> bool {
         "DigestAuthenticationProvider.digestAlg" => match DigestAlgorithm::named(s.value) {
             Some(algorithm) => l.digest_algorithm = algorithm,
             None => s.error(
-                &format!("`{}` is not an algorithm of Java", s.value),
+                &format!("`{}` is not an algorithm that Java supports", s.value),
                 Some("write SHA-256, or the algorithm that the other servers use".into()),
             ),
         },

@@ -134,8 +134,8 @@ pub(super) fn metrics_key(o: &mut Observation, s: &mut Setting<'_>) -> bool {
         "metricsProvider.httpsPort" => {
             o.has_https_port = true;
             let reason = "zkctl does not serve metrics over HTTPS, so this port stays closed";
-            let fix =
-                "set metricsProvider.httpPort and metricsProvider.httpHost=127.0.0.1 behind a TLS proxy";
+            let fix = "set metricsProvider.httpPort and metricsProvider.httpHost=127.0.0.1, and put a TLS proxy \
+                 in front of that port";
             s.warn_because(Cause::AbsentFeature, reason, Some(fix.into()));
         }
         "metricsProvider.exportJvmInfo" => s.bool(&mut o.has_process_metrics),

@@ -158,7 +158,7 @@ pub(super) fn java_trim(text: &str) -> &str {
 
 fn malformed(file: &str, line: usize, escape: String) -> Problem {
     Problem::in_file(file, format!("`{escape}` is not a valid \\u escape")).at(line).fix(
-        "four hexadecimal digits follow \\u; a literal backslash is written twice, and paths take forward slashes",
+        "\\u must be followed by four hexadecimal digits; double each literal backslash, and use forward slashes in paths",
     )
 }
 

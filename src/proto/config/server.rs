@@ -565,13 +565,13 @@ impl Draft {
         for key in source.lines.keys().filter(|key| members::is_membership_key(key)) {
             let problem =
                 source.place(key, "must be in the dynamic file, since dynamicConfigFile is set".into());
-            self.errors.push(problem.fix(format!("move it to {named}, or remove dynamicConfigFile")));
+            self.errors.push(problem.fix(format!("move the line to {named}, or remove dynamicConfigFile")));
         }
         let Some(dynamic) = dynamic else {
             self.error(
                 "dynamicConfigFile",
                 format!("`{named}` could not be read"),
-                "create it, or correct the path",
+                "create the file, or correct the path",
             );
             return source;
         };
@@ -586,7 +586,7 @@ impl Draft {
         source = ListSource { file: dynamic.file.into(), lines: reading.properties.lines() };
         self.warnings.extend(reading.warnings.into_iter().chain(reading.remarks));
         if source.lines.contains_key("version") {
-            let problem = source.place("version", "a dynamic file must not say its version".into());
+            let problem = source.place("version", "a dynamic file must not contain a version line".into());
             self.errors.push(problem.fix("remove the line; the version is the file name's suffix"));
         }
         self.config.members.version = members::version_of_file_name(dynamic.file);
@@ -607,7 +607,7 @@ impl Draft {
                 self.warn(
                     list,
                     &key,
-                    "ids outside 0 to 255 can collide in session ids",
+                    "ids outside 0 to 255 can cause session id collisions",
                     "use an id between 1 and 255",
                 );
             }
@@ -617,7 +617,7 @@ impl Draft {
         if !loopback.is_empty() && !others.is_empty() {
             for member in loopback {
                 let reason = format!(
-                    "`{}` is a loopback address, but other members are on other hosts: they can never reach it",
+                    "`{}` is a loopback address, but other members are on other hosts and cannot connect to that address",
                     member.address().host
                 );
                 let fix = "write the address that the other hosts use";
@@ -634,7 +634,7 @@ impl Draft {
             MyId::Unchecked => {}
             MyId::Missing if self.needs_my_id() => {
                 self.errors.push(Problem::in_file(&file, "is missing").fix(format!(
-                    "write this server's id there, one of {choice}: echo {} > {file}",
+                    "write this server's id (one of {choice}) into the file: echo {} > {file}",
                     ids.first().map_or("1", String::as_str)
                 )))
             }
@@ -653,7 +653,11 @@ impl Draft {
             let reason = format!(
                 "server id {sid} is above {sid_max}, so its session ids could not be distinguished from TTLs"
             );
-            self.error("extendedTypesEnabled", reason, "give the server a smaller id, or leave the line out");
+            self.error(
+                "extendedTypesEnabled",
+                reason,
+                "give the server a smaller id, or remove this setting",
+            );
         }
         let Some(sid) = self.config.my_sid else {
             self.config.role = self.config.peer_type.unwrap_or_default();
@@ -721,7 +725,11 @@ impl Draft {
         if let Some(own) = self.config.client.as_ref().filter(differs) {
             let own = format!("{}:{}", own.address.as_deref().unwrap_or("*"), own.port);
             let reason = format!("`{own}` here, but server.{} says `{listed}`", me.sid);
-            self.error("clientPort", reason, "make both the same, or keep one of them");
+            self.error(
+                "clientPort",
+                reason,
+                "use the same address and port in both settings, or specify them in only one place",
+            );
         }
         let address = (!any(&listed.host)).then(|| listed.host.clone());
         self.config.client = Some(ClientAddress { address, port: listed.port });
@@ -738,7 +746,11 @@ impl Draft {
             for (key, value) in [("initLimit", self.config.init_limit), ("syncLimit", self.config.sync_limit)]
             {
                 if value == 0 {
-                    self.error(key, "is not set, and an ensemble needs it", format!("add a line {key}=..."));
+                    self.error(
+                        key,
+                        "is not set, but is required for an ensemble",
+                        format!("add a line {key}=..."),
+                    );
                 }
             }
         }
@@ -782,10 +794,12 @@ impl Draft {
         let sync_ms = tick_ms * u64::from(self.config.sync_limit);
         if ms < least {
             let reason = format!("is shorter than three quarters of tickTime={tick_ms}");
-            self.error(KEY, reason, format!("set at least {least}, or a shorter tickTime"));
+            self.error(KEY, reason, format!("set it to at least {least}, or reduce tickTime"));
         } else if sync_ms > 0 && ms >= sync_ms {
-            let reason = format!("has no effect: syncLimit replaces a silent leader after {sync_ms} ms");
-            self.warnings.push(self.problem(KEY, reason, "set a lower value, or off"));
+            let reason = format!(
+                "has no effect: syncLimit already causes an unresponsive leader to be replaced after {sync_ms} ms"
+            );
+            self.warnings.push(self.problem(KEY, reason, "set a lower value, or set it to `off`"));
         }
     }
 
@@ -810,7 +824,7 @@ impl Draft {
             let fix = "add a line enforce.auth.schemes=digest";
             self.error("enforce.auth.enabled", "is true, but enforce.auth.schemes is not set", fix);
         } else if let Some(scheme) = c.logins.schemes.iter().find(|scheme| !is_usable(scheme)).cloned() {
-            let reason = format!("clients cannot authenticate themselves by `{scheme}` here");
+            let reason = format!("clients cannot authenticate with the scheme `{scheme}` on this server");
             let (key, fix) = match (c.logins.requires_sasl, scheme.as_str()) {
                 (true, _) => ("sessionRequireClientSASLAuth", SASL_FIX),
                 (false, "sasl") => ("enforce.auth.schemes", SASL_FIX),
@@ -836,7 +850,7 @@ impl Draft {
             );
         } else if enabled && self.config.logins.jaas_file.is_none() {
             let fix = "set java.security.auth.login.config to the file with sections QuorumServer and QuorumLearner";
-            self.error("quorum.auth.enableSasl", "is true, but there are no users", fix);
+            self.error("quorum.auth.enableSasl", "is true, but no JAAS file is configured", fix);
         }
     }
 
@@ -889,7 +903,7 @@ impl Draft {
             self.config.unused.join(", ")
         );
         let mut problem = Problem::in_file(&self.config.file, reason)
-            .fix("remove them, or leave them for an Apache server");
+            .fix("remove these settings, or keep them if Apache ZooKeeper will also use this file");
         problem.line = line;
         self.warnings.push(self.causes.record(Cause::OnlyForApache, problem));
     }
@@ -898,12 +912,17 @@ impl Draft {
         let Some(path) = &self.config.oracle_path else { return };
         let (reason, fix) = match voters {
             2 => (
-                "while one voter is gone, the other one accepts writes if this file begins with 1. If the files on both hosts begin with 1 \
-                 at the same time, writes are lost"
+                "while one voter is unreachable, the other voter accepts writes if this file begins with \
+                 1. If the files on both hosts begin with 1 at the same time, writes are lost"
                     .to_owned(),
-                "let one process write both files; it must remove the 1 on one host before it writes it on the other".to_owned(),
+                "let one process write both files; that process must remove the 1 from one file before \
+                 writing a 1 to the other file"
+                    .to_owned(),
             ),
-            n => (format!("an oracle is used only with exactly two voters, and there are {n}"), format!("remove the line and {path}")),
+            n => (
+                format!("an oracle is used only with exactly two voters, but this ensemble has {n}"),
+                format!("remove the line and {path}"),
+            ),
         };
         self.warnings.push(self.problem("oraclePath", reason, fix));
     }

@@ -95,7 +95,7 @@ impl Member {
         // Java's `String.split` drops empty parts at the end.
         let parts: Vec<&str> = text.trim_end_matches(';').split(';').collect();
         if parts.len() > 3 {
-            return refused(format!("`{text}` has more than two client parts behind `;`"), FORM);
+            return refused(format!("`{text}` has more than two client addresses after `;`"), FORM);
         }
         let mut addresses: Vec<PeerAddress> = Vec::new();
         let mut role = None;
@@ -236,7 +236,7 @@ fn peer_address(text: &str) -> Result<(PeerAddress, Option<Role>), Refused> {
     if quorum_port == election_port {
         return refused(
             format!("port {quorum_port} is both quorum and election port"),
-            "give the election its own port",
+            "use a different port for leader election",
         );
     }
     let role = match role.map(|word| (word, Role::parse(word))) {

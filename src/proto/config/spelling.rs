@@ -113,12 +113,15 @@ impl Finder<'_> {
             found.iter().find(|(evidence, other)| evidence.has_database && is_rival(other))
         {
             let reason = format!(
-                "both `{}` and `{}` hold a database, and this line can mean either, because Java reads the file as Latin-1",
+                "both `{}` and `{}` hold a database. This line could refer to either directory, because \
+                 Java reads the file as Latin-1",
                 best.display(),
                 other.display()
             );
             let [best, other] = [best, other].map(|path| escaped(&path.to_string_lossy()));
-            return Err(problem(reason).fix(format!("write {key}={best} or {key}={other}, or move one away")));
+            return Err(problem(reason).fix(format!(
+                "write {key}={best} or {key}={other}, or move one of the two directories away"
+            )));
         }
         let Some(best) = best.to_str() else {
             let reason = format!("`{}` exists, but its name is not UTF-8", best.display());

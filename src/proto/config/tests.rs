@@ -91,7 +91,7 @@ fn a_trailing_comment_is_refused_saying_so() {
     assert_eq!(
         errors,
         [
-            "zoo.cfg:10: autopurge.purgeInterval: `1 # hours` is not a value: a comment cannot follow one on its line; \
+            "zoo.cfg:10: autopurge.purgeInterval: `1 # hours` is not a valid value: a comment cannot follow a value on the same line; \
           put the comment on a line of its own and write autopurge.purgeInterval=1"
         ]
     );
@@ -128,8 +128,8 @@ fn a_server_twice_warns_naming_both_lines() {
 fn a_silence_of_the_leader_that_sync_limit_ends_first_warns() {
     let warnings = |ms: u32| good(&format!("{ARTICLE}zkctl.leader.silenceMs={ms}\n"), "1").1;
     assert_eq!(warnings(9999), [""; 0]);
-    let expected = "zoo.cfg:10: zkctl.leader.silenceMs: has no effect: syncLimit replaces a silent leader after 10000 ms; \
-                    set a lower value, or off";
+    let expected = "zoo.cfg:10: zkctl.leader.silenceMs: has no effect: syncLimit already causes an unresponsive leader to be replaced after 10000 ms; \
+                    set a lower value, or set it to `off`";
     assert_eq!(warnings(10_000), [expected]);
 }
 
@@ -148,8 +148,8 @@ fn the_hold_and_the_limit_for_silence_can_be_turned_off() {
 
 #[test]
 fn a_wrong_number_of_fronts_is_told_how_to_get_the_automatic_choice() {
-    let expected = "zoo.cfg:10: zkctl.fronts: `auto` is not valid; write a number from 0 to 64, or remove the line for the \
-                    automatic choice";
+    let expected = "zoo.cfg:10: zkctl.fronts: `auto` is not valid; write a number from 0 to 64, or remove the line to let \
+             zkctl choose";
     assert_eq!(bad(&format!("{ARTICLE}zkctl.fronts=auto\n"), "1"), [expected]);
     assert!(bad(&format!("{ARTICLE}zkctl.clientOutputMb=0\n"), "1")[0].contains("megabytes, at least 1"));
 }
@@ -189,7 +189,7 @@ fn myid_is_checked_against_the_members() {
     let missing = finish(ARTICLE, MyId::Missing).unwrap_err().to_string();
     assert_eq!(
         missing,
-        "/data/server/zk1/data/myid: is missing; write this server's id there, one of 1, 2, 3: \
+        "/data/server/zk1/data/myid: is missing; write this server's id (one of 1, 2, 3) into the file: \
          echo 1 > /data/server/zk1/data/myid"
     );
     assert!(bad(ARTICLE, "zk1")[0].contains("`zk1` is not an id"));
@@ -370,7 +370,7 @@ fn properties_are_read_as_java_decodes_them_and_switches_as_the_original_means_t
     assert!(errors[0].contains("enforce.auth.schemes is not set"), "{errors:?}");
     let errors =
         bad(&format!("{ARTICLE}enforce.auth.enabled=true\nenforce.auth.schemes=digest, sasl\n"), "1");
-    assert!(errors[0].contains("authenticate themselves by `sasl`"), "{errors:?}");
+    assert!(errors[0].contains("authenticate with the scheme `sasl`"), "{errors:?}");
     let errors = bad(&format!("{ARTICLE}extendedTypesEnabled=true\nserver.255=h:1:2\n"), "255");
     assert!(errors.iter().any(|e| e.contains("above 254")), "{errors:?}");
     let both = "extendedTypesEnabled=true\nemulate353TTLNodes=true\nserver.128=h:1:2\n";
@@ -459,7 +459,7 @@ fn what_is_not_supported_is_refused_with_a_way_out() {
         ("quorum.auth.enableSasl=true", "sections QuorumServer and QuorumLearner"),
         ("quorum.auth.learnerRequireSasl=true", "quorum.auth.enableSasl is not"),
         ("sessionRequireClientSASLAuth=true", "set authProvider.sasl="),
-        ("DigestAuthenticationProvider.digestAlg=RIPEMD160", "not an algorithm of Java"),
+        ("DigestAuthenticationProvider.digestAlg=RIPEMD160", "not an algorithm that Java supports"),
         ("electionAlg=1", "election algorithm 3"),
         ("peerType=arbiter", "write participant or observer"),
         ("server.4=a:1:2|b:1:2", "multiAddress.enabled"),
@@ -542,7 +542,7 @@ fn files_of_one_ensemble_are_compared() {
     let errors: Vec<String> = report.errors.iter().map(Problem::to_string).collect();
     for begin in [
         "2.cfg: server.2: is `192.168.10.127:2282:2183:participant` here",
-        "3.cfg: server.1: is not listed here, but in 1.cfg; add server.1=",
+        "3.cfg: server.1: is missing from this file, but is listed in 1.cfg; add server.1=",
     ] {
         assert!(errors.iter().any(|e| e.starts_with(begin)), "{begin} in {errors:#?}");
     }

@@ -170,7 +170,7 @@ impl Tls {
             "portUnification" => s.bool(&mut self.servers_may_choose),
             "client.portUnification" => s.bool(&mut self.client_port_accepts),
             "client.certReload" | "sslQuorumReloadCertFiles" => {
-                s.always_on("certificates are always read again when their files change");
+                s.always_on("certificates are always reloaded when their files change");
             }
             "X509AuthenticationProvider.superUser" => self.super_user = Some(s.value.into()),
             "zkctl.ssl.crlFiles" => self.clients.crl_files = paths(s),
@@ -179,7 +179,7 @@ impl Tls {
                 let allows = s.bool_or(false);
                 (self.clients.allows_weak, self.servers.allows_weak) = (allows, allows);
                 if allows {
-                    let fix = "replace such certificates, and remove the line";
+                    let fix = "replace any weak certificates, and remove the line";
                     s.warn("SHA-1 signatures and RSA keys of 1024 bits can be forged", Some(fix.into()));
                 }
             }
@@ -220,7 +220,7 @@ impl TlsSettings {
         let stores = [("keyStore", &self.key_store, true), ("trustStore", &self.trust_store, trusts)];
         stores.into_iter().filter(|(.., needed)| *needed).find_map(|(name, store, _)| {
             let (setting, why) = match (store.location.as_str(), store.kind()) {
-                ("", _) => ("location", "TLS is on, and needs this file"),
+                ("", _) => ("location", "is required when TLS is enabled"),
                 (_, None) => ("type", "the name of the file does not end with .pem, .p12 or .jks"),
                 _ => return None,
             };
@@ -257,7 +257,7 @@ impl TlsSettings {
                 }
             }
             "context.supplier.class" if !s.value.is_empty() => {
-                s.error("zkctl runs no Java classes", Some("name a key store and a trust store".into()));
+                s.error("zkctl runs no Java classes", Some("configure a key store and a trust store".into()));
             }
             _ => {
                 let (store, name) = match name.split_once('.') {

@@ -217,7 +217,7 @@ fn servers(variables: &Variables, lines: &mut Lines) -> Result<(), String> {
         if address.contains('=') || address.matches(':').count() < 2 {
             return Err(format!(
                 "ZOO_SERVERS: `{entry}` is not valid; write HOST:2888:3888 or HOST:2888:3888::ID, or set \
-                 ZKCTL_DIALECT=official for that image's syntax"
+                 ZKCTL_DIALECT=official to use the syntax of the official image"
             ));
         }
         if ids.contains(&id) {

@@ -158,8 +158,8 @@ fn named(name: &str, mut all: Vec<Candidate<'_>>, files: &dyn Files) -> Result<C
         all.iter().find_map(|one| Some((one, one.database.as_ref()?))).filter(|_| is_empty)
     {
         return Err(format!(
-            "ZKCTL_DIALECT={} would begin an empty database in {}, although {} holds one; set ZKCTL_DIALECT={} to open the \
-             existing database unchanged, or unmount its volume",
+            "ZKCTL_DIALECT={} would create an empty database in {}, although {} already holds a database; \
+             set ZKCTL_DIALECT={} to open the existing database unchanged, or unmount its volume",
             chosen.name(),
             chosen.reading.data_dir().display(),
             database.dir.display(),
@@ -181,7 +181,7 @@ fn check_left_behind(
     let mut others = Dialect::ALL.into_iter().filter(|dialect| Some(*dialect) != exempt);
     match others.find_map(|dialect| files.database(dialect.data_dir(&none).as_ref())) {
         Some(Database { dir, .. }) if files.database(data).is_none() => Err(format!(
-            "{} holds a database, but the server would begin an empty one in {}; set dataDir to the \
+            "{} holds a database, but the server would create an empty database in {}; set dataDir to the \
              directory with the database, or unmount that volume",
             dir.display(),
             data.display()
@@ -198,7 +198,7 @@ fn check_joining(chosen: &Candidate<'_>, others: &[Candidate<'_>], files: &dyn F
         files.database(reading.data_dir()).filter(|database| database.is_standalone && reading.is_ensemble());
     let Some(Database { dir, .. }) = database else { return Ok(()) };
     let start = format!(
-        "{} holds the database of a standalone server, which an ensemble could replace",
+        "{} holds the database of a standalone server, and joining an ensemble could overwrite that database",
         dir.display()
     );
     let earlier = others
@@ -207,14 +207,15 @@ fn check_joining(chosen: &Candidate<'_>, others: &[Candidate<'_>], files: &dyn F
         .filter(|one| one.earlier_rank() > chosen.earlier_rank());
     if let Some(earlier) = earlier.filter(|one| one.reading.config.is_ok() && !one.reading.is_ensemble()) {
         return Err(format!(
-            "{start}; set ZKCTL_DIALECT={} to open it unchanged, or unmount its volume",
+            "{start}; set ZKCTL_DIALECT={} to open the database unchanged, or unmount its volume",
             earlier.name()
         ));
     }
     match (reading.stored_id, reading.wanted_id()) {
         (Some(stored), Some(wanted)) if stored != wanted => Err(format!(
-            "{start}: its myid is {stored}, and {} is {wanted}. Open it unchanged with the settings that made it, or unmount its \
-             volume. To grow an ensemble from it, write {wanted} into myid",
+            "{start}: its myid is {stored}, and {} is {wanted}. Open the database unchanged by using the \
+             settings that it was created with, or unmount its volume. To grow an ensemble from this \
+             database, write {wanted} into myid",
             reading.dialect.id_variable()
         )),
         _ => Ok(()),
@@ -243,14 +244,15 @@ fn refusal(all: &[Candidate<'_>]) -> String {
     let able = able.map(Candidate::name);
     match (&best.database, able) {
         (Some(Database { dir, .. }), Some(able)) => format!(
-            "{} holds a database. {objections}. Set ZKCTL_DIALECT={able} to open it unchanged, without these settings; to begin anew \
-             with them, unmount its volume",
+            "{} holds a database. {objections}. Set ZKCTL_DIALECT={able} to open the database unchanged, \
+             without these settings. To apply the settings to a new, empty database, unmount the \
+             existing database's volume",
             dir.display()
         ),
         (Some(Database { dir, .. }), None) => format!("{} holds a database. {objections}", dir.display()),
         (None, Some(able)) => format!(
-            "no dialect can start with all settings. {objections}. Correct or remove them, or set ZKCTL_DIALECT={able} to start \
-             without them"
+            "no image dialect accepts all of the given settings. {objections}. Correct or remove these \
+             settings, or set ZKCTL_DIALECT={able} to start without them"
         ),
         (None, None) => format!("no dialect can start. {objections}"),
     }

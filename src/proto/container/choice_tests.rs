@@ -240,7 +240,7 @@ fn members_and_protections_take_effect_or_the_refusal_names_them() {
                     "{about}"
                 );
             }
-            Err(why) if why.contains("would begin an empty one") => {
+            Err(why) if why.contains("would create an empty database") => {
                 assert!(!before.databases.is_empty(), "{about}")
             }
             Err(why) if why.starts_with("both ") => assert!(before.databases.len() > 1, "{about}: {why}"),
@@ -312,7 +312,7 @@ const EDGES: &[(&str, &str, &str)] = &[
     (
         CONFLUENT_3,
         "/data!standalone|ZKCTL_DIALECT=confluent",
-        "although /data holds one; set ZKCTL_DIALECT=official",
+        "although /data already holds a database; set ZKCTL_DIALECT=official",
     ),
     (CONFLUENT_3, "/var/lib/zookeeper/data!standalone|/var/lib/zookeeper/data/myid<1", "its myid is 1, and"),
     (
@@ -347,7 +347,7 @@ const EDGES: &[(&str, &str, &str)] = &[
     (
         "",
         "ZOO_DATA_DIR=/new|/data!standalone",
-        "/data holds a database, but the server would begin an empty one in /new",
+        "/data holds a database, but the server would create an empty database in /new",
     ),
     ("", "ZOO_DATA_DIR=/new|/data!standalone|ZKCTL_DIALECT=official", "official by"),
     ("", "ZOO_SERVER_ID=1", "no authentication is configured"),

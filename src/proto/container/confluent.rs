@@ -103,7 +103,8 @@ pub(super) fn translate(variables: &Variables, lines: &mut Lines) -> Result<(), 
     }
     lines.set("dataLogDir", "/var/lib/zookeeper/log");
     if variables.get("ZOOKEEPER_SERVERS").is_some() {
-        let missing = "ZOOKEEPER_SERVERS needs ZOOKEEPER_SERVER_ID: set it to this server's position in the list, from 1";
+        let missing = "ZOOKEEPER_SERVERS needs ZOOKEEPER_SERVER_ID: set ZOOKEEPER_SERVER_ID to this server's position \
+            in the list, counting from 1";
         variables.get("ZOOKEEPER_SERVER_ID").ok_or(missing)?;
         lines.set("initLimit", "10");
         lines.set("syncLimit", "5");

@@ -65,7 +65,10 @@ impl Mounts {
         let place = match (self.storage_of(dir), parent) {
             (Storage::Named, _) => return None,
             (Storage::Anonymous, Some((point, _))) => {
-                format!("on an anonymous volume, which hides that part of the volume at {}", point.display())
+                format!(
+                    "on an anonymous volume that is mounted over part of the named volume at {}",
+                    point.display()
+                )
             }
             (Storage::Anonymous, None) => "on an anonymous volume".into(),
             (Storage::Temporary, _) => "on a temporary volume".into(),
@@ -73,8 +76,8 @@ impl Mounts {
         };
         let dir = dir.display();
         Some(format!(
-            "{setting} {dir} is {place}, so its data is lost when the container is removed, as by `compose down`; \
-             copy the data to a named volume, and mount that at {dir}"
+            "{setting} {dir} is {place}, so its data is lost when the container is removed (for example \
+             by `compose down`); copy the data to a named volume, and mount that volume at {dir}"
         ))
     }
 }

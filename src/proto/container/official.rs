@@ -52,7 +52,7 @@ pub(super) fn translate(variables: &Variables, lines: &mut Lines) -> Result<(), 
         let (key, value) = entry.split_once('=').ok_or_else(|| {
             format!(
                 "ZOO_SERVERS: `{entry}` is not a server line; write server.ID=HOST:2888:3888;2181, or set \
-                 ZKCTL_DIALECT=bitnami for that image's syntax"
+                 ZKCTL_DIALECT=bitnami to use the syntax of the Bitnami image"
             )
         })?;
         lines.set(key, value);

@@ -232,7 +232,7 @@ fn data_outside_a_named_volume_gets_a_warning() {
     assert_eq!(mounts.warning("dataDir", Path::new("/data/sub")), None);
     for (dir, says) in [
         ("/datalog", "on an anonymous volume, so"),
-        ("/var/lib/zookeeper/data", "hides that part of the volume at /var/lib/zookeeper,"),
+        ("/var/lib/zookeeper/data", "is mounted over part of the named volume at /var/lib/zookeeper,"),
         ("/dev/shm/d", "on a temporary volume"),
         ("/database", "on no volume"),
     ] {

@@ -48,7 +48,9 @@ fn in_flag(word: &str, reading: &Reading) -> Option<Typo> {
     let (prefix, rest) = name.split_once('.')?;
     let key = if prefix == "java" { name } else { nearest(prefix, ["zookeeper"]).map(|_| rest)? };
     let fix = match prefix {
-        _ if word.starts_with(QUOTES) => format!("a quote before -D{name} hides the flag; remove the quotes"),
+        _ if word.starts_with(QUOTES) => {
+            format!("-D{name} is not recognized as a flag because a quote precedes it; remove the quotes")
+        }
         "java" | "zookeeper" => return in_setting(key, value, reading),
         _ => format!("the property {name} is unknown; write zookeeper.{key}"),
     };
@@ -84,8 +86,8 @@ fn in_variable(name: &str, value: &str, reading: &Reading) -> Option<Typo> {
         Some(near).filter(|(edits, meant)| is_ours && *edits <= EDITS_MAX && !OF_CLIENTS.contains(meant))?;
     let set = reading.variables.get(meant).or(reading.settings.get(meant).map(String::as_str));
     let fix = match GATES.contains(&meant) {
-        true => format!("no image has this variable; set {meant} in the configuration"),
-        false => format!("no image has this variable; write {meant}"),
+        true => format!("no supported ZooKeeper image reads this variable; set {meant} in the configuration"),
+        false => format!("no supported ZooKeeper image reads this variable; rename it to {meant}"),
     };
     Some((protection(meant).filter(|_| set != Some(value))?, fix))
 }

@@ -19,7 +19,7 @@ pub enum Error {
         value: i64,
     },
     /// The input continues after the record, by this many bytes.
-    #[error("{0} bytes left over behind the record")]
+    #[error("{0} bytes left over after the record")]
     Trailing(usize),
 }
 

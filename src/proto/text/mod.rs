@@ -139,7 +139,7 @@ impl Text {
         match (lines.next(), lines.next()) {
             (None, _) => Ok(""),
             (Some(_), Some((_, number))) => {
-                Err(invalid(&format!("must be one line, but line {number} has text too")))
+                Err(invalid(&format!("must be one line, but line {number} also contains text")))
             }
             (Some((line, _)), None) if line.chars().any(|c| raw_byte(c).is_some()) => {
                 Err(invalid("is neither UTF-8 nor UTF-16; save it as UTF-8"))

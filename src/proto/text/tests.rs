@@ -46,7 +46,7 @@ fn a_secret_is_its_only_line() {
     assert_eq!(decoded(b" tulip \n").one_line().unwrap(), " tulip ");
     assert_eq!(decoded(b"\n").one_line().unwrap(), "");
     let refusal = |bytes: &[u8]| decoded(bytes).one_line().unwrap_err().to_string();
-    assert_eq!(refusal(b"tulip\n\nrose"), "must be one line, but line 3 has text too");
+    assert_eq!(refusal(b"tulip\n\nrose"), "must be one line, but line 3 also contains text");
     assert_eq!(refusal(b"tulip\xe9"), "is neither UTF-8 nor UTF-16; save it as UTF-8");
 }
 

@@ -42,9 +42,9 @@ impl AuditLog {
             let (file, writer) = logging::open_file(dir, NAME)?;
             let _ = FILE.set(file);
             guard = Some(writer);
-            tracing::info!("audit.enable: writes of clients are recorded in {}", dir.join(NAME).display());
+            tracing::info!("audit.enable: client writes are recorded in {}", dir.join(NAME).display());
         } else {
-            tracing::info!("audit.enable: writes of clients are recorded in this log");
+            tracing::info!("audit.enable: client writes are recorded in this log");
         }
         Ok(Some(AuditLog { server_user, serves: AtomicBool::new(false), _writer: guard }))
     }
@@ -86,6 +86,6 @@ pub(crate) fn write(lines: &[AuditLine]) {
     let _ = file.write_all(text.as_bytes());
     let lost = file.error_counter().dropped_lines();
     if LOST.swap(lost, Ordering::Relaxed) < lost {
-        logging::warn("lines of the audit log are lost: its disk is too slow");
+        logging::warn("audit log lines are being dropped because the disk is too slow");
     }
 }

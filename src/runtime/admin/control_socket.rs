@@ -57,7 +57,7 @@ impl ControlSocket {
             && let Err(e) = bind(dir).and_then(|listener| listen(listener, handler))
         {
             logging::warn(&format!(
-                "this server takes no admin commands, such as `zkctl lead`: {} cannot be opened: {e}",
+                "this server cannot accept admin commands, such as `zkctl lead`: {} cannot be opened: {e}",
                 dir.join(SOCKET).display()
             ));
         }
@@ -156,7 +156,7 @@ fn serve(mut stream: UnixStream, handler: &Handler) -> io::Result<()> {
     if ![rustix::process::Uid::ROOT, rustix::process::geteuid()]
         .contains(&rustix::net::sockopt::socket_peercred(&stream)?.uid)
     {
-        let why = "only root and the user of this server may use its control socket";
+        let why = "only root and the user that runs this server may use the control socket";
         return stream.write_all(answer(&Err(why.into())).as_bytes());
     }
     stream.set_read_timeout(Some(LINE_WAIT))?;

@@ -165,7 +165,7 @@ impl<W: Copy> Streams<W> {
         (stream.queued, stream.waits_to_write) = (false, false);
         let interest = Interest::READABLE | Interest::WRITABLE;
         if let Err(e) = self.poll.registry().register(&mut stream.tcp, Token(token), interest) {
-            logging::warn(&format!("a new connection is lost: its socket cannot be watched: {e}"));
+            logging::warn(&format!("a new connection was dropped: its socket cannot be polled: {e}"));
             return None;
         }
         self.all.insert(token, (owner, stream));

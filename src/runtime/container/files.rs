@@ -50,8 +50,9 @@ fn denial(file: &Path) -> Option<String> {
     let uid = rustix::process::geteuid().as_raw();
     (rustix::fs::access(file, rustix::fs::Access::READ_OK) == Err(rustix::io::Errno::ACCESS)).then(|| {
         format!(
-            "the server runs as uid {uid}, even if the container starts as root, and that user may not read it; run `chown {uid}` \
-             on the mounted file and let that user enter its directory"
+            "the server runs as uid {uid} even if the container starts as root, and that user cannot read \
+             the file; run `chown {uid}` on the mounted file, and give that user execute permission on \
+             the file's directory"
         )
     })
 }

@@ -34,8 +34,8 @@ pub fn claim(run_dir: &Path) -> Result<(), String> {
     })?;
     fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive).map_err(|_| {
         format!(
-            "another server uses {shown}, in this container or in one that shares the directory; stop it, or give each \
-             server its own ZKCTL_RUN_DIR"
+            "another server uses {shown}, in this container or in a container that shares the directory; \
+             stop that server, or give each server its own ZKCTL_RUN_DIR"
         )
     })?;
     HELD.get_or_init(|| file);

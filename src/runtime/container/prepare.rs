@@ -55,8 +55,12 @@ pub fn configure(replaces: bool) -> Result<Vec<(&'static str, String)>, String> 
             // The command may not need the file, and the start has another place for it.
             let _ = write();
         } else if replaces {
-            write()
-                .map_err(|e| format!("cannot replace {}: {e}; do not mount it", start.zoo_cfg.display()))?;
+            write().map_err(|e| {
+                format!(
+                    "cannot replace {}: {e}; do not mount this file into the container",
+                    start.zoo_cfg.display()
+                )
+            })?;
         }
     }
     // The command may be written for the official image, and the other variables left over. By editing this file it says so.
@@ -155,8 +159,8 @@ fn user_for(dialect: Dialect) -> Result<Option<(u32, u32)>, String> {
     let (uid, gid) = dialect.user();
     if mask.is_some_and(|mask| mask & NEEDED != NEEDED) {
         return Err(format!(
-            "the server stays root, and cannot write files of uid {uid}: the container lacks the capabilities to change its \
-             user. Start it with `user: \"{uid}:{gid}\"`"
+            "the container lacks the capabilities to switch users, so the server stays root and cannot \
+             write files owned by uid {uid}. Start the container with `user: \"{uid}:{gid}\"`"
         ));
     }
     Ok(Some((uid, gid)))
@@ -193,7 +197,7 @@ fn write_config(
     write(usual).or_else(|_| {
         if usual.exists() {
             warn(&format!(
-                "{} is not read: as in Confluent's image, the variables replace it",
+                "{} is not read: as in Confluent's image, the configuration is generated from environment variables instead",
                 usual.display()
             ));
         }
@@ -257,8 +261,8 @@ fn check_storage(data: &Path, log: &Path, mounts: &Mounts) {
         return;
     }
     warn(&format!(
-        "{} holds a snapshot, but {} holds no transaction log: any write after that snapshot is missing. If the log is \
-         on another volume, stop the server and mount that one",
+        "{} holds a snapshot, but {} holds no transaction log: any write after that snapshot is missing. \
+         If the log is on another volume, stop the server and mount that volume",
         data.display(),
         log.display()
     ));

@@ -103,7 +103,7 @@ impl Database {
         };
         if begins_later {
             return Err(format!(
-                "the backup begins later, with zxid {first}; choose a later point, or an earlier backup"
+                "the backup begins at zxid {first}, after the requested point; choose a later point, or an earlier backup"
             ));
         }
         let mut recover = |has_ttls: bool| {
@@ -128,7 +128,9 @@ impl Database {
             && zxid > last
             && !is_cut
         {
-            return Err(format!("the backup ends earlier, with zxid {last}; use a later backup"));
+            return Err(format!(
+                "the backup ends at zxid {last}, before the requested point; use a later backup"
+            ));
         }
         let digest = match logged.digest.filter(|_| reaches) {
             None => Digest::Absent,
@@ -315,8 +317,8 @@ mod tests {
             let then = at(Until::Zxid(last)).unwrap();
             assert_eq!((then.last_zxid, then.digest), (last, Digest::Same));
         }
-        assert!(at(Until::Zxid(Zxid(0x2_0000_0009))).unwrap_err().contains("ends earlier"));
-        assert!(at(Until::Time(0)).unwrap_err().contains("begins later"));
+        assert!(at(Until::Zxid(Zxid(0x2_0000_0009))).unwrap_err().contains("before the requested point"));
+        assert!(at(Until::Time(0)).unwrap_err().contains("after the requested point"));
         assert_eq!(at(Until::Time(i64::MAX)).unwrap(), all);
     }
 

@@ -50,7 +50,7 @@ pub(crate) fn check(config: &ServerConfig) -> Result<Directories> {
         }
         if outermost.symlink_metadata().is_ok() {
             return refuse(format!(
-                "cannot make {dir}: {name} is not a directory, or a link to one; check the path"
+                "cannot make {dir}: {name} is neither a directory nor a link to a directory; check the path"
             ));
         }
     }
@@ -60,8 +60,9 @@ pub(crate) fn check(config: &ServerConfig) -> Result<Directories> {
         {
             if let Some(name) = first_with_prefix(dir, prefix) {
                 let advice = if first_with_prefix(other, prefix).is_some() {
-                    "both hold such files, which may be of two different histories. Back up both directories, \
-                     and keep only the files of the history that you want"
+                    "both directories contain files of this kind, which may come from two different \
+                     histories. Back up both directories, and keep only the files of the history that you \
+                     want"
                 } else {
                     "move the file, or set dataDir and dataLogDir back to their previous values"
                 };
@@ -122,8 +123,8 @@ pub(crate) fn lock(dirs: &Directories) -> Result<Vec<File>> {
             }
             Err(e) if file_system::is_unsupported(&e) => {
                 warning = Some(format!(
-                    "cannot lock {}: {e}. The server goes on, as Apache ZooKeeper does, but nothing keeps a second \
-                     server from writing to the same directory",
+                    "cannot lock {}: {e}. The server keeps running, as Apache ZooKeeper does, but nothing \
+                     keeps a second server from writing to the same directory",
                     path.display()
                 ));
             }

@@ -180,8 +180,8 @@ fn space_of(dir: &Path) -> Option<Space> {
     };
     WARNED.call_once(|| {
         logging::warn(&format!(
-            "cannot measure the free space of {}: {why}. The server does not notice that its disk fills up, and exits \
-             when it is full",
+            "cannot measure the free space of {}: {why}. The server cannot detect low disk space, and \
+             will exit if the disk becomes full",
             dir.display()
         ));
     });

@@ -45,12 +45,14 @@ impl MemberFiles {
             }
             let is_first = std::mem::replace(&mut *written, list.version) == 0;
             if let Err(e) = files.record.members(files.me, &list) {
-                logging::warn(&format!("`zkctl status` shows the old members: {e}"));
+                logging::warn(&format!(
+                    "cannot record the new member list, so `zkctl status` shows the old members: {e}"
+                ));
             }
             if to_config && let Err(e) = files.write(&list, is_first) {
                 logging::warn(&format!(
-                    "{} still names the old members: {e}. This server uses the new members; an Apache \
-                     server in its place would not",
+                    "{} still names the old members: {e}. This server uses the new members, but Apache \
+                     ZooKeeper would use the old members if it were started with this file",
                     files.zoo_cfg.display()
                 ));
             }

@@ -123,7 +123,7 @@ mod tests {
         for (snapshot, log, expected) in [
             (&malformed[..], &log, "a string is not UTF-8"),
             (&twice, &log, "znode /n0001 occurs twice"),
-            (&snapshot[..snapshot.len() - 9000], &log, "the file ends within the tree"),
+            (&snapshot[..snapshot.len() - 9000], &log, "the file ends before the data tree is complete"),
             (&snapshot, &flipped, "has checksum"),
             (&snapshot, &undecodable, "the record ends 6 bytes too early"),
         ] {

@@ -16,7 +16,7 @@ const TAILS_KEPT: usize = 3;
 /// Fails, so that nothing is deleted, only if a whole database cannot be copied.
 pub(super) fn keep(disk: &mut FsDisk, copy: &SafetyCopy) -> Result<(), DiskError> {
     let SafetyCopy { kept, last, txns, .. } = *copy;
-    let who = if copy.was_alone { ", which it wrote as the only voter" } else { "" };
+    let who = if copy.was_alone { ", written while this server was the only voter" } else { "" };
     let what = match last > kept {
         true => format!("this server's {txns} transactions after {kept}, up to {last}{who}"),
         false => format!("this server's last transactions, up to {last}{who}"),
@@ -30,23 +30,24 @@ pub(super) fn keep(disk: &mut FsDisk, copy: &SafetyCopy) -> Result<(), DiskError
         write(disk, copy).inspect_err(|_| drop(fs::remove_dir_all(disk.dir(Dir::Data).join(UNFINISHED))));
     match (written, copy.is_database) {
         (Ok(dir), true) => tracing::error!(
-            "{lacks} {what}. Clients may have seen them acknowledged. The leader's history replaces them; the database \
-                 as it was is kept in {}. See \"Writes that a leader lacks\" in docs/operating/disaster-recovery.md",
+            "{lacks} {what}. These transactions may have been acknowledged to clients. The leader's \
+             history replaces them; the previous database is kept in {}. See \"Writes that a leader \
+             lacks\" in docs/operating/disaster-recovery.md",
             dir.display()
         ),
         (Ok(dir), false) => tracing::info!("the leader lacks {what}; a copy is in {}", dir.display()),
         (Err(why), false) => {
-            logging::warn(&format!("the leader lacks {what}, and they cannot be copied: {why}"))
+            logging::warn(&format!("the leader lacks {what}, and these transactions cannot be copied: {why}"))
         }
         (Err(why), true) => {
             return Err(DiskError::Io {
                 what: format!(
-                    "{lacks} {what}, and they cannot be copied to {}",
+                    "{lacks} {what}, and these transactions cannot be copied to {}",
                     disk.dir(Dir::Data).display()
                 ),
                 why: format!(
-                    "{why}. Nothing was deleted. Make room there, or move version-2 out of dataDir and dataLogDir, and start \
-                     the server again"
+                    "{why}. Nothing was deleted. Free up space in dataDir, or move version-2 out of \
+                     dataDir and dataLogDir, and start the server again"
                 ),
             });
         }
@@ -61,7 +62,9 @@ fn write(disk: &mut FsDisk, copy: &SafetyCopy) -> io::Result<PathBuf> {
     let _ = fs::remove_dir_all(&unfinished);
     let bytes: u64 = copy.files.iter().flat_map(|file| &file.parts).map(|part| part.end - part.start).sum();
     if let Some(free) = disk.spaces().map(|spaces| spaces.data.free).filter(|free| *free < bytes) {
-        return Err(io::Error::other(format!("the copy takes {bytes} bytes, and {free} are free")));
+        return Err(io::Error::other(format!(
+            "the copy needs {bytes} bytes, but only {free} bytes are free"
+        )));
     }
     file_system::create_dirs(&unfinished)?;
     for file in &copy.files {

@@ -87,7 +87,7 @@ impl Acceptor {
         let mut listener = TcpListener::from_std(socket);
         match ctx.streams.registry().register(&mut listener, token, Interest::READABLE) {
             Ok(()) => self.listeners.push((token, address, listener)),
-            Err(e) => logging::warn(&format!("a port stays closed: its socket cannot be watched: {e}")),
+            Err(e) => logging::warn(&format!("a port stays closed: its socket cannot be polled: {e}")),
         }
     }
 

@@ -375,7 +375,7 @@ impl HotLoop {
     /// Takes connections back whose handshake has ended, and closes those whose certificate has been revoked.
     fn on_handshakes(&mut self) {
         if self.encryption.has_failed() {
-            self.ctx.exit(exit_code::ERROR, "a thread for TLS terminated unexpectedly");
+            self.ctx.exit(exit_code::ERROR, "a TLS thread terminated unexpectedly");
         }
         while let Some(ended) = self.encryption.take() {
             match ended {
@@ -474,7 +474,7 @@ impl HotLoop {
         if let Some(kerberos) = &self.kerberos
             && !self.ctx.server.take_gss_actions().into_iter().all(|action| kerberos.execute(action))
         {
-            self.ctx.exit(exit_code::ERROR, "a thread for Kerberos terminated unexpectedly");
+            self.ctx.exit(exit_code::ERROR, "a Kerberos thread terminated unexpectedly");
         }
         self.ctx.actions_done(actions)
     }

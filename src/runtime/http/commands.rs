@@ -410,7 +410,7 @@ impl Site for AdminServer {
                     "use `zkctl words` or `zkctl snapshot`",
                     "use the four-letter word, or `zkctl backup`",
                 );
-                fields!["error" => format!("{name} changes the server, and the admin server does not authenticate its callers: {fix}")]
+                fields!["error" => format!("{name} modifies the server's state, and the admin server does not authenticate its callers: {fix}")]
             }
             None => fields!["error" => format!("Unknown command: {name}")],
         };

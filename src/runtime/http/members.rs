@@ -172,5 +172,5 @@ fn judge(seen: &EnsembleView, nodes: &[Row]) -> (Health, String) {
     if seen.missing.is_some() {
         return (Health::Healthy, format!("healthy: {me} leads, and all voters follow it"));
     }
-    (Health::Unknown, format!("serving: {me} serves{leads}; it cannot ask the others"))
+    (Health::Unknown, format!("serving: {me} serves{leads}; this server cannot query the other servers"))
 }

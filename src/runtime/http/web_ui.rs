@@ -263,12 +263,16 @@ impl WebUi {
             Some((node.is_some(), node.filter(|_| is_open).map(|node| look(server, &rules, node))))
         })?;
         match found {
-            None => Err(Refusal::For("503 Service Unavailable", "This server does not serve now".into())),
+            None => Err(Refusal::For(
+                "503 Service Unavailable",
+                "This server is not currently serving requests".into(),
+            )),
             Some((false, _)) => Err(Refusal::For("404 Not Found", format!("{path} does not exist"))),
             Some((true, None)) => Err(Refusal::For(
                 "403 Forbidden",
                 format!(
-                    "The ACL does not permit this for {path}. In `zkctl ui` you can authenticate as a user that it names."
+                    "The ACL of {path} does not permit anonymous reads. In `zkctl ui` you can \
+                     authenticate as a user listed in the ACL."
                 ),
             )),
             Some((true, Some(seen))) => Ok(seen),

@@ -169,7 +169,7 @@ impl IoThreads {
             let name = format!("front-{}", index + 1);
             let thread = thread::Builder::new().name(name).spawn(move || {
                 if let Err(e) = front.run() {
-                    front.fail(format!("the sockets of clients cannot be watched: {e}"));
+                    front.fail(format!("client sockets cannot be polled: {e}"));
                 }
             })?;
             all.push(Handle {
@@ -306,8 +306,8 @@ impl IoThreads {
             front.missed_checks = if front.orders.is_neglected() { front.missed_checks + 1 } else { 0 };
             if front.missed_checks >= HANGS_AFTER_CHECKS {
                 return Err(format!(
-                    "thread front-{number} has not served its clients for {HANGS_AFTER_CHECKS} s. Start the server again; with \
-                     zkctl.fronts=0 it has no such threads"
+                    "thread front-{number} has not served its clients for {HANGS_AFTER_CHECKS} s. Restart \
+                     the server. To run without these I/O threads, set zkctl.fronts=0"
                 ));
             }
         }

@@ -13,8 +13,9 @@ use zkctl_proto::config::{KerberosLogin, KerberosSettings, Principal, Problem, S
 const REPLAY_CACHE: &str = "kerberos.rcache";
 
 /// Java and the library both skip a first section that follows a byte order mark.
-const NO_DEFAULT_REALM: &str = "krb5.conf gives no default realm, so the rule DEFAULT of security.auth_to_local matches no principal; \
-    set default_realm under [libdefaults], with no byte order mark before the `[`";
+const NO_DEFAULT_REALM: &str = "krb5.conf defines no default realm, so the rule DEFAULT of security.auth_to_local matches no principal; \
+    set default_realm under [libdefaults], and make sure that no byte order mark precedes that section \
+    header";
 
 /// The name of a section, and its `Krb5LoginModule`.
 type Section<'a> = Option<(&'a str, &'a KerberosLogin)>;
@@ -75,7 +76,9 @@ impl KerberosSetup {
                     _ if written.contains("_HOST") => {
                         Some("write the host's name: _HOST is not replaced in a JAAS file")
                     }
-                    None => Some("this is the default keytab; name another with keyTab=\"PATH\""),
+                    None => {
+                        Some("the default keytab was used; specify a different keytab with keyTab=\"PATH\"")
+                    }
                     Some(_) => None,
                 };
                 return Err(refuse(Problem { fix: fix.map(Into::into), ..in_section(name, &error) }));

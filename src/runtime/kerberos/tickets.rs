@@ -199,10 +199,10 @@ impl Tickets {
                 let left = self.initiator.as_ref().and_then(|initiator| initiator.remaining(&target));
                 let effect = left
                     .map_or("this server cannot connect to that peer until it has a ticket".into(), |left| {
-                        format!("the present ticket is valid for {} s", left.as_secs())
+                        format!("the current ticket is valid for another {} s", left.as_secs())
                     });
                 logging::warn(&format!(
-                    "cannot get a Kerberos ticket for {shown}: {error}; {effect}, and it keeps trying"
+                    "cannot get a Kerberos ticket for {shown}: {error}; {effect}. The server keeps trying"
                 ));
             }
         }

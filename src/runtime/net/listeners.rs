@@ -121,7 +121,8 @@ impl ListenAddresses {
         let secure = match &me.secure_client {
             Some(place) if !self.has_client_keys => {
                 tracing::warn!(
-                    "the TLS port {place} of the member list stays closed until this server is restarted with ssl.keyStore.location and ssl.trustStore.location"
+                    "the TLS port {place} in the member list stays closed until this server is restarted \
+                     with ssl.keyStore.location and ssl.trustStore.location set"
                 );
                 Vec::new()
             }
@@ -177,7 +178,8 @@ fn bound_socket(address: SocketAddr, is_one_of_several: bool) -> io::Result<Owne
         #[cfg(target_os = "linux")]
         Err(rustix::io::Errno::ADDRNOTAVAIL) if is_one_of_several => {
             crate::logging::warn(&format!(
-                "{address} is not an address of this machine now; the other addresses are used until it becomes available"
+                "{address} is not currently assigned to this machine; the server uses its other addresses \
+                 until this address becomes available"
             ));
             match address {
                 SocketAddr::V4(_) => sockopt::set_ip_freebind(&fd, true)?,

@@ -157,7 +157,7 @@ impl Ports {
                 return Err(obstacle);
             }
             logging::warn(&format!(
-                "{}; its other addresses are used until that changes",
+                "{}; the server uses its other election addresses until this address becomes available",
                 obstacle.failure.message
             ));
         }
@@ -182,7 +182,7 @@ fn is_of_name(place: &ListenAddress, error: &io::Error) -> bool {
 fn cannot_bind(what: &str, place: &ListenAddress, code: u8, error: &io::Error) -> ServeFailure {
     let hint = match error.kind() {
         ErrorKind::AddrInUse => " (another process has it)",
-        ErrorKind::AddrNotAvailable => " (the address is not this machine's)",
+        ErrorKind::AddrNotAvailable => " (the address does not belong to this machine)",
         ErrorKind::PermissionDenied => " (ports below 1024 need root or CAP_NET_BIND_SERVICE)",
         _ => "",
     };
@@ -199,8 +199,9 @@ fn replace_foreign(places: &mut ListenAddresses) {
         {
             let anywhere = place.anywhere();
             logging::warn(&format!(
-                "a reconfig has given this server the address {place}, which is not this machine's; it listens at {anywhere}. \
-                 Correct the address by another reconfig"
+                "a reconfig has given this server the address {place}, which does not belong to this \
+                 machine; the server listens on {anywhere} instead. Correct the address with another \
+                 reconfig"
             ));
             *place = anywhere;
         }
@@ -218,11 +219,13 @@ mod tests {
         let taken = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let port = taken.local_addr().unwrap().port();
         // 192.0.2.1 is reserved for documentation.
-        for (address, hint) in [("127.0.0.1", "another process"), ("192.0.2.1", "not this machine's")] {
+        for (address, hint) in
+            [("127.0.0.1", "another process"), ("192.0.2.1", "does not belong to this machine")]
+        {
             let mut config = config("", "1");
             config.client = Some(ClientAddress { address: Some(address.into()), port });
             let refused = listen_all(&config).unwrap_err().message;
-            for other in ["another process", "not this machine's"] {
+            for other in ["another process", "does not belong to this machine"] {
                 assert_eq!(refused.contains(other), other == hint, "{refused}");
             }
         }

@@ -203,9 +203,10 @@ fn usable(present: &[ListenAddress], wanted: &[ListenAddress], is_new: bool) -> 
 fn warn_unusable(what: &str, place: &ListenAddress, error: &io::Error, is_new: bool) {
     if is_new {
         logging::warn(&format!(
-            "a reconfig has given this server the {what} port {place}, and it cannot be bound: {error}. \
-             This server keeps listening on its old port, which the other servers no longer use. Free \
-             the new port (the server retries every {} s), or correct the address by another reconfig",
+            "a reconfig has given this server the {what} port {place}, but that port cannot be bound: \
+             {error}. This server keeps listening on its old port, which the other servers no longer use. \
+             Free the new port (the server retries every {} s), or correct the address with another \
+             reconfig",
             RETRY.as_secs()
         ));
     }

@@ -46,16 +46,19 @@ impl Credentials {
     pub(super) fn likely_refusal(&self) -> &'static str {
         match (&self.keys, &self.sasl) {
             (None, None) => {
-                "it may require TLS (pass --peer-ca and --peer-cert) or SASL (pass --peer-jaas), and its log says why"
+                "the server may require TLS (pass --peer-ca and --peer-cert) or SASL (pass --peer-jaas); \
+                 check that server's log for the reason"
             }
             (Some(_), None) => {
-                "it may require SASL (pass --peer-jaas) or a certificate for this machine's IP address, and its log says why"
+                "the server may require SASL (pass --peer-jaas) or a certificate for this machine's IP \
+                 address; check that server's log for the reason"
             }
             (None, Some(_)) => {
-                "it may require TLS between servers (pass --peer-ca and --peer-cert), and its log says why"
+                "the server may require TLS between servers (pass --peer-ca and --peer-cert); check that \
+                 server's log for the reason"
             }
             (Some(_), Some(_)) => {
-                "it may require a certificate for this machine's IP address, and its log says why"
+                "the server may require a certificate for this machine's IP address; check that server's log for the reason"
             }
         }
     }
@@ -86,7 +89,7 @@ pub(super) struct Link {
 
 fn connect(place: &HostPort) -> Result<GuardedLink, String> {
     let addresses = (place.host.as_str(), place.port).to_socket_addrs();
-    let mut why = "its name cannot be resolved on this machine";
+    let mut why = "the host name cannot be resolved on this machine";
     for address in addresses.into_iter().flatten() {
         why = match TcpStream::connect_timeout(&address, CONNECT) {
             Ok(tcp) => {
@@ -94,9 +97,11 @@ fn connect(place: &HostPort) -> Result<GuardedLink, String> {
                     .map_err(|e| format!("the watchdog process cannot be started: {e}"));
             }
             Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
-                "it refuses connections, as a follower does"
+                "the server refuses connections on its quorum port, which is normal for a follower"
             }
-            Err(_) => "it cannot be reached; a firewall may keep this machine from the quorum port",
+            Err(_) => {
+                "the server cannot be reached; a firewall may be blocking this machine's access to the quorum port"
+            }
         };
     }
     Err(why.into())
@@ -130,7 +135,10 @@ impl Link {
         let Some(keys) = &credentials.keys else { return Ok(link) };
         let failed = |error: io::Error| match error.kind() {
             ErrorKind::InvalidData => format!("the TLS handshake has failed: {}", explain(error)),
-            _ => format!("the TLS handshake has failed: {}; is sslQuorum=true there?", explain(error)),
+            _ => format!(
+                "the TLS handshake has failed: {}; is sslQuorum=true set on that server?",
+                explain(error)
+            ),
         };
         let mut tls = keys.dial(&place.host).map_err(failed)?;
         while tls.is_handshaking() {
@@ -170,16 +178,17 @@ impl Link {
         let challenge = self.exchange(Vec::new())?.token;
         let nonce = format!("{:x}", super::random()?);
         let (answer, proof) = respond(SERVERS, (user, password), &nonce, &challenge)
-            .ok_or("its SASL challenge cannot be understood")?;
+            .ok_or("the server's SASL challenge cannot be parsed")?;
         if self.exchange(answer)?.token != proof {
-            return Err("it does not prove that it knows the password".into());
+            return Err("the server did not prove that it knows the password".into());
         }
         Ok(())
     }
 
     /// Sends a SASL token, and waits for the answer.
     fn exchange(&mut self, token: Vec<u8>) -> Result<PeerLoginPacket, String> {
-        const NO_SASL: &str = "it does not answer SASL; is quorum.auth.enableSasl=true there?";
+        const NO_SASL: &str =
+            "the server does not answer SASL; is quorum.auth.enableSasl=true set on that server?";
         let (mut request, mut answer, mut buffer) = (Vec::new(), Vec::new(), [0; 4096]);
         PeerLoginPacket { progress: Progress::GoesOn, token }.encode(&mut request);
         self.send(&request)?;
@@ -190,8 +199,10 @@ impl Link {
             }
             match PeerLoginPacket::decode(&answer) {
                 Ok(Some((packet, _))) if packet.progress == Progress::Failed => {
-                    return Err("it has refused the SASL credentials: the password must be in its section QuorumServer, and a \
-                                Kerberos principal must name a member's host".into());
+                    return Err("the server has refused the SASL credentials: the password must be in the \
+                        QuorumServer section of that server's JAAS file, and a Kerberos principal must name \
+                        a member's host"
+                        .into());
                 }
                 Ok(Some((packet, _))) => return Ok(packet),
                 Err(Error::Short(_)) => {}
@@ -218,7 +229,7 @@ impl Link {
         match read {
             Ok(0) => Err(CLOSED.into()),
             Ok(_) if !self.has_received && buffer.starts_with(&TLS_ALERT) => {
-                Err("it requires TLS between servers; pass --peer-ca and --peer-cert".into())
+                Err("that server requires TLS between servers; pass --peer-ca and --peer-cert".into())
             }
             Ok(length) => {
                 self.has_received = true;
@@ -226,7 +237,8 @@ impl Link {
             }
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => Ok(&[]),
             Err(error) if !self.has_received && error.kind() == ErrorKind::InvalidData => Err(format!(
-                "{}; the certificate needs a CA that the servers trust, and this machine's IP address among its names",
+                "{}; the certificate must be signed by a CA that the servers trust, and must list this \
+                 machine's IP address as a subject alternative name",
                 explain(error)
             )),
             Err(error) => Err(explain(error)),

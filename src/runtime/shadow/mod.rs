@@ -84,7 +84,7 @@ pub struct Runner<'a> {
 }
 
 fn random() -> Result<u64, String> {
-    getrandom::u64().map_err(|e| format!("the kernel gives no random bytes: {e}"))
+    getrandom::u64().map_err(|e| format!("cannot get random bytes from the kernel: {e}"))
 }
 
 impl<'a> Runner<'a> {
@@ -180,7 +180,7 @@ impl<'a> Runner<'a> {
             let (received, now) = (link.receive(&mut buffer), self.now());
             if link.guard.was_stalled() {
                 let why = format!(
-                    "the shadow made no progress for {} s, so the watchdog has reset it",
+                    "the shadow made no progress for {} s, so the watchdog has reset its connection to the leader",
                     STALL.as_secs()
                 );
                 return Err(LinkEnd::Retry(why));

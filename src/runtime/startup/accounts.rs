@@ -18,7 +18,8 @@ type Result<T> = std::result::Result<T, ServeFailure>;
 /// Unpredictable bytes.
 fn secret() -> Result<[u8; 32]> {
     let mut secret = [0; 32];
-    getrandom::fill(&mut secret).map_err(|e| fail(format!("the kernel gives no random bytes: {e}")))?;
+    getrandom::fill(&mut secret)
+        .map_err(|e| fail(format!("cannot get random bytes from the kernel: {e}")))?;
     Ok(secret)
 }
 
@@ -85,7 +86,9 @@ fn check_digest_md5(config: &ServerConfig, file: &str) -> Result<()> {
         return Err(refuse(problem.key("fips-mode").fix("remove the line, or use Kerberos")));
     }
     if fs::metadata(file).is_ok_and(|meta| meta.mode() & 0o004 != 0) {
-        logging::warn(&format!("every user of this host can read the passwords in {file}; chmod 640 it"));
+        logging::warn(&format!(
+            "every user of this host can read the passwords in {file}; run `chmod 640` on the file"
+        ));
     }
     Ok(())
 }
@@ -109,7 +112,8 @@ fn of_clients(config: &ServerConfig, file: &str, jaas: &Jaas) -> Result<Option<A
     let (name, is_required) = section_for_clients(config);
     let Some(section) = section(jaas, name)? else {
         let reason = format!("there is no section {name}, so no client could authenticate");
-        let problem = Problem::in_file(file, reason).fix("add it, or name another one by sasl.serverconfig");
+        let problem = Problem::in_file(file, reason)
+            .fix("add the section, or set sasl.serverconfig to the name of an existing section");
         if is_required {
             return Err(refuse(problem));
         }
@@ -125,14 +129,15 @@ fn of_clients(config: &ServerConfig, file: &str, jaas: &Jaas) -> Result<Option<A
     }
     if !logins.sasl_acls {
         logging::warn(
-            "clients can authenticate by SASL, but no ACL can name them; set \
+            "clients can authenticate by SASL, but ACLs cannot refer to SASL identities; set \
              authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
         );
     }
     if section.kerberos().is_some() && !config.kerberos().allows_digest {
         if !users.is_empty() {
-            let reason =
-                format!("section {name} uses Kerberos, so its users with passwords cannot authenticate");
+            let reason = format!(
+                "section {name} uses Kerberos, so the password-based users in that section cannot authenticate"
+            );
             logging::warn(
                 &Problem::in_file(file, reason)
                     .fix("set zkctl.kerberos.allowDigest=true to accept both Kerberos and passwords")
@@ -141,7 +146,7 @@ fn of_clients(config: &ServerConfig, file: &str, jaas: &Jaas) -> Result<Option<A
         }
         return Ok(None);
     }
-    tracing::info!("clients can authenticate by SASL; {file} has {} users for them", users.len());
+    tracing::info!("clients can authenticate by SASL; {file} defines {} users", users.len());
     Ok(Some(Accounts { service: CLIENTS, users, secret: secret()? }))
 }
 

@@ -60,7 +60,8 @@ pub(super) fn find_config(options: &ServeOptions) -> Result<PathBuf> {
         return Ok(found.clone());
     }
     let beside = beside.map_or_else(String::new, |b| format!(" and no {}", b.display()));
-    let message = format!("there is no {}{beside}; name a zoo.cfg: zkctl serve PATH", here.display());
+    let message =
+        format!("there is no {}{beside}; pass the path of a zoo.cfg: zkctl serve PATH", here.display());
     Err(refuse(message))
 }
 
@@ -103,7 +104,9 @@ pub(super) fn load(path: &Path, options: &ServeOptions) -> Result<ServerConfig> 
     let (config, _) = finished.map_err(refuse)?;
     check_revocation_flag(&config, &text_of(bytes), &options.defines)?;
     if let Some(ms) = config.zkctl.leader_silence_ms {
-        tracing::info!("zkctl.leader.silenceMs={ms}: a zkctl leader that is silent for longer is replaced");
+        tracing::info!(
+            "zkctl.leader.silenceMs={ms}: a zkctl leader is replaced if it is unresponsive for longer than this limit"
+        );
     }
     Ok(config)
 }
@@ -119,7 +122,7 @@ fn check_revocation_flag(config: &ServerConfig, zoo_cfg: &str, defines: &[(Strin
         let key = format!("{}crl", purpose.prefix());
         if lines.get(&key).is_none() && !defines.iter().any(|(name, _)| name.ends_with(&key)) {
             let problem =
-                Problem::in_file("-D", "has no effect on zkctl, which would admit revoked certificates")
+                Problem::in_file("-D", "has no effect on zkctl, so revoked certificates would be accepted")
                     .key(FLAG);
             return Err(refuse(problem.fix(format!("set {key}=true and zkctl.{key}Files, or {key}=false"))));
         }
@@ -253,8 +256,8 @@ pub(super) fn passwords(config: &ServerConfig) -> Result<Passwords> {
         let mode = fs::metadata(file).map_err(|e| refuse(&e.to_string()))?.mode();
         if mode & 0o077 != 0 {
             return Err(refuse(
-                "other users can read or write it; chmod 600 it, and make a new key if another user may \
-                 have accessed it",
+                "other users can read or write this file; run `chmod 600` on the file, and generate a new \
+                 key if another user may have accessed the current key",
             ));
         }
         let bytes = File::open(file).and_then(|file| Kind::Secret.read_bytes(file));

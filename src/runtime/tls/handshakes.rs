@@ -335,7 +335,7 @@ impl<T> Handshake<T> {
 
     fn dial(&self, hosts: &[String]) -> Result<Connection, HandshakeFailure> {
         let name = hosts.first().and_then(|host| ServerName::try_from(host.clone()).ok());
-        let name = name.ok_or("its address cannot be a name in TLS")?;
+        let name = name.ok_or("the peer's address is not a valid TLS server name")?;
         let connection = ClientConnection::new(self.task.keys.secrets().dial, name);
         Ok(connection?.into())
     }
@@ -350,7 +350,7 @@ impl<T> Handshake<T> {
             // Neither DNS nor the holder of an address may decide who is a member.
             HandshakeRole::Accept { hosts: Some(hosts), .. } => {
                 check_names(certificate, hosts).map_err(|why| {
-                    why + zkctl_proto::container::advice(". `zkctl add` lets another server join", "")
+                    why + zkctl_proto::container::advice(". To let a new server join, run `zkctl add`", "")
                 })
             }
             HandshakeRole::Dial { hosts } if self.task.keys.settings.checks_names => {
@@ -365,7 +365,7 @@ impl<T> Handshake<T> {
 fn first_byte(tcp: &TcpStream) -> Result<Option<u8>, HandshakeFailure> {
     let mut first = [0];
     match tcp.peek(&mut first) {
-        Ok(0) => Err("the other side has closed it".into()),
+        Ok(0) => Err("the other side has closed the connection".into()),
         Ok(_) => Ok(Some(first[0])),
         Err(e) if e.kind() == ErrorKind::WouldBlock => Ok(None),
         Err(e) => Err(e.into()),
@@ -386,7 +386,7 @@ fn exchange(connection: &mut Connection, tcp: &mut TcpStream) -> Result<bool, Ha
             return Ok(true);
         }
         match connection.read_tls(tcp) {
-            Ok(0) => return Err("the other side has closed it during the handshake".into()),
+            Ok(0) => return Err("the other side has closed the connection during the handshake".into()),
             Ok(_) => {}
             Err(e) if e.kind() == ErrorKind::WouldBlock => return Ok(false),
             Err(e) => return Err(e.into()),

@@ -38,7 +38,7 @@ fn now() -> u64 {
 fn check_time(valid: Option<&Range<u64>>, now: u64) -> Result<(), String> {
     let Some(valid) = valid.filter(|valid| !valid.contains(&now)) else { return Ok(()) };
     let [from, until, now] = [valid.start, valid.end, now].map(rfc3339);
-    Err(format!("the new one is valid from {from} to {until}, and by this host's clock it is {now}"))
+    Err(format!("the new certificate is valid from {from} to {until}, but this host's clock reads {now}"))
 }
 
 fn note_end(of: &'static str, secrets: &Secrets) {
@@ -154,7 +154,10 @@ impl Keys {
                 loaded.reloads += 1;
             }
             Err(e) => {
-                logging::warn(&format!("the certificates for {} stay as they were: {e}", self.of));
+                logging::warn(&format!(
+                    "the certificates for {} could not be reloaded, so the previous certificates stay in use: {e}",
+                    self.of
+                ));
                 loaded.problem = Some(e);
             }
         }
@@ -201,7 +204,7 @@ mod tests {
         assert_eq!(check_time(None, 0), Ok(()));
         assert_eq!(check_time(Some(&valid), 1_800_000_000), Ok(()));
         let early = check_time(Some(&valid), 1_795_366_860).unwrap_err();
-        assert!(early.contains("by this host's clock it is 2026-11-22T"), "{early}");
+        assert!(early.contains("this host's clock reads 2026-11-22T"), "{early}");
         assert!(check_time(Some(&valid), valid.end).is_err());
     }
 }

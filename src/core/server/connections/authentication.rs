@@ -22,8 +22,10 @@ impl Client {
         let mut proven =
             ctx.settings.rules.add_auth(&mut self.identities, self.ip, packet.scheme, packet.auth);
         if proven == Err(ErrorCode::BADARGUMENTS) {
-            return self
-                .refuse(ctx, "Unexpected ensemble name: it looks for another ensemble (ensembleAuthName)");
+            return self.refuse(
+                ctx,
+                "Unexpected ensemble name: the client asked for a different ensemble (ensembleAuthName)",
+            );
         }
         self.encode_identities();
         let has_too_many = self.identities_wire.len() > limits::IDENTITIES_BYTES_MAX;
@@ -47,7 +49,7 @@ impl Client {
         ctx.log(Level::Warn, "addauth", || {
             format!("Authentication failed for scheme: {scheme}. Closing the connection of {self}: {cause}")
         });
-        AfterFrame::Close("the server does not accept its addauth request")
+        AfterFrame::Close("the server does not accept the client's addauth request")
     }
 
     /// Handles one step of DIGEST-MD5. On a server without SASL users the answer is empty, and nothing changes.

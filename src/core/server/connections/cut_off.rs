@@ -23,8 +23,9 @@ impl Connections {
         ctx.log(Level::Warn, "output", || {
             let bytes = why.bytes + self.streaming.bytes_left(conn);
             let read = why.path.as_deref().or(client.long_read.path());
-            let read = read
-                .map_or(String::new(), |path| format!("; its last long answer was for {}", shown_path(path)));
+            let read = read.map_or(String::new(), |path| {
+                format!("; its last large response was for {}", shown_path(path))
+            });
             let watch = self.example_watch(conn);
             format!("Closing the connection of {client}: {} ({bytes} bytes unsent){read}{watch}", why.cause)
         });
@@ -61,7 +62,8 @@ impl Connections {
         let Some(client) = self.clients.get(&conn) else { return };
         ctx.log(Level::Warn, "watches", || {
             format!(
-                "Closing the connection of {client}: memory is nearly exhausted, and its watches take the most, {} KB{}",
+                "Closing the connection of {client}: memory is nearly exhausted, and this client's \
+                 watches use the most memory ({} KB){}",
                 bytes >> 10,
                 self.example_watch(conn)
             )

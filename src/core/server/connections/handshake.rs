@@ -61,7 +61,9 @@ fn admit(ctx: &mut Ctx<'_>, request: &ConnectRequest<'_>) -> Result<SessionScope
         ));
     }
     if ctx.replica.is_read_only() && request.read_only != Some(true) {
-        return Err(SessionRefusal::Other("there is no quorum, and it is a not-read-only client"));
+        return Err(SessionRefusal::Other(
+            "there is no quorum, and the client does not accept a read-only server (not-read-only client)",
+        ));
     }
     if mutant!(request.last_zxid_seen > ctx.last_zxid(), AheadClientAccepted => false) {
         // Single system image: the client would see a state that is older than what it has seen already.
@@ -72,12 +74,12 @@ fn admit(ctx: &mut Ctx<'_>, request: &ConnectRequest<'_>) -> Result<SessionScope
         return Err(SessionRefusal::Other("no session can be opened while writes are refused"));
     }
     if !resumes && !ctx.db.has_room_for_session(ctx.sessions.local().len()) {
-        return Err(SessionRefusal::Other("memory is nearly exhausted by sessions and the tree"));
+        return Err(SessionRefusal::Other("sessions and the data tree have used up nearly all memory"));
     }
     let scope = if is_local { SessionScope::Local } else { SessionScope::Global };
     if !ctx.sessions.admit(ctx.now, scope, resumes, ctx.metrics.tally()) {
         return Err(SessionRefusal::Other(
-            "too many sessions begin at the same time (connection_throttle_tokens)",
+            "too many sessions are being opened at the same time (connection_throttle_tokens)",
         ));
     }
     Ok(scope)
@@ -120,7 +122,7 @@ impl Connections {
             ctx.sessions.departed().remove(session);
             is_local = ctx.sessions.local().is_alive(session);
             if is_read_only && !is_local {
-                let refusal = SessionRefusal::Other("there is no quorum to revalidate its session");
+                let refusal = SessionRefusal::Other("there is no quorum to revalidate the client's session");
                 return refuse_session(ctx, address, request, refusal);
             }
         }
@@ -188,7 +190,7 @@ impl Connections {
             });
             ctx.metrics.debug(|| match client.resumes {
                 false => format!("{client}: its session begins, with a timeout of {} ms", client.timeout_ms),
-                true => format!("{client}: its session goes on at this server"),
+                true => format!("{client}: its session is resumed on this server"),
             });
         }
         self.mark_dirty(conn);

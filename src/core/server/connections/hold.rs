@@ -94,7 +94,7 @@ impl Connections {
             return self.end_hold(
                 ctx,
                 writes,
-                "their connections cannot be kept open until there is a new leader",
+                "this server cannot keep client connections open during the election",
             );
         };
         if before == Service::Down {
@@ -131,7 +131,11 @@ impl Connections {
         assert!(next_end > now, "a hold that is over has ended");
         hold.next_end = next_end;
         for conn in over {
-            self.close_because(ctx, conn, "its session timeout is too short to wait any longer for a leader");
+            self.close_because(
+                ctx,
+                conn,
+                "the client's session timeout is too short to wait any longer for a leader",
+            );
         }
     }
 

@@ -65,9 +65,9 @@ impl Connections {
                 Login::NotBegun if token.first() == Some(&GSS_TAG) => None,
                 _ if takes_digest => return client.on_digest_md5(ctx, conn, xid, token),
                 Login::NotBegun if token.is_empty() => Some(
-                    "it uses DIGEST-MD5, and this server takes only Kerberos (zkctl.kerberos.allowDigest)",
+                    "the client uses DIGEST-MD5, and this server accepts only Kerberos (zkctl.kerberos.allowDigest)",
                 ),
-                Login::NotBegun => Some("malformed token: it is not one of Kerberos"),
+                Login::NotBegun => Some("malformed token: it is not a Kerberos token"),
                 _ => Some("its authentication has already finished"),
             };
             client.login = Login::Over;
@@ -80,7 +80,7 @@ impl Connections {
             return client.fail_sasl(ctx, xid, "sasl", "malformed token: it is longer than 64 KB");
         }
         let Some(cost) = kerberos.backlog.reserve(token) else {
-            return client.refuse(ctx, "too many clients wait for their Kerberos authentication");
+            return client.refuse(ctx, "too many clients are waiting for Kerberos authentication");
         };
         kerberos.challenged.remove(&conn);
         kerberos.steps.insert(conn, (xid, cost));
@@ -110,7 +110,8 @@ impl Connections {
                 let shown = principal.escape_debug();
                 let identity = kerberos.mapping.identity(&principal).unwrap_or_else(|why| {
                     ctx.log(Level::Warn, "auth_to_local", || {
-                        format!("The identity of {client} is its whole principal {shown}: {why}")
+                        format!("The identity of {client} is its full principal name {shown}, because mapping the \
+                            name failed: {why}")
                     });
                     principal.clone()
                 });

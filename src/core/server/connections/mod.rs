@@ -217,7 +217,7 @@ impl Connections {
         match self.clients.get(&conn) {
             Some(client) if client.stage == ClientStage::Open && client.undecided_close().is_none() => {
                 ctx.log(Level::Info, "ended", || {
-                    format!("Unable to read additional data from {client}: its connection has ended, and its session is open")
+                    format!("Unable to read additional data from {client}: its connection has ended, but its session is still open")
                 });
             }
             _ => self.debug(ctx, conn, |_| "its connection has ended".into()),
@@ -315,7 +315,7 @@ impl Connections {
             match self.clients.get(&conn).filter(|_| stage == ClientStage::Open) {
                 Some(client) => ctx.log(Level::Info, "idle", || {
                     format!(
-                        "Closing the connection of {client}: nothing was heard for its timeout of {}ms",
+                        "Closing the connection of {client}: nothing was received within its timeout of {}ms",
                         client.timeout_ms
                     )
                 }),

@@ -229,7 +229,7 @@ impl Connections {
                 client.put_header(xid, 0, ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH);
                 return client.refuse(
                     ctx,
-                    "it has no identity of an expected authentication scheme (enforce.auth.schemes)",
+                    "the client has not authenticated with any of the required schemes (enforce.auth.schemes)",
                 );
             }
             _ if ctx.replica.is_read_only() && needs_quorum(op) => {
@@ -241,7 +241,7 @@ impl Connections {
                 ctx.metrics.debug(|| format!("{client}: its local session is closed"));
             }
             OpCode::Notification | OpCode::CreateSession | OpCode::Error | OpCode::DeleteContainer => {
-                return client.refuse(ctx, "it asked for an operation that only servers use");
+                return client.refuse(ctx, "the client requested an operation that is reserved for servers");
             }
             _ if op.is_write() && (ctx.replica.holds_writes() || client.must_hold_write()) => {
                 self.push_request(conn, pending(RequestState::HeldWrite(body.to_vec()), Bytes::new()));
@@ -265,7 +265,9 @@ impl Connections {
         }
         match self.answer_read(ctx, conn, (xid, since), op, body, op == OpCode::MultiRead) {
             Some(After::Keep) => {}
-            Some(After::Close) => return AfterFrame::Close("it gets no more answers after this one"),
+            Some(After::Close) => {
+                return AfterFrame::Close("the server has sent its final response on this connection");
+            }
             None => {
                 self.push_request(conn, pending(RequestState::WaitingRead(body.to_vec()), Bytes::new()));
                 self.postpone_long_read(conn);

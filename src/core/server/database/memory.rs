@@ -135,7 +135,8 @@ impl Database {
         let (of, reason) = match self.memory.lower {
             Some((_, sid)) if self.memory.voters.is_remembered(sid) => (
                 format!(" of server {sid}"),
-                "that server has not joined this leader; start it, remove it, or set zkctl.treeLimitMb on the leader",
+                "that server has not joined this leader; start that server, remove it from the ensemble, \
+                 or set zkctl.treeLimitMb on the leader",
             ),
             Some((_, sid)) => (format!(" of server {sid}"), "zkctl.treeLimitMb"),
             None if self.budget().is_out_of_memory() && !self.budget().has_tree_setting() => {
@@ -158,9 +159,9 @@ impl Database {
             return;
         }
         let effect = if has_refused || bytes >= limit {
-            "Writes that grow it fail"
+            "Writes that grow the tree fail"
         } else {
-            "At the limit, writes that grow it will fail"
+            "Once the limit is reached, writes that grow the tree will fail"
         };
         let text = format!(
             "{}. {effect} with BADARGUMENTS. `zkctl data du` shows the largest subtrees: delete znodes, or give the servers \

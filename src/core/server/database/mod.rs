@@ -156,7 +156,7 @@ impl Database {
         let others = match self.mismatch_warning.admit(now.mono) {
             None => return,
             Some(0) => String::new(),
-            Some(count) => format!(", as it did after {count} other txns since the last report"),
+            Some(count) => format!("; they also differed after {count} other txns since the last report"),
         };
         let text = format!(
             "this server's tree differs from the leader's: the digests after txn {zxid} differ{others}"
@@ -252,9 +252,9 @@ impl Database {
             return;
         }
         let text = format!(
-            "files that this server needs for its next start were deleted: {}. It begins a new log file and writes a snapshot. \
-             A cleanup job must keep the three newest snapshots and the three newest \
-             log files, or use `zkctl purge`",
+            "files that this server needs for its next start were deleted: {}. The server now starts a \
+             new log file and writes a snapshot. A cleanup job must keep the three newest snapshots and \
+             the three newest log files; `zkctl purge` is a safe alternative",
             vanished.join(", ")
         );
         out.push(Action::Log(Level::Warn, text));

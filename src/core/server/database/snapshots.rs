@@ -143,10 +143,10 @@ impl Database {
         let mut dirs = vec![conf.data_dir.as_str(), &conf.data_log_dir];
         dirs.dedup();
         let text = format!(
-            "this server's database has nothing in common with the leader's, and is being replaced. The old log and snapshots \
-             (last zxid {last}) are kept as zkctl.replaced.* in {}. If this server should have brought its data into the \
-             ensemble, stop all servers and see \"Grow a standalone server by hand\" in docs/operating/membership.md; \
-             otherwise delete the files",
+            "this server's database has nothing in common with the leader's, and is being replaced. The \
+             old log and snapshots (last zxid {last}) are kept as zkctl.replaced.* in {}. If this server \
+             was meant to bring its data into the ensemble, stop all servers and see \"Grow a standalone \
+             server by hand\" in docs/operating/membership.md; otherwise delete the files",
             dirs.join(" and ")
         );
         out.push(Action::Log(Level::Warn, text));
@@ -194,7 +194,8 @@ impl Database {
         let Some(cursor) = self.snapshot_cursor else { return };
         if mutant!(self.tree.saved_bytes(cursor) > self.budget().snapshot_max(), BeforeImagesUnbounded => false)
         {
-            let text = "a snapshot is postponed: there is no memory for the old values of the znodes that change while it is written";
+            let text = "a snapshot is postponed: znodes changed while the snapshot was being written, and there is \
+                not enough memory to keep their old values";
             out.push(Action::Log(Level::Warn, text.into()));
             return self.abandon_snapshot();
         }

@@ -37,18 +37,21 @@ impl fmt::Display for Cause {
         let exceeded = "the unsent output of all clients exceeds zkctl.clientOutputMb";
         match self {
             Cause::Stalled(time) => {
-                write!(f, "{exceeded}, and it has read nothing for {} ms", time.as_millis())
+                write!(f, "{exceeded}, and this client has read nothing for {} ms", time.as_millis())
             }
             Cause::Largest => write!(f, "{exceeded}, and this client has the most unsent output"),
             Cause::IgnoresEvents(time) => {
-                write!(f, "it has not read its watch events for {} s", time.as_secs())
+                write!(f, "the client has not read its watch events for {} s", time.as_secs())
             }
             Cause::OneTurn => f.write_str(
-                "the answers and watch events produced at one time exceed zkctl.clientOutputMb, and \
-                 this client's share is among the largest",
+                "a single burst of responses and watch events exceeds zkctl.clientOutputMb, and this \
+                 client's share is among the largest",
             ),
             Cause::OldValues => {
-                write!(f, "{exceeded}, and this client's answer keeps the most old znode values in memory")
+                write!(
+                    f,
+                    "{exceeded}, and this client's unsent response pins the most memory in outdated znode values"
+                )
             }
         }
     }

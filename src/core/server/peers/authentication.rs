@@ -72,7 +72,7 @@ impl PeerLogin {
                     logins.own.as_ref().ok_or("this server has no user name to authenticate with")?;
                 let (service, cnonce) = (logins.accounts.service, logins.accounts.nonce(once));
                 let (answer, due) = respond(service, (user, password), &cnonce, &packet.token)
-                    .ok_or("its challenge cannot be understood")?;
+                    .ok_or("the peer's challenge cannot be parsed")?;
                 *self = PeerLogin::Answered(due);
                 goes_on(answer)
             }
@@ -80,8 +80,10 @@ impl PeerLogin {
                 *self = PeerLogin::Over;
                 Ok(None)
             }
-            (_, Progress::Failed) => Err("it does not accept this server's password (section QuorumLearner)"),
-            _ => Err("it does not prove that it knows the password"),
+            (_, Progress::Failed) => {
+                Err("the peer does not accept this server's password (section QuorumLearner)")
+            }
+            _ => Err("the peer did not prove that it knows the password"),
         }
     }
 }
@@ -162,7 +164,7 @@ impl Links {
                 let is_silent = entry.inbound.len() == begin;
                 return is_silent
                     .then_some(false)
-                    .ok_or("it does not wait for the answer to its Kerberos token");
+                    .ok_or("the peer sent more data before this server had answered its Kerberos token");
             }
             match PeerLoginPacket::decode(&entry.inbound[begin..]) {
                 Ok(Some((packet, length))) => {
@@ -188,7 +190,7 @@ impl Links {
                         && entry.inbound.len() == begin;
                     return Ok(may_be_left_out);
                 }
-                Err(_) => return Err("its authentication message cannot be decoded"),
+                Err(_) => return Err("the peer's authentication message cannot be decoded"),
             }
         }
     }
@@ -197,7 +199,9 @@ impl Links {
 /// The peer has sent something other than an authentication packet.
 fn without_login(entry: &mut Link, logins: &PeerLogins) -> Result<bool, Refusal> {
     if entry.login.is_own() {
-        return Err("it does not let this server authenticate; is quorum.auth.enableSasl=true there?");
+        return Err(
+            "the peer ignored this server's attempt to authenticate; is quorum.auth.enableSasl=true set on the peer?",
+        );
     }
     if logins.are_demanded {
         return Err("it does not authenticate; is quorum.auth.learnerRequireSasl=true there?");

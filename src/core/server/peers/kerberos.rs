@@ -93,27 +93,28 @@ impl PeerKerberos {
         let exchange = self.exchanges.entry(link).or_default();
         let (cost, login) = match (&exchange.host, exchange.stage, packet.progress) {
             (None, Stage::NotBegun, _) if packet.token.is_empty() => {
-                return Err("it uses DIGEST-MD5, but this server uses Kerberos (section QuorumServer)");
+                return Err("the peer uses DIGEST-MD5, but this server uses Kerberos (section QuorumServer)");
             }
             (None, _, Progress::GoesOn) => {
                 let cost = self.backlog.reserve(&packet.token);
                 (
-                    cost.ok_or("too many connections wait for their Kerberos authentication")?,
+                    cost.ok_or("too many connections are waiting for Kerberos authentication")?,
                     PeerLogin::KerberosOfPeer,
                 )
             }
-            (None, ..) => return Err("it has given up its Kerberos authentication"),
+            (None, ..) => return Err("the peer aborted Kerberos authentication"),
             (Some(_), Stage::AwaitingToken, Progress::GoesOn) => (0, PeerLogin::KerberosOwn),
             (Some(_), Stage::AwaitingVerdict, Progress::Succeeded) => return Ok(PeerLogin::Over),
             (Some(host), stage, Progress::Failed) => {
                 if stage == Stage::AwaitingToken {
                     self.actions.push(GssAction::Renew(host.clone()));
                 }
-                return Err(
-                    "it does not accept this server's Kerberos principal or ticket (section QuorumLearner); its log says why",
-                );
+                return Err("the peer does not accept this server's Kerberos principal or ticket (section \
+                     QuorumLearner); the peer's log says why");
             }
-            (Some(_), ..) => return Err("it does not prove that it has the key of its Kerberos principal"),
+            (Some(_), ..) => {
+                return Err("the peer did not prove that it has the key of its Kerberos principal");
+            }
         };
         exchange.stage = Stage::Stepping(cost);
         self.actions.push(GssAction::Step { party: exchange.party(link), token: packet.token });
@@ -132,13 +133,17 @@ impl PeerKerberos {
         let mut names =
             listed.chain(&self.expected).map(|host| self.canonical_names.get(host).unwrap_or(host));
         if !authorization_id.is_empty() && authorization_id != principal {
-            Some("it asks to act as another principal")
+            Some("the peer asks to act as another principal")
         } else if !admitted.realms.iter().any(|known| known == realm) {
-            Some("its realm is neither this server's nor in zkctl.kerberos.peerRealms")
+            Some("its realm differs from this server's realm and is not listed in zkctl.kerberos.peerRealms")
         } else if !admitted.services.iter().any(|known| known == name) {
-            Some("its service name is neither this server's nor in zkctl.kerberos.peerServices")
+            Some(
+                "its service name differs from this server's service name and is not listed in zkctl.kerberos.peerServices",
+            )
         } else if !names.any(|known| known == host || known.to_lowercase() == host) {
-            Some("its host is neither in a server line nor announced as joining")
+            Some(
+                "its host does not appear in any server.N line, and has not been announced as a joining server",
+            )
         } else {
             None
         }

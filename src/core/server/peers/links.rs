@@ -167,7 +167,10 @@ impl Links {
         let established =
             |link: &LinkId| self.links.get(link).is_some_and(|l| l.kind == LinkKind::Election(peer));
         if let Some(link) = self.election.get(&peer).copied().filter(established) {
-            let reason = format!("server {peer} did not answer on it for {} ms", limits::ELECTION_ANSWER_MS);
+            let reason = format!(
+                "server {peer} did not answer on this connection for {} ms",
+                limits::ELECTION_ANSWER_MS
+            );
             self.refuse(now, link, &reason, out);
         }
     }
@@ -406,7 +409,7 @@ impl Links {
         let peer = hello.sid;
         if peer == self.me || peer.0 < 0 {
             let reason = format!(
-                "it says that it comes from server {peer}, and this is server {}; is a myid wrong?",
+                "the peer claims to be server {peer}, and this is server {}; check the myid file on both hosts",
                 self.me
             );
             return self.refuse(now, link, &reason, out);
@@ -446,7 +449,12 @@ impl Links {
         if self.unlisted.len() >= limits::ELECTION_UNLISTED_MAX
             && let Some(oldest) = self.election.get(&self.unlisted.remove(0)).copied()
         {
-            self.refuse(now, oldest, "too many servers connect that are not in the member list", out);
+            self.refuse(
+                now,
+                oldest,
+                "too many connections come from servers that are not in the member list",
+                out,
+            );
         }
         self.unlisted.push(peer);
         if self.unlisted_note.admit(now).is_some() {

@@ -230,7 +230,8 @@ impl Peers {
             }
             Err(Error::Short(_)) => Ok(false),
             Err(Error::Length(len)) if len > 0 && !is_from_leader => Err(format!(
-                "unreasonable length {len}; if it is a server that forwards a large write, set the same jute.maxbuffer on all servers"
+                "unreasonable length {len}; if the sender is a server forwarding a large write, set the \
+                 same jute.maxbuffer on all servers"
             )),
             Err(e) => Err(e.to_string()),
         }
@@ -239,8 +240,9 @@ impl Peers {
     fn warn_of_size(&mut self, ctx: &mut PeerCtx<'_>, bytes: usize) {
         if self.size_warning.admit(ctx.now.mono).is_some() {
             let text = format!(
-                "the leader has sent a transaction of {bytes} bytes, which is too large for this server's jute.maxbuffer={}. It is \
-                 accepted, but this server refuses such writes from its own clients. Set the same jute.maxbuffer on all servers",
+                "the leader has sent a transaction of {bytes} bytes, which is too large for this server's \
+                 jute.maxbuffer={}. The transaction is accepted, but this server refuses such writes from \
+                 its own clients. Set the same jute.maxbuffer on all servers",
                 ctx.settings.frame_max
             );
             ctx.out.push(Action::Log(Level::Warn, text));

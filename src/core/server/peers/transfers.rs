@@ -159,8 +159,10 @@ impl Peers {
         let left = part.and_then(|part| {
             ctx.replica.drive(|zab, _| zab.on_log_found(link, part.next.common, part.next.last_shared));
             let read = part.txns.iter().map(|txn| txn.bytes.len() as u64).sum();
-            let left =
-                search.left.checked_sub(read).ok_or("a snapshot is smaller, or the log is too long")?;
+            let left = search
+                .left
+                .checked_sub(read)
+                .ok_or("sending a snapshot takes fewer bytes, or the log is too long to send")?;
             Ok((left, part.next))
         });
         let is_usable = match left {
@@ -173,7 +175,9 @@ impl Peers {
             }
             Ok(_) => true,
             Err(why) => {
-                let text = format!("the log on disk is not sent to a learner that is far behind: {why}");
+                let text = format!(
+                    "a learner that is far behind cannot be synchronized from the log on disk: {why}"
+                );
                 ctx.out.push(Action::Log(Level::Info, text));
                 false
             }
@@ -228,7 +232,8 @@ impl Peers {
     }
 
     pub(crate) fn abort_transfer(&mut self, ctx: &mut PeerCtx<'_>, link: LinkId, why: &str) {
-        let text = format!("the synchronization of a learner is aborted, and it has to join again: {why}");
+        let text =
+            format!("the synchronization of a learner is aborted, and the learner has to join again: {why}");
         ctx.out.push(Action::Log(Level::Warn, text));
         self.close(ctx, link);
         ctx.input(Input::LinkDown(link));

@@ -177,7 +177,7 @@ impl Replica {
     pub(crate) fn disconnect_stuck_learners(&mut self, now: Now, refuses_writes: impl FnOnce(&Zab) -> bool) {
         if !self.stuck_learners.is_empty() && !refuses_writes(&self.zab) {
             for link in std::mem::take(&mut self.stuck_learners) {
-                let why = "it waits for a write that was refused, and the refusal cannot be sent to it";
+                let why = "the learner is waiting for the result of a refused write, and this server cannot send it the refusal";
                 self.zab.disconnect_learner(now.mono, link, why, &mut self.actions);
             }
         }

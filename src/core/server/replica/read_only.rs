@@ -52,7 +52,7 @@ impl Replica {
             }
             ReadOnly::From(at) if looks && at <= now.mono => {
                 self.read_only = ReadOnly::On;
-                let text = "there is no quorum: reads are served to clients that accept a read-only server";
+                let text = "there is no quorum: this server serves only reads, and only to clients that accept a read-only server";
                 out.push(Action::Log(Level::Warn, text.into()));
             }
             _ if !looks => self.read_only = ReadOnly::Off,

@@ -10,8 +10,8 @@ impl Replica {
     pub(crate) fn warn_kept_out(&mut self, now: Now, sid: Sid, out: &mut Vec<Action>) {
         if let Some(more) = self.kept_out_warning.admit(now.mono) {
             let text = format!(
-                "a server with id {sid} is kept out: another server has taken over its id; stop the old \
-                 server on its host, and keep it from starting again{}",
+                "a server with id {sid} is not allowed to join: another server has taken over its id; \
+                 stop the old server on its host, and keep it from starting again{}",
                 not_logged(more)
             );
             out.push(Action::Log(Level::Warn, text));
@@ -25,16 +25,16 @@ impl Replica {
             let at = address.map(|a| format!(" ({}:{})", a.host, a.election_port));
             let why = match (reachable, is_new) {
                 (false, _) => "does not answer",
-                (true, true) => "is up but has not reported an empty disk",
-                (true, false) => "is up without a vote: its database is incomplete, or its disk is full",
+                (true, true) => "is up but has not reported that its data directory is empty",
+                (true, false) => "is up but cannot vote: its database is incomplete, or its disk is full",
             };
             format!("server {sid}{} {why}", at.unwrap_or_default())
         };
         let names = missing.iter().map(name).collect::<Vec<_>>().join("; ");
         if !is_new && self.zab.members().proposed().is_some() {
             return format!(
-                "no leader can be elected: the members are being changed, and that needs a majority of the old voters and a majority \
-                 of the new voters. {names}"
+                "no leader can be elected: a membership change is in progress, so an election needs a \
+                 majority of the old voters and a majority of the new voters. {names}"
             );
         }
         if !is_new && !self.zab.members().quorum().is_plain() {
@@ -51,9 +51,10 @@ impl Replica {
             );
         }
         format!(
-            "this server's data directory is empty. A new ensemble begins when all its voters are up with empty \
-             directories: {names}. If a missing server holds data, start that server, or its data can be lost. If none \
-             does, create the empty file `initialize` in dataDir ({}) on each new server that is up, and restart it",
+            "this server's data directory is empty. A new ensemble starts only when all its voters are up \
+             with empty directories: {names}. If a missing server holds data, start that server, or its \
+             data can be lost. If no server holds data, create the empty file `initialize` in dataDir \
+             ({}) on each new server that is up, and restart those servers",
             data_dir.trim_end_matches("/version-2")
         )
     }

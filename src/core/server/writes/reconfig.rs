@@ -155,8 +155,11 @@ impl WritePath {
         let zxid = ctx.replica.drive(|zab, _| zab.next_zxid(ctx.now.mono)).ok_or(NOT_LEADER)?;
         let zab = ctx.replica.zab();
         if !ctx.settings.zab.reconfig && zab.has_apache_voter() {
-            return Err("an Apache voter without reconfigEnabled=true would ignore the change, and count votes by the old list"
-                .into());
+            return Err(
+                "an Apache voter without reconfigEnabled=true would ignore the change, and would keep \
+                counting votes against the old member list"
+                    .into(),
+            );
         }
         if zab.members().proposed().is_some() || zab.is_handing_over() {
             return Err("another change is under way; try again".into());
@@ -165,7 +168,7 @@ impl WritePath {
             ReconfigRequest { joining: None, leaving: None, members: Some(members), from_version: -1 };
         let config = next_members(zab, &request, 1, zxid).map_err(|error| match error {
             ErrorCode::NEWCONFIGNOQUORUM => {
-                "too few of the new voters have joined the leader to form a majority of the new voters"
+                "the voters that have joined the leader would not form a majority of the new voters"
                     .to_owned()
             }
             error => format!("{error:?}: this member list cannot replace the current one"),

@@ -55,13 +55,17 @@ impl Leader {
             && is_all_committed
         {
             return NextRole::looking(format!(
-                "disk space on this server is {}; server {candidate} has more and can lead",
+                "disk space on this server is {}; server {candidate} has more free space and can become leader",
                 shared.disk_space.text()
             ));
         }
         self.set_refuses_writes(ctx, decision.refuses_writes || self.handing_over);
         for link in decision.not_needed {
-            self.learners.drop(ctx, link, "its disk is full, and the others are a quorum without it");
+            self.learners.drop(
+                ctx,
+                link,
+                "the learner's disk is full, and the other servers form a quorum without it",
+            );
         }
         NextRole::Same
     }

@@ -72,7 +72,7 @@ impl Leader {
         let active =
             self.learners.by_link.values().filter(|l| l.zkctl && l.stage == Stage::Active && l.votes(quorum));
         if !quorum.is_quorum(active.map(|l| l.sid).chain((!leaves).then_some(shared.cfg.me))) {
-            return Err("too few voters that run zkctl are connected".into());
+            return Err("too few of the connected voters run zkctl to form a quorum".into());
         }
         self.successor = Some(Successor { sid, until: ctx.now + CATCH_UP_MS });
         Ok(())
@@ -98,7 +98,7 @@ impl Leader {
             if ctx.now < until {
                 return NextRole::Same;
             }
-            return self.stay(ctx, format!("server {sid} did not have all txns on disk in time"));
+            return self.stay(ctx, format!("server {sid} did not write all txns to disk in time"));
         }
         let appointment = Appointment { leader: sid, round, last, epoch: self.epoch().0.into() };
         let told = self.learners.by_link.iter().filter(|(_, l)| l.zkctl && l.stage == Stage::Active);

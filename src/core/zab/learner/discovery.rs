@@ -45,8 +45,8 @@ impl Learner {
         let is_established = ctx.shared.refused == Some(refused);
         if self.votes && is_established && entered <= epoch {
             let reason = format!(
-                "server {leader} leads epoch {epoch} and this server has promised epoch {promised}: joining without a \
-                 vote until the next election"
+                "server {leader} leads epoch {epoch}, but this server has already accepted epoch \
+                 {promised}, so it is joining without a vote until the next election"
             );
             ctx.shared.refused = None;
             return self.rejoin(ctx, false, reason);
@@ -55,12 +55,13 @@ impl Learner {
         ctx.shared.refused = Some(refused);
         ctx.shared.failed_joins = ctx.shared.failed_joins.add(ctx.now, REFUSED_WAIT_MS);
         let until = if entered > epoch {
-            "; it can join after further elections; restart the leader to trigger one"
+            "; this server can join only after further elections have raised the epoch; restart the \
+             leader to trigger an election"
         } else {
             ""
         };
         NextRole::looking(format!(
-            "leader {leader} proposes epoch {epoch}, but this server has promised epoch {promised}{until}"
+            "leader {leader} proposes epoch {epoch}, but this server has already accepted epoch {promised}{until}"
         ))
     }
 

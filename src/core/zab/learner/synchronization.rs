@@ -58,7 +58,7 @@ impl Learner {
     fn rejoin_after_trunc(&mut self, ctx: &mut Ctx<'_>, to: Zxid) -> NextRole {
         ctx.shared.missing_trunc_point = Some((self.epoch, to));
         let last = ctx.shared.history.last();
-        self.rejoin_for_snapshot(ctx, &format!("the log cannot be cut to {to} (it ends at {last})"))
+        self.rejoin_for_snapshot(ctx, &format!("the log cannot be truncated to {to} (it ends at {last})"))
     }
 
     /// Connects to the same leader again to get a SNAP. There is no election: a leader that needs us to be established

@@ -44,7 +44,11 @@ impl Learners {
             return false;
         }
         if info.sid == ctx.shared.cfg.me {
-            self.drop(ctx, link, "a learner says that it has this server's id; is a myid wrong?");
+            self.drop(
+                ctx,
+                link,
+                "a learner claims to have this server's id; check the myid file on both hosts",
+            );
             return false;
         }
         // The host of a server that was replaced may return, and with it the old server. If both were counted as one
@@ -95,8 +99,8 @@ impl Learners {
         if is_outside && self.is_established {
             let (sid, promised) = (learner.sid, learner.accepted_epoch);
             ctx.note(format!(
-                "server {sid} has promised epoch {promised} to another leader and cannot join epoch {}; it will join \
-                 after the next election",
+                "server {sid} has already accepted epoch {promised} from another leader and cannot join \
+                 epoch {}; it will join after the next election",
                 self.epoch
             ));
             return;
@@ -113,7 +117,7 @@ impl Learners {
             self.drop(
                 ctx,
                 link,
-                "the server with this id is connected already, and answers on that connection",
+                "a server with the same id is already connected, and still responds on its existing connection",
             );
         }
     }

@@ -135,7 +135,7 @@ pub enum ReportError {
     /// The process is running, but has no leader or is still loading its database.
     #[error("the server is not serving requests")]
     NotServing,
-    #[error("the server does not answer this word: it is not in its whitelist")]
+    #[error("the server does not answer this four-letter word, because the word is not in its whitelist")]
     NotAllowed,
     /// The server closed the connection without an answer.
     #[error("the server answered nothing")]
