@@ -25,7 +25,7 @@ pub fn an_exclusive_leader_is_healthy(engine: Engine) {
     let mut servers = servers(&project.path, engine, true, "leaderServes=no\n");
     servers.iter_mut().for_each(|server| server.start());
     let all = Vec::from_iter(servers.iter().map(|server| server.address().to_string()));
-    let found = status(&project, &all.join(","), 0, "as with leaderServes=no");
+    let found = status(&project, &all.join(","), 0, "perhaps because of leaderServes=no");
     assert_eq!(
         column(&found, "writes").as_array().unwrap().iter().filter(|writes| writes.is_null()).count(),
         1
@@ -82,7 +82,7 @@ pub fn members_are_found(ensemble: &mut Ensemble) {
         column(&found, "client_port"),
         ensemble.servers.iter().map(|server| server.port).collect::<Value>()
     );
-    assert!(found["summary"].as_str().unwrap().ends_with("`4lw.commands.whitelist` needs mntr"), "{found}");
+    assert!(found["summary"].as_str().unwrap().ends_with("add mntr to `4lw.commands.whitelist`"), "{found}");
 
     let mut top = Top::start(project.command(&format!("top --server {seed}")));
     let view = top.until("the reads are counted", |view| {
@@ -105,7 +105,7 @@ pub fn members_are_found(ensemble: &mut Ensemble) {
     assert_eq!(Client::of(ensemble.servers[leader].address()).get("/").1, root);
 
     (0..3).filter(|at| *at != leader).for_each(|at| ensemble.servers[at].kill());
-    status(&project, &seed, 4, "no server that was asked acknowledges a write");
+    status(&project, &seed, 4, "none of the queried servers acknowledges a write");
 }
 
 /// Servers on one host whose client ports are in no list must all be named.

@@ -361,7 +361,7 @@ fn hung_leader_hint(nodes: &[Row]) -> Advice {
     match nodes.iter().filter(silent).map(|row| row.node.as_str()).collect::<Vec<_>>()[..] {
         [name] if !nodes.iter().any(leads) => {
             advice!(
-                ". {name} is the leader but does not answer; run `{}` to force a new election",
+                ". {name} does not answer, and is probably the leader; run `{}` to force a new election",
                 zkctl!("restart", name)
             )
         }
@@ -605,7 +605,7 @@ mod tests {
         let summary = status(&ensemble, &views).summary;
         assert!(
             summary.ends_with(
-                "b is the leader but does not answer; run `zkctl restart b` to force a new election"
+                "b does not answer, and is probably the leader; run `zkctl restart b` to force a new election"
             ),
             "{summary}"
         );

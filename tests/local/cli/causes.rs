@@ -59,7 +59,7 @@ fn limits_elections_and_failing_clients_are_notes() {
         &project,
         "status",
         0,
-        &[&elected, "leadership was transferred", "zk1: 127.0.0.1 has used up maxClientCnxns=6"],
+        &[&elected, "leadership was transferred", "zk1: 127.0.0.1 has reached maxClientCnxns=6"],
     );
     let why = harness::wait::block_on(zkctl_client::shell::why_no_session(
         &address.to_string().parse().unwrap(),
@@ -69,7 +69,7 @@ fn limits_elections_and_failing_clients_are_notes() {
     drop(crowd);
 
     fs::write(project.node("zk3/data/myid"), "2\n").unwrap();
-    shows(&project, "status", 10, &["zk3: it has the myid 2, as zk2 has"]);
+    shows(&project, "status", 10, &["zk3: this server has the same myid (2) as zk2"]);
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn a_server_without_a_leader_says_why() {
     third.identify(2);
     third.configure(&third.configuration().replace("server.2=127.0.0.1", "server.2=127.0.0.2"));
     third.start();
-    shows(&project, &status, 4, &["it has no database", "it has the myid 2"]);
+    shows(&project, &status, 4, &["it has no database", "this server has the same myid (2)"]);
 }
 
 #[test]

@@ -30,7 +30,7 @@ fn no_script_acts_on_another_server_than_the_named_one() {
             // The number has gone to a process that is no server.
             (
                 "mkdir d1; echo $$ >d1/zookeeper_server.pid; zk stop; echo $$ >d1/zookeeper_server.pid; zk start; up",
-                &["named no running server", "STARTED", "up: 1."],
+                &["did not refer to a running server", "STARTED", "up: 1."],
             ),
             (
                 "export ZOOCFG=$PWD/conf/zoo.cfg; zk --config other start; up; ZOOCFG=$PWD/conf/zoo2.cfg zk start; up

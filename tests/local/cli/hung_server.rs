@@ -30,7 +30,7 @@ fn a_paused_follower_hides_no_other_server() {
         ("tls check", 4, &[&named]),
         ("logs -n 1", 0, &["zk1", "zk2", "zk3"]),
         ("check", 0, &["does not answer"]),
-        ("backup --to backups", 0, &["zk1: its server runs, and does not answer"]),
+        ("backup --to backups", 0, &["zk1: its server is running but does not answer"]),
         ("audit", 0, &["deploy"]),
         ("shell ls /", 0, &["[zookeeper]", "did not answer in time or did not serve"]),
     ];

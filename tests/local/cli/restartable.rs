@@ -23,7 +23,7 @@ fn a_server_that_could_not_start_again_is_not_stopped() {
         ("mv conf/tls/node.pem .", "node.pem", "mv node.pem conf/tls"),
         ("mv conf/tls/ca.pem .", "ca.pem", "mv ca.pem conf/tls"),
         ("echo 7 >data/myid", "; correct the inventory", "echo 1 >data/myid"),
-        ("mv logs logs.old && touch logs", "; move it away", "rm logs && mv logs.old logs"),
+        ("mv logs logs.old && touch logs", "; move that file away", "rm logs && mv logs.old logs"),
         ("mv bin/zkctl .", "bin/zkctl", ""),
     ] {
         shell(damage);

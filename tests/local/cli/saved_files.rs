@@ -109,7 +109,7 @@ fn lint_refuses_what_serve_refuses() {
     for (lines, file, named) in [
         (jaas, None, "cannot read java.security.auth.login.config f"),
         (jaas, Some(("f", "Server {")), "f:1: the file ends"),
-        (jaas, Some(("f", &unset)), "user_bob: has a ${property} that is not set"),
+        (jaas, Some(("f", &unset)), "user_bob: refers to a ${property} that is not set"),
         (&quorum, Some(("f", "")), "there is no section QuorumServer"),
         ("java.security.auth.login.config=/dev/zero\n", None, "the limit for a JAAS file"),
         (tls, None, "ssl.*: "),
@@ -159,7 +159,11 @@ fn lint_says_what_it_cannot_check_for_another_host() {
         &format!("dataDir=data\nclientPort=2181\n{MEMBERS}java.security.auth.login.config=f\n"),
     );
     let text = project.expect("lint zoo.cfg", 0);
-    for part in ["myid is not checked", "the server's host must have it", "0 errors, 1 warning"] {
+    for part in [
+        "myid is not checked",
+        "the file must exist on the host where the server will run",
+        "0 errors, 1 warning",
+    ] {
         assert!(text.contains(part), "{text}");
     }
     project.write("f", "Server {");

@@ -104,10 +104,10 @@ fn what_no_undo_brings_back_is_named(s: &Setup) {
     s.create_as("/n-closed", None, Some(&[alice(31)]), CreateMode::Persistent);
     write_export(s, "/n", "znode /n/set\nacl world:anyone:r");
     s.data("import edited.zk --to ZK --prune --dry-run", 0)
-        .says("the new ACL of /n/set denies it READ or ADMIN");
+        .says("the new ACL of /n/set denies the client the READ or ADMIN permission");
     s.data("import edited.zk --to ZK/n-closed --skip-unreadable -y", 1).says("nothing can be written");
     let done = s.data("import edited.zk --to ZK --prune -y -q", 0);
-    done.says("/n/masked is deleted, and an undo cannot restore it").says("zkctl data import");
+    done.says("/n/masked will be deleted, and an undo cannot restore it").says("zkctl data import");
 }
 
 fn changes_can_be_undone(s: &Setup) {
@@ -142,7 +142,7 @@ fn changes_can_be_undone(s: &Setup) {
     {
         let done =
             Finished::of(s.command(line).env("XDG_STATE_HOME", s.project.path.join("edited.zk")), line);
-        assert_eq!(undo_line(&done.expect(code).says("this cannot be undone").stderr), None);
+        assert_eq!(undo_line(&done.expect(code).says("this change cannot be undone").stderr), None);
     }
 }
 
@@ -173,7 +173,7 @@ fn a_deleted_queue_comes_back_and_counts_on(s: &Setup) {
     s.set("/w/config", "newest");
     let before = s.tree("/w");
     s.data("export ZK/w --to w.zk", 0);
-    s.data("du DIR --path /w --before-delete", 1).says("have no deletion of /w itself");
+    s.data("du DIR --path /w --before-delete", 1).says("contain no deletion of /w itself");
     s.project.expect(&format!("shell --server {} deleteall /w", s.ensemble.connect_string()), 0);
     let dump = until("the log has the deletion", || {
         let done = Finished::of(&mut s.command("txnlog dump DIR --path /w --since 1h"), "txnlog dump");

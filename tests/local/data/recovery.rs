@@ -45,7 +45,7 @@ fn follow_the_manual(project: &Project) -> String {
             "{}",
             expected.join("\n")
         );
-        if let Some((_, found)) = done.stdout.split_once("the zxid before it is ") {
+        if let Some((_, found)) = done.stdout.split_once("the preceding zxid is ") {
             zxid = found.trim().into();
             session = done.stdout.rsplit_once("by session ").unwrap().1.split(' ').next().unwrap().into();
         }
@@ -93,7 +93,9 @@ fn a_deleted_topic_comes_back_while_sessions_go_on() {
     project.expect(&format!("data diff {backup} before.zk"), 0);
     let said = project.expect(&format!("data du {TOPIC} --to-time 2001-01-01T00:00:00Z"), 1);
     assert!(
-        said.contains("zk3: 2001-01-01T00:00:00Z is out of range: its snapshots and logs reach from zxid"),
+        said.contains(
+            "zk3: 2001-01-01T00:00:00Z is out of range: its snapshots and logs cover the range from zxid"
+        ),
         "{said}"
     );
     let said = project.expect(&format!("data du {backup} --to-zxid {zxid}"), 1);
@@ -116,7 +118,9 @@ fn a_later_backup_reaches_back(project: &Project, zxid: &str) {
     let [plain, long] = ["plain", "long --history"]
         .map(|to| project.json(&format!("backup --to {to}"))["file"].as_str().unwrap().to_owned());
     assert!(
-        project.expect(&format!("restore {plain} --to-zxid {zxid} --dry-run"), 1).contains("begins later")
+        project
+            .expect(&format!("restore {plain} --to-zxid {zxid} --dry-run"), 1)
+            .contains("after the requested point")
     );
     assert!(
         project.expect(&format!("backup verify {long}"), 0).contains("older snapshots and logs reach back")
@@ -152,7 +156,7 @@ fn apache_s_snapshots_and_data_directories_are_restored() {
         ("data --log-dir wal", "--confirm local", false),
     ] {
         let said = project.expect(&format!("restore {source} {flags}"), 0);
-        assert_eq!(said.contains("may hold half a transaction"), lacks_logs, "{said}");
+        assert_eq!(said.contains("may contain a partial transaction"), lacks_logs, "{said}");
         if flags != "--dry-run" {
             // The ensemble's own files show what no client may read.
             let restored = project.expect("data export / --to-time now -q --to restored.zk", 0);
@@ -162,7 +166,7 @@ fn apache_s_snapshots_and_data_directories_are_restored() {
     assert!(project.expect("restore wal/version-2/log.100000001", 1).contains("name its data directory"));
     project.expect("restore renamed --to-zxid 0x100000010", 2);
     assert!(Command::new("gzip").arg(project.path.join("renamed")).status().unwrap().success());
-    assert!(project.expect("restore renamed.gz --dry-run", 0).contains("may hold half a transaction"));
+    assert!(project.expect("restore renamed.gz --dry-run", 0).contains("may contain a partial transaction"));
     for line in ["restore data --log-dir wal --dry-run", "data du data --log-dir wal"] {
         assert!(project.expect(&format!("{line} --to-zxid 0x100000fff"), 0).contains("a log is missing"));
     }
@@ -188,7 +192,7 @@ fn another_ensemble_s_logs_are_not_restored() {
     });
     let [data, logs] = [&own, &other].map(|ensemble| ensemble.servers[0].data().display().to_string());
     let said = project.expect(&format!("restore {data} --log-dir {logs} --dry-run"), 1);
-    assert!(said.contains("may be another ensemble's"), "{said}");
+    assert!(said.contains("may belong to another ensemble"), "{said}");
 }
 
 #[test]
@@ -225,5 +229,5 @@ fn a_moment_in_a_gap_of_the_logs_is_refused() {
     project.expect("data du . --to-zxid 0x100000010", 0);
     project.expect("data diff . snapshot.200000008 --all", 0);
     let said = project.expect("data du . --to-time now", 1);
-    assert!(said.contains("reach from zxid 0x0 (") && said.contains("to 0x200000008"), "{said}");
+    assert!(said.contains("cover the range from zxid 0x0 (") && said.contains("to 0x200000008"), "{said}");
 }

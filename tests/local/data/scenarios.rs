@@ -221,7 +221,11 @@ fn a_copy_changes_only_what_it_showed(s: &Setup) {
     let plan = s.data("copy ZK/a ZK/b --prune --dry-run --exit-code", 7);
     let shown = "  create /b/new\n  delete /b/old/1\n  delete /b/old\n  change /b/set (data)\n\
                  plan: 1 to create, 1 to change, 2 to delete, 1 unchanged\nnote: zxids, times and versions cannot";
-    assert!(plan.says("/b/used is not deleted: it has the ephemeral /b/used/lock").stdout.starts_with(shown));
+    assert!(
+        plan.says("/b/used is not deleted: it contains the ephemeral znode /b/used/lock")
+            .stdout
+            .starts_with(shown)
+    );
     s.data("copy ZK/a ZK/b", 9).says("pass --yes");
     s.data("copy ZK/a ZK/b --prune --skip-unreadable -y", 2);
     s.data("copy ZK/a ZK/zookeeper/a -y", 2);
@@ -320,13 +324,13 @@ fn files_keep_modes_and_moments(s: &Setup) {
     });
     changes
         .says(" multi [delete /modes/ttl]\n2 txns change /modes/ttl;")
-        .says(&format!("the zxid before it is {zxid:#x}\n"));
+        .says(&format!("the preceding zxid is {zxid:#x}\n"));
     s.data(&format!("copy DIR ZK/modes --to-zxid {zxid:#x} -y"), 0).says("2 created");
     let export = s.data("export DIR --path /modes", 0);
     export.says("/modes/container\n  mode container\n").says("/modes/ttl\n  mode ttl 3600000\n");
     assert!(!s.data("export ZK/modes", 0).stdout.contains("  mode "));
     s.data("du DIR --to-zxid 0x7000000000", 1)
-        .says("is out of range: its snapshots and logs reach from zxid 0x0 (");
+        .says("is out of range: its snapshots and logs cover the range from zxid 0x0 (");
     s.data("du DIR --to-time 2001-01-01T00:00:00Z", 1).says("2001-01-01T00:00:00Z is out of range");
     s.data("du ZK/modes --to-zxid 1", 2).says("zk:// do not reach");
 }
@@ -361,5 +365,5 @@ fn sizes_and_searches_agree_for_every_source(s: &Setup) {
             ""
         );
     }
-    s.data("find s.zk --older-than 1d", 2).says("an export has no times");
+    s.data("find s.zk --older-than 1d", 2).says("an export contains no timestamps");
 }

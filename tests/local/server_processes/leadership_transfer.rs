@@ -83,7 +83,7 @@ fn a_server_carries_out_orders_or_says_why_not() {
     assert!(leads.admin_command("halt").unwrap_err().contains("does not know the admin command `halt`"));
     assert_eq!(
         leads.admin_command("log-level loud").unwrap_err(),
-        "`loud` is not a log level: error, warn, info, debug, trace"
+        "`loud` is not a log level; use error, warn, info, debug or trace"
     );
     leads.admin_command("log-level debug").unwrap();
     TcpStream::connect(leads.address()).unwrap().write_all(&[0xff; 8]).unwrap();

@@ -61,7 +61,7 @@ fn the_smallest_voter_limits_the_tree_and_everything_but_growth_goes_on() {
     let created = fill(&mut client, 100);
     assert!((34..=41).contains(&created) && metric(leader, "zk_tree_bytes") <= 4 << 20, "{created}");
     assert_eq!(metric(leader, "zk_refused_growth_count"), 100 - created as u64);
-    leader.wait_for_log("Writes that grow it fail");
+    leader.wait_for_log("Writes that grow the tree fail");
     leader.wait_for_log(&format!(
         "refused a create of /n{created} (100043 bytes) from client 127.0.0.1, session 0x"
     ));
@@ -235,7 +235,7 @@ fn a_client_whose_watches_exhaust_the_memory_is_disconnected() {
     let count =
         (0..1000).take_while(|n| greedy.call(OpCode::Exists, watch(format!("/{long}{n}"))).is_ok()).count();
     assert!((200..1000).contains(&count), "{count}");
-    server.wait_for_log("its watches take the most");
+    server.wait_for_log("this client's watches use the most memory");
     until("only the other watch is left", || metric(server, "zk_watch_count") == 1);
     bystander.call(OpCode::Exists, get_body("/")).unwrap();
 }
@@ -319,6 +319,6 @@ fn status_and_upgrade_name_a_tree_near_its_limit() {
         Vec::from_iter(project.servers().iter().map(|server| format!("127.0.0.1:{}", server.1))).join(",");
     for (line, code) in [("status", 10), (&format!("status --server {all}"), 10), ("upgrade --dry-run", 0)] {
         let said = project.expect(line, code);
-        assert!(said.contains("its tree takes 1 MB, and cannot grow beyond 2 MB"), "{said}");
+        assert!(said.contains("its tree uses 1 MB, and cannot grow beyond 2 MB"), "{said}");
     }
 }

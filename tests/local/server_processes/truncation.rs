@@ -239,7 +239,9 @@ fn status_reports_a_copy_until_it_is_removed() {
     project.expect("deploy --yes", 0);
     let copy = project.node("zk2").join("data/version-2/zkctl.truncated.1");
     fs::create_dir(&copy).unwrap();
-    assert!(project.expect("status", 10).contains("zkctl.truncated.1 holds writes that a leader lacked"));
+    assert!(project.expect("status", 10).contains(
+        "zkctl.truncated.1 contains writes that this server discarded because the leader did not have them"
+    ));
     fs::remove_dir(&copy).unwrap();
     project.expect("status", 0);
 }

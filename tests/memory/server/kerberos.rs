@@ -104,7 +104,7 @@ fn a_failure_ends_as_the_settings_say() {
     let too_long = [0x60; 65_537];
     for (make, err) in [(for_clients as fn(ServerParts) -> Server, -115), (requires, -124), (keeps, 0)] {
         for (token, cause) in
-            [(TICKET, "clock skew: 400 s"), (b"", "it uses DIGEST-MD5"), (b"x", "malformed token")]
+            [(TICKET, "clock skew: 400 s"), (b"", "the client uses DIGEST-MD5"), (b"x", "malformed token")]
         {
             let mut stage = MemoryCluster::standalone_made(make);
             connect(&mut stage, 1, 1);
@@ -229,7 +229,7 @@ fn a_peer_needs_the_host_service_and_realm_of_a_server() {
         ("zookeeper/3@B", "", Some("its realm")),
         ("zookeeper@A", "", Some("it is not of the form")),
         ("zookeeper/3/x@A", "", Some("it is not of the form")),
-        ("zookeeper/4@A", "zookeeper/3@A", Some("it asks to act as another")),
+        ("zookeeper/4@A", "zookeeper/3@A", Some("the peer asks to act as another")),
     ] {
         let mut stage = among_peers();
         stage.server_mut(1).expect_hosts(&["Joining".into()]);

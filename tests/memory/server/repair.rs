@@ -384,7 +384,7 @@ fn the_log_of_another_database_is_refused_and_left_as_it_is() {
     put(&mut disk, &id, &bytes);
     let before = contents(&mut disk);
     let refused = recover_repairable(&mut disk, &OPTIONS).unwrap_err();
-    assert!(refused.to_string().contains("belongs to another database"), "{refused}");
+    assert!(refused.to_string().contains("belong to different databases"), "{refused}");
     assert_eq!(contents(&mut disk), before);
     // It would be another server's, which runs: not even what a crash leaves is removed.
     let spare = FileRef::log("zkctl.spare.1.zkctl-tmp");
@@ -795,7 +795,7 @@ fn a_log_directory_that_is_lost_is_noticed_and_so_is_its_return() {
     let mut disk = settled();
     let lost = take_log(&mut disk);
     let refused = recover(&mut disk, &OPTIONS).unwrap_err();
-    assert!(refused.to_string().contains("mount or bring back"), "{refused}");
+    assert!(refused.to_string().contains("mount or restore"), "{refused}");
     let found = recover_repairable(&mut disk, &OPTIONS).unwrap();
     assert_eq!((found.zab.trust, found.zab.last), (DatabaseState::Lost, Zxid::ZERO));
     take_leaders_database(&mut disk);
@@ -1043,7 +1043,7 @@ fn a_snapshot_of_another_zxid_is_damaged() {
     put(&mut disk, &FileRef::data(snapshot_name(z(1, 20))), &empty_tree_at(z(1, 10)));
     let found = recover(&mut disk, &OPTIONS).unwrap();
     assert_eq!((found.zab.last, found.replayed.txns), (z(1, 30), 30), "the one before stands in");
-    assert!(found.notes[0].contains("belongs to another snapshot"), "{:?}", found.notes);
+    assert!(found.notes[0].contains("is older than the zxid in the file name"), "{:?}", found.notes);
     // Apache's may hold more than its name says.
     let mut disk = ordinary();
     put(&mut disk, &FileRef::data(snapshot_name(z(1, 20))), &empty_tree_at(z(1, 22)));
@@ -1075,11 +1075,13 @@ fn a_learner_gets_the_log_without_a_gap_or_not_at_all() {
         purged.remove(&FileRef::log("log.10000000b")).unwrap();
         assert!(refused(&mut purged, z(1, 5), z(1, 28)).contains("txns may be missing"));
         purged.remove(&FileRef::log("log.100000001")).unwrap();
-        assert!(refused(&mut purged, z(1, 5), z(1, 28)).contains("does not lead from"));
+        assert!(refused(&mut purged, z(1, 5), z(1, 28)).contains("has no continuous sequence of txns from"));
         assert!(
             refused(&mut flipped_record(z(1, 11), 3), z(1, 5), z(1, 28)).contains("the log is corrupt after")
         );
-        assert!(refused(&mut ordinary(), z(1, 5), z(1, 31)).contains("does not lead from"));
+        assert!(
+            refused(&mut ordinary(), z(1, 5), z(1, 31)).contains("has no continuous sequence of txns from")
+        );
     }
 }
 

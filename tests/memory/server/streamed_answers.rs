@@ -145,7 +145,7 @@ fn a_client_is_closed_when_too_much_has_to_be_kept_for_its_answer() {
     }
     assert!(read_slowly(&mut stage, |_, _| {}).is_empty() && stage.clients[&(1, READER)].closed);
     let line = stage.log.iter().find(|line| line.contains("Closing the connection of client")).unwrap();
-    assert!(line.contains("bytes unsent); its last long answer was for /q/0"), "{line}");
+    assert!(line.contains("bytes unsent); its last large response was for /q/0"), "{line}");
     take(&mut stage, 1, WRITER);
     stage.client_says(1, WRITER, &request(2, OpCode::GetData, &get_body("/q/0")));
     stage.pass(0);

@@ -166,7 +166,7 @@ fn the_volumes_of_an_earlier_image_open_whole_and_never_join_by_a_guess() {
     {
         ended(&podman, &format!("{options} {official}"), &[], 2)
             .says(says)
-            .says("ZKCTL_DIALECT=official to open it unchanged");
+            .says("ZKCTL_DIALECT=official to open the database unchanged");
     }
     ended(&podman, &format!("{member} {official} -e ZKCTL_DIALECT=confluent"), &[], 2)
         .says("although /data holds one");

@@ -22,7 +22,7 @@ const CHECKS: [(&str, &str); 7] = [
     ("bin/zkCli.sh ls /", "[load, zookeeper]"),
     ("cub zk-ready zk2:2181 30 && bash /opt/bitnami/scripts/zookeeper/healthcheck.sh", "live: "),
     ("curl -fs localhost:8080/commands/ruok && ! wget -qO- localhost:8080/", "\"ruok\""),
-    ("zkctl shell ls /load && ! zkctl status", "a container has none"),
+    ("zkctl shell ls /load && ! zkctl status", "a container does not use one"),
     ("log=$(zkctl backup --to - 2>&1 >/dev/null) && ! echo $log | grep warning && echo $log", "up to zxid"),
 ];
 

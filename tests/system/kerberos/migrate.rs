@@ -151,7 +151,7 @@ fn apache_is_deployed_and_operated_with_kerberos_required() {
     world.write("inventories/prod.yaml", &text.replace("config:\n", "config:\n  reconfigEnabled: true\n"));
     world.zkctl("deploy --yes").expect(0);
     world.zkctl("remove zk5 --yes").expect(0).says("change the members");
-    world.zkctl(&format!("add-observer zk6 {}", at(HOSTS[2]))).expect(8).says("would refuse it");
+    world.zkctl(&format!("add-observer zk6 {}", at(HOSTS[2]))).expect(8).says("would refuse this node");
     world.zkctl("migrate --to zkctl --yes").expect(0).says("healthy: 3 of 3 voters serve");
     java.writes();
     world.zkctl("import 192.168.10.126 -i lost.yaml").expect(0).says("would change nothing either");

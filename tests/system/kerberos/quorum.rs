@@ -130,7 +130,9 @@ fn a_failover_needs_neither_kdc_nor_dns_and_a_restart_waits_for_the_kdc() {
     let server = &mut site.ensemble.servers[killed];
     server.start();
     server.wait_for_log("KDC unreachable");
-    server.wait_for_log("this server cannot connect to that peer until it has a ticket, and it keeps trying");
+    server.wait_for_log(
+        "this server cannot connect to that peer until it has a ticket. The server keeps trying",
+    );
     assert_eq!(server.mode(), None);
     site.kdc.restart();
     site.ensemble.wait_serving();
@@ -472,7 +474,7 @@ fn a_server_says_at_its_start_what_kerberos_lacks() {
         (jaas_section("Server", &keytab, "zookeeper/zk2.test"), "", "principal not in the keytab"),
         (jaas_section("Server", &keytab, "zookeeper/_HOST"), "", "_HOST is not replaced in a JAAS file"),
         (jaas_section("Server", &keytab, ""), "", "it names no principal"),
-        (right.replace("keyTab", "keytab"), "", "this is the default keytab"),
+        (right.replace("keyTab", "keytab"), "", "the default keytab was used"),
         (right.clone(), "java.security.krb5.conf=/no/krb5.conf", "/no/krb5.conf: No such file"),
         (right.clone(), &broken, "/broken.conf: Improper format"),
         (right.clone(), "security.auth_to_local=RULE:[1:$1]s/(?=a)//", "look-around"),
@@ -510,6 +512,6 @@ fn a_server_says_at_its_start_what_kerberos_lacks() {
         server(&with_realm, &format!("fips-mode=true\njava.security.krb5.conf={}", marked.display()));
     server.start();
     server.wait_serving();
-    server.wait_for_log("krb5.conf gives no default realm");
+    server.wait_for_log("krb5.conf defines no default realm");
     assert!(server.data().join("kerberos.rcache").exists());
 }

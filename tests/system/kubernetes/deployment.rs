@@ -61,7 +61,7 @@ fn wrong_values_are_named_and_can_be_corrected_on_the_minimal_image() {
     });
     let values =
         "image.tag=other,replicas=3,metrics.enabled=true,backup.enabled=true,networkPolicy.enabled=true";
-    let advice = "set the value clusterDomain to corp.example";
+    let advice = "set the Helm value clusterDomain to corp.example";
     let first =
         Cluster::helm("install", &format!("{values},persistence.storageClass=-,jobs.timeoutSeconds=40"));
     cluster.try_to(&first).expect(1).says(advice);
@@ -88,7 +88,7 @@ fn wrong_values_are_named_and_can_be_corrected_on_the_minimal_image() {
     cluster.run("kubectl scale statefulset/zk --replicas=4");
     cluster.run("kubectl scale statefulset/zk --replicas=3");
     cluster.try_to(&fails).expect(1).says("conflict");
-    cluster.await_log("zk-2", "serves without a vote");
+    cluster.await_log("zk-2", "serves clients but is not a voter");
     await_pods_without_vote(&cluster, 2.0);
     cluster.try_to("helm test zk --logs").expect(1).says("3 pods serve, but the ensemble has 1 voters");
 
@@ -119,7 +119,7 @@ fn without_hooks_pods_warn_until_the_controller_gives_them_votes() {
     cluster.await_voters(1);
     let writer = PodWriter::at(service());
     apply(&cluster, "--no-hooks", "replicas=3,metrics.enabled=true");
-    cluster.await_log("zk-2", "set the value hooks=false");
+    cluster.await_log("zk-2", "set the Helm value hooks=false");
     await_pods_without_vote(&cluster, 2.0);
     let first_pod = pod_uid(&cluster);
     let before = pod_uids(&cluster);

@@ -214,7 +214,7 @@ fn returns_and_is_taken_over(cluster: &Cluster, alone: &mut Server, volume: &Pat
     replace(&alone.data(), volume);
     must("chown", &["-R", "1001:1001", volume.to_str().unwrap()]);
     let refused = cluster.try_to(&Cluster::helm("install", "uid=1001,replicas=3")).expect(1);
-    refused.says("the volumes of zk-0 were written without").says("generation=2");
+    refused.says("the volumes of zk-0 were written independently of").says("generation=2");
     cluster.await_log("zk-1", "waits until the volumes of all pods are compared");
     assert!(cluster.ready().is_empty());
     for pod in ["zk-0", "zk-1"] {

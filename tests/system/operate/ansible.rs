@@ -184,7 +184,7 @@ fn templates_get_ansibles_values_or_are_refused() {
     for (at, (vars, is_known)) in TEMPLATES.iter().enumerate() {
         match init(&format!("g{at}"), "/nowhere") {
             Ok(found) => assert!(*is_known && found == [expected(at)], "{vars}: {found:?}"),
-            Err(why) => assert!(!is_known && why.contains("needs Ansible"), "{vars}: {why}"),
+            Err(why) => assert!(!is_known && why.contains("only Ansible can"), "{vars}: {why}"),
         }
     }
 }

@@ -154,9 +154,10 @@ fn is_not_restarted_without_a_way_to_start_it(project: &Project) {
         (1..=3).map(|id| Command::new("pgrep").args(["-f", &zoo_cfg(project, id)]).output().unwrap().stdout)
     };
     let before: Vec<_> = pids().collect();
-    for (service, why) in
-        [("", "does not say how it is started"), ("service: { script: /no/zkServer.sh }\n", "no file /no/")]
-    {
+    for (service, why) in [
+        ("", "does not say how the server is started"),
+        ("service: { script: /no/zkServer.sh }\n", "no file /no/"),
+    ] {
         project.write(
             "inventories/local.yaml",
             &text.replace(&format!("service: {{ script: {SCRIPT} }}\n"), service),

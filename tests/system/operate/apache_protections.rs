@@ -77,7 +77,7 @@ fn a_protection_that_would_change_needs_its_flag_and_the_shadow_names_it() {
     );
     let said = project.expect("migrate --to apache zk1 --yes", 8);
     assert!(
-        said.contains("takes no unit") && said.contains("who can connect, and this node has 3.9.6"),
+        said.contains("does not accept a unit") && said.contains("who can connect, and this node has 3.9.6"),
         "{said}"
     );
 
@@ -91,7 +91,7 @@ fn a_protection_that_would_change_needs_its_flag_and_the_shadow_names_it() {
     }
     project.edit("purgeInterval: 30m", "purgeInterval: 0");
     let said = project.expect("migrate --to apache zk1 --yes", 1);
-    assert!(said.contains("3.9, which ignores ssl.server") && said.contains("zkctl was put back"), "{said}");
+    assert!(said.contains("3.9, which ignores ssl.server") && said.contains("zkctl was restored"), "{said}");
 }
 
 #[test]

@@ -99,9 +99,10 @@ fn a_backup_has_every_write_acknowledged_before_it_and_clients_go_on_after_a_res
     let left = runtime.block_on(client.children("/written")).unwrap();
     assert_eq!(left.len() as u64, before / 2 + 1);
     assert!(runtime.block_on(client.exists("/goes-on")).unwrap().is_none());
-    for (flag, why) in
-        [("--to-zxid 0x9000000000000", "ends earlier"), ("--to-time 1999-01-01T00:00:00Z", "begins later")]
-    {
+    for (flag, why) in [
+        ("--to-zxid 0x9000000000000", "before the requested point"),
+        ("--to-time 1999-01-01T00:00:00Z", "after the requested point"),
+    ] {
         let said = project.expect(&format!("restore {file} {flag} --dry-run"), 1);
         assert!(said.contains(why), "{said}");
     }
@@ -171,12 +172,12 @@ fn backups_go_to_any_store_and_damage_in_them_is_found() {
     assert!(files(&project, "kept").len() <= 2, "{:?}", files(&project, "kept"));
     let before = files(&project, "kept");
     project.expect("stop --yes", 0);
-    assert!(project.expect("backup --to kept", 11).contains("no server serves"));
+    assert!(project.expect("backup --to kept", 11).contains("no server is serving clients"));
     assert_eq!(files(&project, "kept"), before);
     assert!(
         project
             .expect("backup zk3 --to -", 0)
-            .contains("zk3 does not serve; the backup has what is on its disk")
+            .contains("zk3 is not serving clients; the backup contains the data on that node's disk")
     );
 }
 
@@ -284,7 +285,7 @@ fn a_backup_of_one_engine_is_restored_into_the_other() {
     runtime.block_on(create(&client, "/later"));
     let (file, before) = backups.pop().unwrap();
     let said = project.expect(&format!("restore {file} --confirm local"), 8);
-    assert!(said.contains("something that zkctl did not start"), "{said}");
+    assert!(said.contains("a process that zkctl did not start"), "{said}");
     drop(apache);
 
     project.expect(&format!("restore {file} --confirm local"), 0);

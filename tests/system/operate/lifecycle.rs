@@ -109,7 +109,7 @@ fn the_first_command_brings_up_three_servers_and_the_client_works() {
         let said = project.expect(verb, 8);
         assert!(said.contains("zk1, zk2, zk3: not deployed yet; run `zkctl deploy`"), "{said}");
     }
-    assert!(project.expect("status", 11).contains("nothing is deployed yet; `zkctl deploy` does it"));
+    assert!(project.expect("status", 11).contains("nothing is deployed yet; run `zkctl deploy`"));
     let said = project.expect("deploy inventories/local.yaml --yes", 0);
     assert!(said.contains("healthy: 3 of 3 voters serve"), "{said}");
     assert!(project.path.join(".zkctl/local/zk1/data/myid").is_file());
@@ -264,7 +264,7 @@ fn quorum_ports_of_a_running_ensemble_change_without_stranding_anyone() {
     let plan = project.expect("deploy --dry-run", 0);
     assert!(plan.contains("steps:\n  1. change the members while they run: zk3 moves\n"), "{plan}");
     // What was not deployed is neither stopped nor started.
-    assert!(project.expect("restart --yes", 8).contains("are not what was deployed; run `zkctl deploy`"));
+    assert!(project.expect("restart --yes", 8).contains("differ from what was deployed; run `zkctl deploy`"));
     let said = project.expect("deploy --yes", 0);
     assert!(said.contains("healthy: 3 of 3 voters serve") && !said.contains("restart"), "{said}");
     // And back: these ports were decided on before.

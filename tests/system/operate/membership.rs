@@ -58,7 +58,10 @@ fn weights_change_while_servers_run_and_decide_which_may_stop() {
     assert!(!said.contains("restart"), "{said}");
     assert!(project.expect("deploy --yes", 0).contains("nothing to change"));
     let said = project.expect("stop zk1 --yes", 5);
-    assert!(said.contains("2 voters are left, which are not a quorum by the groups and weights"), "{said}");
+    assert!(
+        said.contains("2 voters are left, which are not a quorum under the configured groups and weights"),
+        "{said}"
+    );
     project.expect("stop zk2 zk3 --yes", 0);
     assert!(project.expect("status", 10).contains("degraded: 1 of 3 voters serve, zk1 leads"));
     project.expect("start", 0);

@@ -25,7 +25,7 @@ fn a_user_of_its_own_gets_what_root_left_behind() {
     let text = fs::read_to_string(&path).unwrap();
     fs::write(&path, text.replace("manager: process", "manager: process\n  user: daemon")).unwrap();
     let said = project.expect("deploy --yes", 0);
-    assert!(said.contains("its user, logs or unit change") && said.contains("healthy"), "{said}");
+    assert!(said.contains("its user, log or unit settings change") && said.contains("healthy"), "{said}");
     let owner = |path: &str| fs::metadata(base.join(path)).unwrap().uid();
     let daemon = owner("zk2/run");
     assert_ne!(daemon, 0);

@@ -186,7 +186,7 @@ fn servers_that_are_locked_in_another_way_always_find_each_other() {
 
     write("tls: auto");
     let said = project.expect("deploy --yes", 8);
-    assert!(said.contains("zk1, zk2, zk3: its server would get other certificates"), "{said}");
+    assert!(said.contains("zk1, zk2, zk3: its server would get new certificates"), "{said}");
     // With certificates of the same authority nothing stands in the way.
     write(&format!("tls: {{ cert: \"{dir}/{{name}}.pem\", key: \"{dir}/{{name}}.key\", ca: {dir}/ca.pem }}"));
     under_load(&project, None, "deploy --yes");
@@ -200,7 +200,7 @@ fn servers_that_are_locked_in_another_way_always_find_each_other() {
     write(&format!("config: {{ java.security.auth.login.config: {dir}/jaas.conf, {LOGINS} }}"));
     let said = under_load(&project, None, "deploy --yes");
     assert!(
-        said.contains("logins between servers: the changes of zoo.cfg are those of the first restart"),
+        said.contains("logins between servers: the zoo.cfg changes shown are for the first restart"),
         "{said}"
     );
     let lines = fs::read_to_string(project.path.join(".zkctl/local/zk1/conf/zoo.cfg")).unwrap();
@@ -219,7 +219,7 @@ fn a_check_is_not_content_with_servers_that_have_no_quorum() {
     project.expect("stop zk2 zk3 --yes --force", 0);
     let said = project.expect("check", 8);
     assert!(
-        said.contains("servers run, and no leader has a majority") && said.contains("not ready"),
+        said.contains("servers are running, but no leader has a majority") && said.contains("not ready"),
         "{said}"
     );
 }
@@ -290,7 +290,7 @@ fn certificates_of_ones_own_are_checked_before_they_are_brought_to_hosts() {
     make("ca", "-extfile <(echo subjectAltName=DNS:zk1)");
     assert!(project.expect("deploy --yes", 3).contains("does not name 127.0.0.1"));
     make("other", NAMED);
-    assert!(project.expect("deploy --yes", 3).contains("another CA has signed it"));
+    assert!(project.expect("deploy --yes", 3).contains("the issuing CA is not trusted"));
     make("ca", NAMED);
     // Some keep an authority's certificate and its key in one file. The key is no business of the hosts.
     let authority =

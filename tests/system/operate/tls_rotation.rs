@@ -159,7 +159,7 @@ fn the_ca_is_rotated_under_load_and_with_interruptions() {
     until("both clients are listed", || {
         let refused = &project.json("tls rotate --finish --dry-run")["error"];
         let said = refused["what"].as_str().filter(|_| refused["exit"] == 8).unwrap_or_default();
-        ["java", "kazoo"].iter().all(|name| said.contains(&format!("CN={name} at 127.0.0.1 still shows")))
+        ["java", "kazoo"].iter().all(|name| said.contains(&format!("CN={name} at 127.0.0.1 still presents")))
     });
 
     renew_clients(&project);
@@ -178,7 +178,7 @@ fn the_ca_is_rotated_under_load_and_with_interruptions() {
     });
 
     // A revocation closes a connection of its client, and no other.
-    says(&project, "tls revoke kazoo --yes", 0, "refuse all present certificates of CN=kazoo");
+    says(&project, "tls revoke kazoo --yes", 0, "refuse all existing certificates of CN=kazoo");
     says(&project, "tls revoke kazoo --dry-run", 0, "no current connection of CN=kazoo was found");
     load.0[0].writes();
 }
@@ -234,8 +234,13 @@ fn a_ca_is_rotated_whose_key_is_lost_or_in_a_secret_store() {
     let certificate = || node_file(&project, "zk1", "tls/node.pem");
     let first = certificate();
     fs::remove_file(project.path.join(CA_FILE)).unwrap();
-    says(&project, "tls rotate --yes", 3, "If it is lost, add --force");
-    says(&project, "tls rotate --force --yes", 0, "the servers get their new certificates with --finish");
+    says(&project, "tls rotate --yes", 3, "If the key is lost, add --force");
+    says(
+        &project,
+        "tls rotate --force --yes",
+        0,
+        "the servers get their new certificates only when you run the command with --finish",
+    );
     assert!(certificate() == first);
     project.expect("tls client anna", 0);
     assert!(admits(&project, Some(("anna.pem", "ca.pem")), DEADLINE));

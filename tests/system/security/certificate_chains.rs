@@ -34,7 +34,7 @@ ca department root 'nameConstraints=critical,permitted;dirName:dn' '[dn]' O=Exam
 ca strict root policyConstraints=critical,requireExplicitPolicy:0 certificatePolicies=1.2.3
 ";
 
-const UNTRUSTED: Verdict = Refused("another CA has signed it");
+const UNTRUSTED: Verdict = Refused("the issuing CA is not trusted");
 const NO_CA: Verdict = Refused("lacks the basic constraint CA:TRUE");
 const FENCED_OUT: Verdict = Refused("name constraints of its CA forbid");
 
@@ -247,7 +247,7 @@ fn the_search_for_a_path_is_bounded() {
     let pki = Pki::make("maze", script);
     let why =
         handshake(&pki.settings("good.pem", "root.crt"), &pki.settings("x.pem", "root.crt")).unwrap_err();
-    assert!(why.contains("another CA has signed it"), "{why}");
+    assert!(why.contains("the issuing CA is not trusted"), "{why}");
     pki.run("issue x root; for _ in {1..9}; do cat root.crt >>x.pem; done");
     let why =
         handshake(&pki.settings("good.pem", "root.crt"), &pki.settings("x.pem", "root.crt")).unwrap_err();

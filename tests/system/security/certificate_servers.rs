@@ -89,7 +89,7 @@ fn a_refused_certificate_is_logged_with_address_and_cause() {
     let server = &ensemble.servers[0];
     // A health check must not use up the log's limit.
     drop(TcpStream::connect(("127.0.0.1", port)).unwrap());
-    server.wait_for_log("TLS: the other side has closed it");
+    server.wait_for_log("TLS: the other side has closed the connection");
     let refuse = || assert!(!OpenSsl::connect(&pki, port, "old", &[]).gets_answer());
     refuse();
     const LINE: &str = "closed a connection from 127.0.0.1 to the client port: TLS: its certificate, CN=old?line, is refused: it \
@@ -254,6 +254,6 @@ fn our_client_says_in_words_why_it_refuses_a_server() {
     ));
     assert_eq!(
         answer.unwrap_err().to_string(),
-        "its certificate, CN=127.0.0.1, is refused: another CA has signed it, or an intermediate certificate is missing"
+        "its certificate, CN=127.0.0.1, is refused: the issuing CA is not trusted, or an intermediate certificate is missing"
     );
 }

@@ -197,7 +197,7 @@ fn what_this_library_lacks_is_refused_by_name() {
     for (line, says) in [
         ("ssl.enabledProtocols=TLSv1", "ssl.enabledProtocols"),
         ("ssl.ciphersuites=TLS_RSA_WITH_AES_128_CBC_SHA", "ssl.ciphersuites"),
-        ("ssl.keyStore.password=wrong", "server.p12: the password does not open it"),
+        ("ssl.keyStore.password=wrong", "server.p12: the password does not open the store"),
         ("ssl.crl=true", "zkctl.ssl.crlFiles is not set"),
         ("ssl.ocsp=true", "ssl.ocsp"),
     ] {

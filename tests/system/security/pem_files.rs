@@ -79,7 +79,9 @@ fn every_form_that_apache_reads_is_read_and_more() {
         let encrypt =
             "openssl pkcs8 -provider legacy -provider default -topk8 -iter 3 -in x.key -passout pass:tulip";
         pki.run(&format!("{encrypt} {options} | cat - x.crt >./{file}"));
-        for (password, why) in [("rose", "the password does not open its key"), ("", "no password is set")] {
+        for (password, why) in
+            [("rose", "the password does not open the private key"), ("", "no password is set")]
+        {
             assert!(load(&with_password(&pki, &file, password)).unwrap_err().ends_with(why), "{options}");
         }
         files.push((file, "tulip", by_apache));
@@ -113,7 +115,7 @@ fn a_password_file_is_read_as_apache_reads_it_or_as_it_looks() {
     }
     assert_eq!(open("usual", &utf16("tulip\r\n")), Ok(()));
     assert_eq!(open("exact", b" tulip\r\n"), Ok(()));
-    assert!(open("usual", b"rose\n").unwrap_err().ends_with("the password does not open its key"));
+    assert!(open("usual", b"rose\n").unwrap_err().ends_with("the password does not open the private key"));
     assert!(open("usual", &[b'a'; 65_537]).unwrap_err().contains("password is larger than 64 KiB"));
 }
 
@@ -138,18 +140,18 @@ fn a_file_that_cannot_be_used_gets_its_cause() {
         ),
         (
             "openssl pkcs8 -topk8 -v2 camellia-128-cbc -in x.key -passout pass:tulip | cat - x.crt",
-            "its key is encrypted with a scheme that zkctl does not support; convert it with `openssl pkcs8 -topk8 -v2 \
+            "the private key is encrypted with a scheme that zkctl does not support; convert it with `openssl pkcs8 -topk8 -v2 \
              aes-256-cbc -in OLD -out NEW`"
                 .into(),
         ),
-        ("cat x.key", "it holds a key, but no certificate; put the certificate into the same file".into()),
+        ("cat x.key", "the file contains a key, but no certificate; put the certificate into the same file".into()),
         (
             "cat x.key root.crt x.crt",
-            "its key does not belong to its first certificate; put the matching certificate before the CA certificate".into(),
+            "the private key does not match the first certificate in the file; put the matching certificate before the CA certificate".into(),
         ),
         (
             "KEY=ED448 issue y y; cat y.pem",
-            "its key is corrupt, or of a kind that zkctl does not support; use RSA, Ed25519, or ECDSA with P-256, P-384 or P-521"
+            "the private key is corrupt, or of a kind that zkctl does not support; use RSA, Ed25519, or ECDSA with P-256, P-384 or P-521"
                 .into(),
         ),
         (
@@ -158,7 +160,7 @@ fn a_file_that_cannot_be_used_gets_its_cause() {
         ),
         (
             "openssl pkcs12 -export -in x.pem -passout pass:tulip",
-            "it is binary, not PEM; set the store's type if it is PKCS12, or else convert it from DER".into(),
+            "the file is binary, not PEM; if it is PKCS12, set the store's type to PKCS12; if it is DER, convert it to PEM".into(),
         ),
     ] {
         pki.run(&format!("({make}) >bad"));

@@ -90,7 +90,7 @@ fn a_new_pod_waits_for_its_own_name_and_answers_probes_meanwhile() {
     ensemble.wait_serving();
     Client::connect(&ensemble.addresses(), 0).create("/a", b"");
     for (server, cause) in
-        [(1, "the address is not this machine's"), (2, "the name zk3.test does not resolve")]
+        [(1, "the address does not belong to this machine"), (2, "the name zk3.test does not resolve")]
     {
         ensemble.servers[server].wait_for_log(cause);
         let log = ensemble.servers[server].log();
@@ -136,7 +136,7 @@ fn the_client_port_and_a_second_address_wait_for_their_names_too() {
     ensemble.servers[1].wait_for_log("the name client.test does not resolve");
     dns.zone().names.insert("client.test".into(), Ipv4Addr::LOCALHOST);
     ensemble.wait_serving();
-    ensemble.servers[0].wait_for_log("its other addresses are used");
+    ensemble.servers[0].wait_for_log("the server uses its other election addresses");
     dns.zone().names.insert("late.test".into(), Ipv4Addr::new(127, 0, 2, 1));
     until("it listens at its second address", || TcpStream::connect("127.0.2.1:3888").is_ok());
 }

@@ -136,5 +136,5 @@ fn a_server_runs_without_its_control_socket() {
     fs::create_dir_all(socket).unwrap();
     server.start();
     server.wait_serving();
-    server.wait_for_log("this server takes no admin commands");
+    server.wait_for_log("this server cannot accept admin commands");
 }

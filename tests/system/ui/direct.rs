@@ -61,7 +61,7 @@ fn servers_that_demand_tls_or_authentication_say_so_and_take_the_flags() {
     project.write("password", "bobsecret\n");
     project.write("identity", "digest:bob:secret\n");
 
-    status(&project, &plain, 4, "tell more to an authenticated client");
+    status(&project, &plain, 4, "report more details to an authenticated client");
     until("TLS is asked for", || {
         project.expect(&format!("status --server {secure}"), 4).contains("--ca ca.pem")
     });

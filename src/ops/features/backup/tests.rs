@@ -108,7 +108,7 @@ fn a_restore_needs_deployed_nodes_and_most_voters() {
         facts.taken_ports = vec![TakenPort { port: 2181, by: None }];
     };
     world.hosts.change("zk1", taken);
-    assert!(refused(&world).contains("did not start listens on port 2181"), "{}", refused(&world));
+    assert!(refused(&world).contains("port 2181 is in use by a process"), "{}", refused(&world));
     world.hosts.change("zk1", |facts| facts.taken_ports.clear());
     world.hosts.cut("10.0.0.1");
     world.hosts.cut("10.0.0.2");

@@ -258,8 +258,8 @@ fn what_deploy_would_refuse_is_found_and_what_hosts_share_is_said_once() {
     facts.taken_ports = vec![TakenPort { port: 2182, by: Some("process 5 (nc)".into()) }];
     world.views[0].facts.as_mut().unwrap().my_id = Some("7".into());
     let expected = [
-        "Error zk1: /data/server/zk1/data/myid holds id 7, the inventory says 1, and an id never changes | correct the",
-        "Error zk2: port 2182 on 10.0.0.2 is taken by process 5 (nc) | free it, or give the node another port",
+        "Error zk1: /data/server/zk1/data/myid holds id 7, but the inventory says 1; a node's id cannot be changed | correct the",
+        "Error zk2: port 2182 on 10.0.0.2 is taken by process 5 (nc) | free the port, or give the node another port",
         "Warning zk2,zk3: its clock is 4.2 s ahead of this machine's | synchronise both",
     ];
     let found = world.shown();

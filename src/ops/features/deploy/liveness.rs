@@ -27,7 +27,10 @@ pub(crate) async fn refuse_if_alive(job: &Job<'_>, views: &[NodeView], gone: &No
         views.iter().find(|view| view.node.sid == gone.sid && (view.is_running() || view.is_deployed()));
     if let Some(view) = here {
         let state = if view.is_running() { "its server runs" } else { "its server can be started" };
-        let what = format!("{} is not gone: {} answers, and {state}", gone.name, gone.host);
+        let what = format!(
+            "{} cannot be treated as permanently lost: {} answers, and {state}",
+            gone.name, gone.host
+        );
         let next = "run the command without --gone, which is only for a host that cannot be reached";
         return Err(Failure::new(exit::FAILED, what).state("nothing was changed").next(next));
     }

@@ -24,7 +24,7 @@ fn a_deployed_secret_changes_only_when_the_operator_has_chosen() {
             refusal.starts_with("zk1, zk2, zk3: the secret `ssl.keyStore.password` would change"),
             "{refusal}"
         );
-        assert!(refusal.contains("to keep") && refusal.contains("to take"), "{refusal}");
+        assert!(refusal.contains("to keep") && refusal.contains("to use"), "{refusal}");
         assert!(!refusal.contains(typed) && !refusal.contains(earlier), "{refusal}");
         let findings = world.block_on(check(&world.context(), &[])).unwrap().findings;
         assert!(refusal.contains(&findings[0].what) && findings[0].severity == Severity::Error);

@@ -604,7 +604,7 @@ fn the_servers_before_a_move_go_on_when_the_new_ones_are_gone() {
     // The new servers still run, so a move back is enough.
     world.refuses(
         &Invocation::DeployWithout(&[4, 5, 6]),
-        "zk4 is not gone: 10.0.0.4 answers, and its server runs",
+        "zk4 cannot be treated as permanently lost: 10.0.0.4 answers, and its server runs",
     );
     world.lose(4..=6);
     world.run(&Invocation::DeployWithout(&[4, 5, 6])).unwrap();
@@ -753,7 +753,10 @@ fn a_deploy_that_stops_old_servers_says_how_many_clients_they_have() {
     world.told();
     world.run(&Invocation::Deploy).unwrap();
     let told = world.told();
-    assert!(told.contains("clients are still connected to servers that stop: zk1 has 3. "), "{told}");
+    assert!(
+        told.contains("clients are still connected to servers that will be stopped: zk1 has 3. "),
+        "{told}"
+    );
     assert!(told.contains("Client connections that this closes: 3."), "{told}");
     assert_eq!(world.shown(), "zk4/3 zk5/3 zk6/3");
 }
@@ -766,7 +769,7 @@ fn weights_decide_which_servers_may_stop_join_and_leave() {
     world.write(&inventory("zk1 zk2 zk3", config));
     deployed(&world);
     let failure = world.run(&Invocation::Control(Verb::Stop, &["zk1"])).unwrap_err();
-    let what = "writes stop without zk1: 2 voters are left, which are not a quorum by the groups and weights";
+    let what = "writes stop without zk1: 2 voters are left, which are not a quorum under the configured groups and weights";
     assert!(failure.what.starts_with(what), "{failure}");
     world.run(&Invocation::Control(Verb::Stop, &["zk2", "zk3"])).unwrap();
     world.run(&Invocation::Control(Verb::Start, &[])).unwrap();
@@ -782,7 +785,7 @@ fn weights_decide_which_servers_may_stop_join_and_leave() {
     let text = std::fs::read_to_string(world.file()).unwrap();
     world.write(&text.replace("weight.1: 5", "weight.1: 1"));
     world.run(&Invocation::Deploy).unwrap();
-    assert!(members("zk2").contains("weight.1=1\n") && world.told().contains("most of the weight"));
+    assert!(members("zk2").contains("weight.1=1\n") && world.told().contains("majority of the weight"));
     assert!(!world.run(&Invocation::Deploy).unwrap().done);
     world.refuses(&add("zk5", 5, Role::Participant), "server 5 is in no group");
     world.run(&Invocation::Control(Verb::Stop, &[])).unwrap();

@@ -370,7 +370,7 @@ fn a_server_without_a_known_start_is_stopped_only_after_a_warning() {
         .for_each(|name| world.hosts.change(name, |facts| facts.node_file = None));
     world.write(&inventory("zk1 zk2 zk3", &format!("{nohup}config: {{ syncLimit: 7 }}\n")));
     let before = world.contents();
-    let why = "could not be started again: the inventory does not say how it is started";
+    let why = "could not be started again: the inventory does not say how the server is started";
     for verb in [Control(Verb::Restart, &[]), Deploy, Restore(world.hosts.clone())] {
         world.refuses(&verb, why);
     }

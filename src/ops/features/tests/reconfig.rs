@@ -95,7 +95,7 @@ fn members_of_apache_stay_where_a_reconfig_would_fail_or_be_ignored() {
     let said = refused(&RECONFIG.replace("super:x", "super:wrong"), four);
     assert!(said.contains("Apache's servers do not allow membership changes"), "{said}");
     let said = refused(&RECONFIG.replace("{ reconfigEnabled: true }", "{ snapCount: 500 }"), four);
-    assert!(said.contains("the inventory does not have `reconfigEnabled: true` for it"), "{said}");
+    assert!(said.contains("the inventory does not set `reconfigEnabled: true` for this node"), "{said}");
     let said = refused(RECONFIG, "zk1");
     assert!(said.contains("cannot be reduced to one voter"), "{said}");
     // No quorum is left to commit a reconfig.

@@ -527,7 +527,7 @@ impl<'a> Day<'a> {
                 self.kept = &self.kept & &rest;
             }
             "deploy"
-                if is_lost && has("--set-aside") && ran.said.contains("founds a new, empty ensemble") =>
+                if is_lost && has("--set-aside") && ran.said.contains("creates a new, empty ensemble") =>
             {
                 let has_database = self.owed.is_subset(&facts.with_survivors);
                 self.is_over = !has_database;

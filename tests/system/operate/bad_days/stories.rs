@@ -139,7 +139,7 @@ fn hosts_with_other_data(day: &mut Day<'_>) {
 fn disks_that_are_not_mounted(day: &mut Day<'_>) {
     for disks in [Both, Log] {
         day.happen(Unmount(&[1, 2, 3], disks));
-        assert_says(&day.expect_in(Fresh, "deploy", 1), &["an empty ensemble would begin"]);
+        assert_says(&day.expect_in(Fresh, "deploy", 1), &["an empty ensemble would be created"]);
         assert_says(&day.expect("restart", 1), &["mount them"]);
         day.happen(Mend);
         day.assert_whole();
@@ -153,7 +153,7 @@ fn stale_voter_and_current_observer(day: &mut Day<'_>) {
     day.happen(Away(&[2, 3]));
     let line = day.give_up_hosts().unwrap();
     let said = day.expect(&line, 0);
-    assert_says(&said, &["goes on with the database of zk4", "ends with zxid 0x", "a second ensemble"]);
+    assert_says(&said, &["continues with the database of zk4", "ends with zxid 0x", "a second ensemble"]);
     day.assert_whole();
 
     let on_survivors = |day: &Day<'_>, script: &str| [1, 5].map(|host| day.world.on(host, script));
@@ -166,7 +166,7 @@ fn stale_voter_and_current_observer(day: &mut Day<'_>) {
     harness::wait::until("the lost servers lead again", || {
         !day.world.command("main", &["status"]).output().unwrap().status.success()
     });
-    assert_says(&day.expect("status", 10), &["has come back", "the server in /data/server/zk"]);
+    assert_says(&day.expect("status", 10), &["has come back", "the server is in /data/server/zk"]);
     // From here on only the survivors' hosts can see it.
     for host in [1, 5] {
         fs::remove_file(day.world.path(host, "/usr/local/bin/bash")).unwrap();
@@ -180,7 +180,7 @@ fn stale_voter_and_current_observer(day: &mut Day<'_>) {
         );
     }
     for (line, code) in [("status", 10), ("check", 8), ("deploy --dry-run", 0)] {
-        assert_says(&day.expect(line, code), &["was declared lost, and has come back"]);
+        assert_says(&day.expect(line, code), &["was declared lost, but has come back"]);
     }
 }
 
@@ -203,7 +203,7 @@ fn swapped_disks(day: &mut Day<'_>) {
     let said = day.world.on(1, "! /data/server/zk1/bin/zkServer.sh start 2>&1");
     assert_says(&said, &["holds the database of zk1 of cluster `test`"]);
     day.world.on(1, "rm /data/disk[12]/zk1/version-2/zkctl-owner");
-    assert_says(&day.expect("deploy", 1), &["no leader of cluster `prod` has had its epoch"]);
+    assert_says(&day.expect("deploy", 1), &["no leader of cluster `prod` has used the database's epoch"]);
     day.expect("deploy --set-aside zk1", 0);
     day.assert_whole();
 }
@@ -212,7 +212,7 @@ fn swapped_disks(day: &mut Day<'_>) {
 fn old_inventory_in_an_unfinished_replace(day: &mut Day<'_>) {
     day.tell(&[Interrupts(Verb::Replace { node: 1, host: 5 }, 4)]);
     assert_says(&day.expect_in(Stale, "deploy", 1), &["has given id 2 to another server"]);
-    assert_says(&day.expect_in(Stale, "destroy --data", 8), &["it names current voters: zk1, zk3"]);
+    assert_says(&day.expect_in(Stale, "destroy --data", 8), &["are current voters: zk1, zk3"]);
     day.expect(&format!("replace zk2 --host {}", address(5)), 0);
     day.assert_whole();
 }
@@ -220,7 +220,7 @@ fn old_inventory_in_an_unfinished_replace(day: &mut Day<'_>) {
 fn leftovers_on_the_new_host(day: &mut Day<'_>) {
     day.happen(Leftovers { host: 5, marked: true });
     let line = format!("replace zk3 --host {}", address(5));
-    assert_says(&day.expect(&line, 1), &["begin without it, run the command again with --set-aside zk3"]);
+    assert_says(&day.expect(&line, 1), &["start without it, run the command again with --set-aside zk3"]);
     day.expect(&format!("{line} --set-aside zk3"), 0);
     day.assert_whole();
 }
@@ -254,7 +254,7 @@ fn diverged_survivors(day: &mut Day<'_>) {
     day.happen(Away(&[2, 3]));
     let line = day.give_up_hosts().unwrap();
     assert_says(&day.expect(&line, 5), &["the survivors have diverged", "--survivor NODE"]);
-    assert_says(&day.expect(&format!("{line} --survivor zk1"), 0), &["goes on with the database of zk1"]);
+    assert_says(&day.expect(&format!("{line} --survivor zk1"), 0), &["continues with the database of zk1"]);
     day.world.on(5, "ls /data/disk[12]/zk4/version-2/zkctl.truncated.1");
     day.world.prepare("main", "shell stat /acknowledged-000001");
 }
@@ -290,7 +290,7 @@ fn restore_without_one_host(day: &mut Day<'_>) {
         .on(3, "cd /data/disk1/zk3; cp myid myid.before-restore; echo an unfinished zkctl restore >myid");
     day.expect(&format!("restore {}", day.world.newest_backup("main").unwrap()), 0);
     day.happen(Mend);
-    assert_says(&day.expect("status", 10), &["`zkctl start zk3` lets it take the database from the others"]);
+    assert_says(&day.expect("status", 10), &["`zkctl start zk3`; the server then receives the database"]);
     day.expect("start zk3", 0);
     day.assert_whole();
 }
@@ -313,7 +313,7 @@ fn kept_directory(day: &mut Day<'_>) {
     );
     let name = day.world.on(1, "cd /data/disk1/zk1; printf %s version-2.before-restore-*");
     let restore = format!("restore {node}/data/{name}");
-    assert_says(&day.expect(&restore, 1), &["its txn logs are not beside it"]);
+    assert_says(&day.expect(&restore, 1), &["the directory contains no txn logs"]);
     day.expect(&format!("{restore} --log-dir {node}/elsewhere --dry-run"), 0);
     fs::rename(format!("{node}/elsewhere"), format!("{node}/txlog")).unwrap();
     day.expect(&restore, 0);
@@ -327,8 +327,11 @@ fn rollback_after_an_addition(day: &mut Day<'_>) {
         &format!("add zk4 --host {} --binary {}/next-release", address(5), day.world.hosts.dir.display()),
         0,
     );
-    assert_says(&day.expect("rollback", 0), &["zk4: it stays on release", "zkctl upgrade zk4 --binary FILE"]);
-    assert_says(&day.expect_in(Stale, "destroy --data", 8), &["it names current voters: zk1, zk2, zk3"]);
+    assert_says(
+        &day.expect("rollback", 0),
+        &["zk4: the node stays on release", "zkctl upgrade zk4 --binary FILE"],
+    );
+    assert_says(&day.expect_in(Stale, "destroy --data", 8), &["are current voters: zk1, zk2, zk3"]);
 }
 
 fn copied_disks(day: &mut Day<'_>) {

@@ -56,12 +56,12 @@ fn a_check_names_the_host_and_the_fix_before_the_first_deploy() {
         (
             "zk3",
             "port 2181 on 192.168.10.128 is taken by process ",
-            "| free it, or give the node another port",
+            "| free the port, or give the node another port",
         ),
         (
             "zk2",
             "`two`, the address of zk2, resolves to 127.0.1.1 there",
-            "| in /etc/hosts there or in DNS, give `two` the",
+            "| in /etc/hosts there or in DNS, map `two` to the",
         ),
         (
             "zk3",

@@ -188,7 +188,7 @@ fn a_dead_host_is_replaced_and_three_voters_become_five_under_load() {
         world
             .zkctl("status")
             .both()
-            .contains("1 server follows it without being known to any inventory or host here")
+            .contains("1 server follows this leader but cannot be found in the inventory")
     });
 }
 
@@ -210,7 +210,10 @@ fn servers_without_a_vote_go_on_when_all_voters_are_gone_for_good() {
     world.zkctl("deploy --yes").expect(0);
     world.zkctl("shell create /a first").expect(0);
     write(&world, "inventories/prod.yaml", &[(3, "")]);
-    world.zkctl("deploy --gone 1 --gone 2 --yes").expect(1).says("zk1 is not gone: 192.168.10.126 answers");
+    world
+        .zkctl("deploy --gone 1 --gone 2 --yes")
+        .expect(1)
+        .says("zk1 cannot be treated as permanently lost: 192.168.10.126 answers");
     world.cut("zk1", true);
     world.cut("zk2", true);
     let done = world.zkctl("deploy --gone 1 --gone 2 --yes").expect(0);
@@ -313,7 +316,7 @@ fn hosts_that_cannot_be_reached_say_why() {
 
     // No key of ours is accepted.
     world.forget_key("zk2");
-    world.zkctl("status").expect(10).says("the login was refused: no key of yours is accepted there");
+    world.zkctl("status").expect(10).says("the login was refused: the host accepts none of your keys");
     world.zkctl("stop zk2 --yes").expect(4).says("the login was refused");
 }
 
@@ -366,7 +369,7 @@ fn a_name_that_only_ssh_knows_is_no_address() {
     let text = prod_with("  config: ssh_config\n", "192.168.10.", "").replace("192.168.10.128", "zk-three");
     world.write("inventories/prod.yaml", &text);
     let said = world.zkctl("deploy --yes").expect(8);
-    said.says("zk1, zk2, zk3: `zk-three`, the address of zk3, is not known there")
+    said.says("zk1, zk2, zk3: `zk-three`, the address of zk3, cannot be resolved there")
         .says("nothing was changed");
     let text = text.replace("host: zk-three", "host: zk-three, address: 192.168.10.128");
     world.write("inventories/prod.yaml", &text);
@@ -385,7 +388,7 @@ fn an_ordinary_user_operates_with_sudo_and_servers_run_as_their_own_user() {
     // Without root nothing is half done: a user of one's own cannot be had.
     world.write("inventories/prod.yaml", &prod_with(ssh, "192.168.10.", own_user));
     let said = world.zkctl("deploy --yes").expect(8);
-    said.says("run as user 4242, and root is needed to run its server as `zookeeper`")
+    said.says("run as user 4242, but root is needed to run its server as `zookeeper`")
         .says("nothing was changed");
     world.write(
         "inventories/prod.yaml",

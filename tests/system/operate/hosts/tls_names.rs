@@ -67,5 +67,5 @@ fn own_certificates_without_addresses_are_refused_for_apache() {
     world
         .zkctl("deploy --yes")
         .expect(3)
-        .says("does not name 192.168.10.126, which Apache ZooKeeper 3.9.6 and later require");
+        .says("does not name 192.168.10.126; Apache ZooKeeper 3.9.6 and later require");
 }

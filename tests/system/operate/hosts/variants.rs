@@ -189,7 +189,7 @@ const VARIANTS: &[Variant] = &[
             DEPLOY,
             Run("zkctl stop --yes", 0, &[]),
             Host("rm -r /data/disk2/data /data/server"),
-            Run("zkctl check", 8, &["an empty ensemble would begin"]),
+            Run("zkctl check", 8, &["an empty ensemble would be created"]),
         ],
         ..PLAIN
     },
@@ -199,7 +199,7 @@ const VARIANTS: &[Variant] = &[
         steps: &[
             OWN_ETC,
             JAAS_FILE,
-            Run(REFUSED, 8, &["/data/jaas on 192.168.10.126", "may not be read by its server"]),
+            Run(REFUSED, 8, &["/data/jaas on 192.168.10.126", "is not readable by its server"]),
             Host(
                 "usermod -aG keys zoo && mkdir -m 750 /data/server && mkdir /data/log && touch /data/log/syslog",
             ),
@@ -285,7 +285,7 @@ const VARIANTS: &[Variant] = &[
             JAAS_FILE,
             RHEL_7,
             Run("sed -i 's|/data/server|/home/server|' inventories/*", 0, &[]),
-            Run(REFUSED, 8, &["may not be read by its server"]),
+            Run(REFUSED, 8, &["is not readable by its server"]),
             Host("usermod -aG keys zoo"),
             READY,
             DEPLOY,
@@ -383,7 +383,7 @@ const VARIANTS: &[Variant] = &[
     Variant {
         name: "a refused login is one attempt",
         steps: &[
-            Run(": >zk1.authorized; zkctl exec -- true", 4, &["no key of yours is accepted there"]),
+            Run(": >zk1.authorized; zkctl exec -- true", 4, &["the host accepts none of your keys"]),
             Run(
                 "timeout 60 sh -c 'until grep -q preauth zk1.sshd.log; do sleep 0.1; done'; grep -c 'authenticating user' zk1.sshd.log",
                 0,
@@ -440,7 +440,7 @@ const VARIANTS: &[Variant] = &[
             Ssh("jump: deploy@gate"),
             EXACT,
             Run("ls ssh", 0, &["!ran", "!master"]),
-            Run(": >zk1.authorized; zkctl exec -- true", 4, &["no key of yours is accepted there"]),
+            Run(": >zk1.authorized; zkctl exec -- true", 4, &["the host accepts none of your keys"]),
         ],
         ..PLAIN
     },
@@ -510,7 +510,12 @@ const VARIANTS: &[Variant] = &[
                 0,
                 ALL_THREE,
             ),
-            Typed("zkctl exec -- true", &[("ssh password for deploy@", "")], 4, &["no password was given"]),
+            Typed(
+                "zkctl exec -- true",
+                &[("ssh password for deploy@", "")],
+                4,
+                &["no valid password was given"],
+            ),
             Run("grep -c 'Failed password' zk1.sshd.log", 0, &["1\n"]),
         ],
         ..PLAIN

@@ -94,7 +94,7 @@ fn writes_survive_reboots_crashes_and_commands_typed_on_the_hosts() {
     world.zkctl("start").expect(0).says("healthy");
 
     world.on("zk3", "systemctl disable zkctl-prod-zk3");
-    world.zkctl("deploy --yes").expect(0).says("systemd would not start it after a reboot");
+    world.zkctl("deploy --yes").expect(0).says("systemd would not start the server after a reboot");
     assert_eq!(world.on("zk3", "systemctl is-enabled zkctl-prod-zk3"), "enabled\n");
 
     let writes = load.stop();
@@ -123,7 +123,9 @@ fn a_replaced_server_does_not_return_and_its_old_data_get_no_vote() {
     world.switch_on("zk3");
     world.until_up("zk3");
     let log = "cat /data/server/zk2/logs/*";
-    until("the old server is kept out", || world.on("zk2", log).contains("a server with id 3 is kept out"));
+    until("the old server is kept out", || {
+        world.on("zk2", log).contains("a server with id 3 is not allowed to join")
+    });
     let asked = world.try_on("zk3", "exec 3<>/dev/tcp/127.0.0.1/2181 && printf srvr >&3 && cat <&3");
     assert!(!asked.stdout.contains("Mode: "), "{}", asked.stdout);
     for name in ["zk1", "spare"] {
@@ -275,7 +277,7 @@ fn the_unit_of_an_imported_server_is_known() {
     world.add_user("zk1", "me");
     let refused = import("--user me ").expect(1);
     refused.says(
-        "/etc/zookeeper/zoo.cfg cannot be read as me; run it again with --sudo, or with --user zookeeper",
+        "/etc/zookeeper/zoo.cfg cannot be read as me; run the command again with --sudo, or with --user zookeeper",
     );
 }
 

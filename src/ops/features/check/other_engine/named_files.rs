@@ -227,7 +227,7 @@ mod tests {
         for (text, is_archive, expected) in [
             (kafka("KafkaServer") + &good, true, None),
             (kafka("Server"), false, None),
-            (good.replace("required ", "required\u{a0}"), false, Some("cannot use it")),
+            (good.replace("required ", "required\u{a0}"), false, Some("cannot use the file")),
             (kafka("Server"), true, Some("a Kafka class")),
             (format!("\u{feff}{good}"), false, Some("byte order mark")),
         ] {

@@ -41,7 +41,12 @@ const CATALOGUE: [Installation; 10] = [
     installation!("forking", Some("coord"), true, None),
     installation!("confluent", Some("confluent-zookeeper"), true, None),
     installation!("ambari", None, false, None),
-    installation!("cloudera", None, false, Some("would not start after a reboot, which removes /run/")),
+    installation!(
+        "cloudera",
+        None,
+        false,
+        Some("would not start after a reboot, because a reboot removes /run/")
+    ),
     installation!("bigtop", Some("zookeeper-server"), true, None),
     installation!("pulsar", Some("pulsar-zookeeper"), true, None),
     installation!("nohup", None, false, None),
@@ -214,7 +219,7 @@ fn life(installation: &Installation, count: usize) {
 fn migrations(site: &mut Site, installation: &Installation) {
     let inventory = site.inventory();
     site.break_zkctl("true");
-    site.run("migrate --to zkctl --yes", 1).says("out of luck").says("Apache ZooKeeper was put back on");
+    site.run("migrate --to zkctl --yes", 1).says("out of luck").says("Apache ZooKeeper was restored on");
     assert_eq!(site.inventory(), inventory);
     site.on_all("rm -r /etc/systemd/system/zkctl-.service.d && ! ls /etc/systemd/system/zkctl-*");
 

@@ -31,7 +31,7 @@ fn the_unit_of_a_supervisor_in_an_earlier_inventory_is_left_alone() {
     };
     let rest: String = imported.split_inclusive('\n').filter(|line| !is_command(line)).collect();
     for (launcher, why) in [
-        ("unit: supervisor.service", "supervisor.service, which is not the server's own"),
+        ("unit: supervisor.service", "supervisor.service, but that unit is not dedicated"),
         ("script: /opt/zookeeper/bin/zkServer.sh", "runs under supervisord"),
     ] {
         site.world.write(INVENTORY, &rest.replace("\nservice:\n", &format!("\nservice:\n  {launcher}\n")));
@@ -48,7 +48,7 @@ fn the_unit_of_a_supervisor_in_an_earlier_inventory_is_left_alone() {
     site.edit("\nconfig:\n", "\nconfig:\n  snapCount: 5000\n");
     site.run("deploy --yes", 0).says("healthy");
     site.on_all("systemctl is-enabled supervisor && [ ! -e /etc/systemd/system/supervisor.service.d ]");
-    site.refused("migrate --to apache --yes", "not the server's own");
+    site.refused("migrate --to apache --yes", "not dedicated to the server");
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn failed_starts_leave_the_previous_engine_unless_it_must_not_start() {
     site.reboot("zkctl");
 
     site.on_all("sed -i 's/^exec java/exec false/' /opt/kafka/bin/zookeeper-server-start.sh");
-    site.run("migrate --to apache --yes", 1).says("zkctl was put back on zk1");
+    site.run("migrate --to apache --yes", 1).says("zkctl was restored on zk1");
     site.reboot("zkctl");
     site.on_all("sed -i 's/^exec false/exec java/' /opt/kafka/bin/zookeeper-server-start.sh");
     site.run("migrate --to apache --yes", 0);
@@ -90,8 +90,8 @@ fn a_script_that_did_not_start_the_server_is_not_taken_for_its_own() {
         bystander_unit";
     let mut site = Site::set_up(typed, 1);
     site.run("import 192.168.10.126 --name prod", 0).says("does not know how the server is started");
-    site.refused("restart --yes", "does not say how it is started");
-    site.run("migrate --to zkctl --dry-run", 0).says("there is no way back");
+    site.refused("restart --yes", "does not say how the server is started");
+    site.run("migrate --to zkctl --dry-run", 0).says("zkctl cannot roll back");
     // As an earlier release has imported it.
     site.edit("\npaths:\n", "\nservice:\n  script: /opt/zk/bin/zkServer.sh\npaths:\n");
     for line in ["restart --yes", MIGRATE] {
@@ -165,7 +165,7 @@ fn an_init_script_that_also_starts_another_program_is_not_the_servers() {
              cat /root/script - >/etc/init.d/zookeeper-server <<'END'\n{line}\nEND\nsystemctl start zookeeper-server"
         ));
         site.look();
-        site.refused(MIGRATE, "not the server's own").says(why);
+        site.refused(MIGRATE, "not dedicated to the server").says(why);
     }
     // The same user's program is another unit's if that has started it.
     site.on_all(&format!(
