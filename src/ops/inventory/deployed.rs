@@ -53,13 +53,7 @@ pub(crate) fn second_ensemble(directory: &Path, ensemble: &Ensemble) -> Option<F
     if nodes.is_empty() {
         return None;
     }
-    let stays = |line: &str| {
-        let is_same = |node: &super::Node| {
-            line.starts_with(&format!("{} ", node.sid)) && line.ends_with(&format!(" on {}", node.host))
-        };
-        ensemble.nodes.iter().any(is_same)
-    };
-    let (why, fix) = if text.lines().any(stays) {
+    let (why, fix) = if keeps_a_node(&text, ensemble) {
         let why = "no node has any data now, so an empty ensemble would be created. The \
          disks with the data may not be mounted";
         (why, advice!("if the data is permanently lost, run `{}` first", zkctl!("destroy")))
@@ -73,6 +67,34 @@ pub(crate) fn second_ensemble(directory: &Path, ensemble: &Ensemble) -> Option<F
     };
     let what = format!("cluster `{}` was deployed to {}, and {why}", ensemble.name, nodes.join(", "));
     Some(Finding::error(what, fix))
+}
+
+/// Whether the ensemble has one of the nodes of `record`, with the same id and host.
+fn keeps_a_node(record: &str, ensemble: &Ensemble) -> bool {
+    record.lines().any(|line| {
+        ensemble.nodes.iter().any(|node| {
+            line.starts_with(&format!("{} ", node.sid)) && line.ends_with(&format!(" on {}", node.host))
+        })
+    })
+}
+
+/// The warning of `check` for an inventory that can be the target of a `move`: it has only new node ids for a deployed cluster.
+pub(crate) fn move_target(directory: &Path, ensemble: &Ensemble) -> Option<Finding> {
+    let record = fs::read_to_string(file(directory, &ensemble.name)).ok()?;
+    let is_new = |node: &super::Node| !record.lines().any(|line| line.starts_with(&format!("{} ", node.sid)));
+    if record.trim().is_empty() || !ensemble.nodes.iter().all(is_new) {
+        return None;
+    }
+    Some(Finding::warning(
+        format!(
+            "cluster `{}` is deployed on other nodes, so `deploy` would refuse this inventory",
+            ensemble.name
+        ),
+        advice!(
+            "move the ensemble to the new nodes with `{}`",
+            zkctl!("move", "NEW.yaml", "--from", "OLD.yaml")
+        ),
+    ))
 }
 
 /// Deletes the record after the cluster was destroyed.

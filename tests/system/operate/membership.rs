@@ -82,6 +82,8 @@ fn an_inventory_from_before_a_move_begins_no_second_ensemble() {
     }
     project.expect("deploy inventories/local.yaml --yes", 0);
     project.expect("shell create /a", 0);
+    let said = project.expect("check inventories/new.yaml", 0);
+    assert!(said.contains("move the ensemble to the new nodes with `zkctl move"), "{said}");
     project.expect("move inventories/new.yaml --from inventories/local.yaml --yes", 0);
     let said = project.expect("deploy inventories/local.yaml --yes", 1);
     assert!(said.contains("zk1: this node was moved or removed, so its data is out of date"), "{said}");

@@ -14,7 +14,7 @@ use crate::base::finding::{Finding, Verdict};
 use crate::features::check::other_engine;
 use crate::features::deploy_goal::DeployGoal;
 use crate::hosts::facts::{NodeView, named_files};
-use crate::inventory::{Connection, Ensemble, Inventory, Node, second_ensemble};
+use crate::inventory::{Connection, Ensemble, Inventory, Node, move_target, second_ensemble};
 use crate::planner::converge::{JudgedPlan, obstacles};
 use crate::planner::preparation::prepare;
 use crate::planner::{Plan, Step, service_user};
@@ -58,7 +58,11 @@ impl Preflight<'_> {
         let JudgedPlan { plan, verdict: of_planner, .. } = self.goal.plan(inventory, views, None);
         verdict.append(of_planner);
         if plan.initialize && !plan.steps.iter().any(Step::changes_databases) {
-            verdict.refuse(exit::FAILED, second_ensemble(&job.context.directory, &job.ensemble));
+            let directory = &job.context.directory;
+            match move_target(directory, &job.ensemble).filter(|_| self.is_check) {
+                Some(warning) => verdict.warn([warning]),
+                None => verdict.refuse(exit::FAILED, second_ensemble(directory, &job.ensemble)),
+            }
         }
         verdict.warn(obstacles(goal, &prepare(goal, &self.goal.recovery.choices, views).views));
 
