@@ -23,7 +23,12 @@ fn of(facts: &NodeFacts) -> Option<&str> {
 }
 
 pub(crate) fn is_before(facts: &NodeFacts, version: &str) -> bool {
-    of(facts).and_then(numbers).is_some_and(|own| Some(own) < numbers(version))
+    of(facts).is_some_and(|release| precedes(release, version))
+}
+
+/// Whether `release` is a zkctl of an earlier version.
+pub(crate) fn precedes(release: &str, version: &str) -> bool {
+    numbers(release).is_some_and(|own| Some(own) < numbers(version))
 }
 
 /// Whether the server is the first release, which notes no checksum of its settings and deploys no cluster file.

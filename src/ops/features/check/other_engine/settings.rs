@@ -130,6 +130,11 @@ fn on_apache(settings: &Settings, release: Release) -> Vec<Difference> {
             PURGE_INTERVAL if release.is_none() && has_unit(value) => {
                 "accepts only a number of hours for this setting, without a unit"
             }
+            "multiRead.maxOps" | "multiRead.maxResponseBytes"
+                if value.parse().is_ok_and(|limit: u64| limit > 0) =>
+            {
+                "does not enforce this limit"
+            }
             _ if DIRECTED_STORES.contains(&key) && !value.is_empty() => {
                 "ignores this setting, which changes who can connect"
             }
@@ -224,6 +229,7 @@ mod tests {
             ("autopurge.purgeInterval=2", [0, 0, 0, 0]),
             ("autopurge.purgeInterval=30M", [1, 0, 0, 1]),
             ("ssl.quorum.server.trustStore.location=/t.pem", [1, 0, 0, 1]),
+            ("multiRead.maxOps=5 multiRead.maxResponseBytes=0", [1, 0, 0, 1]),
             (tls, [1, 0, 0, 1]),
             (&format!("{tls} client.portUnification=true"), [1, 1, 1, 1]),
             (
