@@ -354,6 +354,7 @@ fn sizes_and_searches_agree_for_every_source(s: &Setup) {
     }
     assert_eq!(s.project.expect(&format!("shell --server {} du /s", s.ensemble.connect_string()), 0), table);
     s.create_as("/s/mine", None, None, CreateMode::Ephemeral);
+    s.data("copy ZK/s/mine ZK/copy-of-mine -y -q", 1).says("/s/mine is an ephemeral znode");
     let owner = s.runtime.block_on(s.client.exists("/s/mine")).unwrap().unwrap().ephemeral_owner;
     for source in ["ZK/s", "DIR --path /s"] {
         assert_eq!(

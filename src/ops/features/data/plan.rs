@@ -178,9 +178,13 @@ pub async fn plan_with(
     let mut planner = Planner::new(top, (options, extra), servers.identities().await)?;
     let mut target = reading.live(servers, top)?;
     source.skips_unreadable &= !options.prunes || extra.keeps_unreadable;
+    if source.peek().await?.is_some_and(|first| first.path.is_empty() && is_ephemeral(first)) {
+        let what = format!("{} is an ephemeral znode, which cannot be copied or recovered", source.top);
+        let fix = "let the application that owns the znode create it again";
+        return Err(Finding::error(what, fix).into_failure(exit::FAILED));
+    }
     if target.peek().await?.is_none()
-        && let Some(first) =
-            source.peek().await?.filter(|first| first.hidden.is_none() && !is_ephemeral(first))
+        && let Some(first) = source.peek().await?.filter(|first| first.hidden.is_none())
     {
         planner.create_ancestors(servers, &first.acl).await?;
     }
