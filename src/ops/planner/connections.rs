@@ -278,6 +278,9 @@ pub(super) fn set(node: &mut Node, adopted: Adopted, found: Option<&str>) {
 
 const KEY_STORE: &str = "ssl.quorum.keyStore.location";
 const TRUST_STORE: &str = "ssl.quorum.trustStore.location";
+/// Where set, these two replace the stores above for the certificate of the server that opens a connection.
+const OUTGOING_KEY_STORE: &str = "ssl.quorum.client.keyStore.location";
+const INCOMING_TRUST_STORE: &str = "ssl.quorum.server.trustStore.location";
 
 /// Refuses to replace both a server's certificate and its trusted CA in one restart: the first server to be restarted
 /// could not connect with the others.
@@ -293,8 +296,7 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
         let what = "its server would get new certificates for quorum connections and trust a different CA in the \
          same restart. Servers with the old and the new certificates would refuse each other";
         let fix = if by_hand {
-            "first deploy only the new `ssl.quorum.trustStore.location`, with a file that holds both CAs; then the new \
-             `ssl.quorum.keyStore.location`"
+            "first deploy only the new trust store, with a file that holds both CAs; then deploy the new key store"
         } else {
             "keep the CA for this change, or let both sides trust both CAs first; then replace the CA while TLS stays on \
              (docs/operating/tls.md, \"CA rotation\")"
@@ -316,12 +318,16 @@ fn replaces_both_stores(view: &NodeView) -> Option<bool> {
     let of_tls = |path: &str| {
         [view.node.paths.certificate(), view.node.paths.authority()].iter().any(|own| own == path)
     };
-    let change = |key: &str| {
-        let (old, new) = (value(&found, key)?, view.node.config.get(key)?.as_str());
+    let change = |keys: &[&str]| {
+        let old = keys.iter().filter_map(|key| value(&found, key)).find(|path| !path.is_empty())?;
+        let new =
+            keys.iter().filter_map(|key| view.node.config.get(*key)).find(|path| !path.is_empty())?.as_str();
         // Replacing one file managed by `tls` with another is checked where certificates are issued.
         (old != new && !(of_tls(old) && of_tls(new))).then(|| !of_tls(old) && !of_tls(new))
     };
-    Some(change(KEY_STORE)? && change(TRUST_STORE)?)
+    let both = |key_store: &[&str], trust_store: &[&str]| Some(change(key_store)? && change(trust_store)?);
+    both(&[KEY_STORE], &[TRUST_STORE])
+        .or_else(|| both(&[OUTGOING_KEY_STORE, KEY_STORE], &[INCOMING_TRUST_STORE, TRUST_STORE]))
 }
 
 /// Whether this server and peers with the new certificates would trust each other. False if that is unknown.

@@ -568,7 +568,11 @@ fn certificates_and_their_authority_are_not_exchanged_in_one_restart() {
         assert!(text.contains("keep the CA for this change"), "{text}");
     }
     let other = by_hand("/etc/node-2.pem", "/etc/ca-2.pem");
-    assert!(text(&own, &other).contains("first deploy only the new `ssl.quorum.trustStore.location`"));
+    assert!(text(&own, &other).contains("first deploy only the new trust store"));
+    let outgoing = "/etc/node.pem\n  ssl.quorum.client.keyStore.location: /etc/node-2.pem";
+    let incoming = "/etc/ca.pem\n  ssl.quorum.server.trustStore.location: /etc/ca-2.pem";
+    assert!(text(&own, &by_hand(outgoing, incoming)).contains("first deploy only the new trust store"));
+    assert_eq!(text(&own, &by_hand("/etc/node.pem", incoming)), "");
     // One after the other.
     let between = by_hand("/etc/node.pem", "/etc/ca-2.pem");
     assert_eq!(text(&own, &between) + &text(&between, &other), "");
