@@ -8,7 +8,7 @@ PAGE, README, CHART = "docs/performance.md", "README.md", "docs/pictures/perform
 UNITS = {"per_second": "/s", "us": " µs", "ms": " ms", "s": " s", "mib": " MiB"}
 COLOURS = {"zkctl": "#1f6feb", "apache": "#9aa4af"}
 FULL_LOADS = [f"{mix} on tmpfs" for mix in MIXES] + ["set on disk", "create on disk"]
-SPREAD = "range of the rounds: zkctl; Apache"
+SPREAD = "lowest to highest round (zkctl; Apache)"
 
 
 def number(value: float) -> str:
@@ -80,7 +80,7 @@ def figures(results: Results) -> str:
     light = [("a get, one at a time: p50", "one get", "p50_ms"), ("a set, one at a time: p50", "one set", "p50_ms"),
              ("2,000 sets a second: CPU per set", "2,000 sets a second", "cpu_us"),
              ("resident memory of an idle server", "idle", "resident_mib")]
-    starts = [("three empty servers start, until all serve", "start", "ms"), ("leader killed, until the next write of `zkctl bench`", "failover", "ms")]
+    starts = [("time to start three empty servers", "start", "ms"), ("pause of `zkctl bench` after the leader is killed", "failover", "ms")]
     commands = [["`zkctl status`", cell(results, "status", "ms")], ["`zkctl deploy` with nothing to change", cell(results, "second deploy", "ms")]]
     return f"""**Measured:** {setup["build"]}, and Apache ZooKeeper {setup["apache"]}.
 
