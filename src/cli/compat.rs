@@ -30,7 +30,8 @@ impl Limit {
     }
 }
 
-/// `--forget` of `deploy`, `add-observer` and `promote`: removes a member that the inventory does not name and that may still run.
+/// `--forget` of `deploy`, `add-observer` and `promote`: removes a member that is missing from the inventory, even if its
+/// server may still be running.
 #[derive(Args)]
 pub(crate) struct Forget {
     #[arg(long, hide = true, value_name = "ID")]

@@ -33,21 +33,24 @@ Examples
 
 const DETAILS: &str = "\
 Which inventory a command acts on
-  The one named as argument or with -i; else ZKCTL_INVENTORY; else the one that
-  was deployed last in this project (.zkctl/current); else the only file in
-  inventories/. The project is this directory, or the nearest one above that has
-  either of these. `-i prod` means inventories/prod.yaml, if no file is named
-  prod.
+  A command uses the first of these that applies:
+  1. the inventory given as an argument or with -i
+  2. ZKCTL_INVENTORY
+  3. the inventory that was last deployed in this project (.zkctl/current)
+  4. the only file in inventories/
+  The project is the nearest directory, from the current directory upwards, that
+  contains .zkctl/current or inventories/. `-i prod` means
+  inventories/prod.yaml, unless a file named prod exists.
 
 Exit codes
   0 done   1 failed   2 wrong usage, or no inventory   3 the inventory is wrong
   4 some hosts failed or cannot be reached   5 the quorum would be lost
   6 another operator holds the lock   7 changes are pending (--exit-code)
-  8 a host cannot work as it is   9 declined, or --yes is needed
+  8 a host must be fixed first   9 declined, or --yes is needed
   130 interrupted
-  ls, get, set, create, delete: 12 no such znode, 13 exists or other version
+  ls, get, set, create, delete: 12 no such znode, 13 exists or version mismatch
   status: 0 healthy, 4 unknown, 10 degraded, 11 no quorum
-  serve: 0 to 3, 12 and 14 as in Apache ZooKeeper; 64 to 66 are its own";
+  serve: 0 to 3, 12 and 14 as in Apache ZooKeeper; 64 to 66 only in zkctl";
 
 /// The first line is the version alone: every release reads it from a binary that it deploys.
 macro_rules! long_version {
@@ -88,7 +91,7 @@ fn definition() -> Command {
     let (root, listing) = commands::add_to(Command::new("zkctl"));
     let root = Globals::augment_args(root).about(env!("CARGO_PKG_DESCRIPTION"));
     let template = format!(
-        "{{name}} {{version}} - a ZooKeeper server, and the tool that operates ensembles of it\n\n\
+        "{{name}} {{version}} - a ZooKeeper server, and a tool to operate its ensembles\n\n\
          Usage: zkctl <COMMAND> [OPTIONS]\n{listing}\nOptions\n{{options}}{{after-help}}"
     );
     root.version(env!("CARGO_PKG_VERSION"))

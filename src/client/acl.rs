@@ -27,7 +27,8 @@ pub fn item(text: &str) -> Result<AclItem, String> {
     let mut perms = 0;
     for letter in letters.chars() {
         let known = LETTERS.iter().find(|(known, _)| *known == letter);
-        perms |= known.ok_or_else(|| format!("Unknown perm type: {letter} (there are c, d, r, w and a)"))?.1;
+        perms |=
+            known.ok_or_else(|| format!("Unknown perm type: {letter} (valid types are c, d, r, w and a)"))?.1;
     }
     Ok(AclItem { perms, scheme: scheme.into(), id: id.into() })
 }
@@ -58,7 +59,7 @@ mod tests {
         for (text, why) in [
             ("bogus", "bogus does not have the form scheme:id:perm"),
             ("world:anyone:r,x:y", "x:y does not have the form scheme:id:perm"),
-            ("world:anyone:rz", "Unknown perm type: z (there are c, d, r, w and a)"),
+            ("world:anyone:rz", "Unknown perm type: z (valid types are c, d, r, w and a)"),
         ] {
             assert_eq!(parse(text), Err(why.into()), "{text}");
         }

@@ -109,8 +109,8 @@ fn refusal(body: &[u8], error: jute::Error) -> String {
 }
 
 /// What `ClientError::TimedOut` says of a server that takes no clients.
-const NO_SESSION: &str = "the server closed the connection instead of opening a session (it may have no leader or a full disk, \
-    or this address has used up maxClientCnxns)";
+const NO_SESSION: &str = "the server closed the connection instead of opening a session (it may have no leader, its \
+ disk may be full, or this client's address may have reached maxClientCnxns)";
 
 fn explain(error: std::io::Error) -> String {
     match error.kind() {

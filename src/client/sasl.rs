@@ -100,7 +100,7 @@ impl fmt::Display for SaslError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             SaslError::Lost => f.write_str("the connection was lost during SASL"),
-            SaslError::IdentityRefused => f.write_str("the server refuses the identity of --auth"),
+            SaslError::IdentityRefused => f.write_str("the server refuses the identity given with --auth"),
             SaslError::Refused(why) => write!(f, "SASL authentication failed: {why}"),
             SaslError::Kerberos(error) => {
                 let advice = match error.cause {
@@ -235,7 +235,7 @@ impl Login {
             }
             (Login::Proof(proof), Some(shown)) if shown == proof.as_slice() => return Ok(None),
             (Login::Proof(_), Some(_)) => {
-                return Err(SaslError::Refused("the server does not know the password"));
+                return Err(SaslError::Refused("the server failed to prove that it knows the password"));
             }
             (Login::Proof(_), None) => return Err(SaslError::Refused(WRONG_PASSWORD)),
             (Login::Kerberos(exchange), None) if is_ok && exchange.is_complete() => return Ok(None),

@@ -26,7 +26,7 @@ impl Run for Probe {
     }
 }
 
-/// Work on this host for the operator
+/// Run operations on this host on behalf of the operator's zkctl
 #[derive(Parser)]
 #[command(name = "host", hide = true)]
 pub(super) enum Host {
@@ -37,7 +37,7 @@ pub(super) enum Host {
         /// The directory
         directory: PathBuf,
     },
-    /// What zkCli.sh does
+    /// Run the shell on behalf of zkCli.sh
     Cli {
         /// The node's zoo.cfg
         #[arg(long)]
@@ -48,7 +48,7 @@ pub(super) enum Host {
     },
     /// A command of zkServer.sh
     DropIn(ZkServer),
-    /// Print a shell file as bash needs it, or nothing if bash can read it as it is
+    /// Convert a shell file to a form that bash can read. Prints nothing if no conversion is needed
     ShellText {
         /// zookeeper-env.sh or java.env
         file: PathBuf,
@@ -74,7 +74,7 @@ pub(super) struct ZkServer {
     /// ZOOPIDFILE
     #[arg(long)]
     pid_file: Option<PathBuf>,
-    /// The directory that holds the script's bin
+    /// The parent of the script's bin directory
     #[arg(long)]
     home: Option<PathBuf>,
 }

@@ -12,13 +12,13 @@ Examples
   zkctl audit -n 100 -o json
   zkctl audit zk2
 
-Changes are recorded beside the inventories and on the hosts, except those made
-as a client with `shell`, `ui`, `bench` or `words`. With nodes named, only the
-records of their hosts are shown. Times are in UTC.")]
+Changes are recorded next to the inventories and on the hosts. The client
+commands `shell`, `ui`, `bench` and `words` are not recorded. If you name nodes,
+only the records of their hosts are shown. Times are in UTC.")]
 pub(super) struct Audit {
     #[command(flatten)]
     nodes: Nodes,
-    /// How many of the last commands to show
+    /// The number of recent commands to show
     #[arg(short = 'n', long, value_name = "COUNT", default_value_t = 20)]
     lines: usize,
 }
@@ -45,7 +45,7 @@ fn text(entry: &Entry, screen: Screen) -> String {
     let result = match (&entry.failure, &entry.ended) {
         (Some(why), _) => format!("failed: {}", why.replace('\n', "; ")),
         (None, Some(_)) => "done".to_owned(),
-        (None, None) => "not ended: it still runs, or was killed".to_owned(),
+        (None, None) => "not finished: the command is still running or was killed".to_owned(),
     };
     let mut out =
         format!("{}  {}  {}\n", entry.begun, entry.who, paint(screen.colour_out, "1", &entry.command));

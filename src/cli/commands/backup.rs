@@ -13,7 +13,7 @@ use zkctl_proto::format::contents::{Contents, Digest};
 use zkctl_proto::zxid::Zxid;
 use zkctl_runtime::{Database, Until};
 
-/// Copy all data from a server, which keeps serving
+/// Back up all data from a server without stopping it
 #[derive(Parser)]
 #[command(name = "backup", args = ignores(&["yes"]))]
 #[command(after_help = "\
@@ -23,12 +23,12 @@ Examples
   zkctl backup zk3 --to .
   zkctl backup verify /backup/zookeeper/prod-20261222T040000Z.tar.gz
 
-A backup has every write that was acknowledged before the command began. It is
-verified before it gets its final name or goes to standard output. Verifying
+A backup contains every write that was acknowledged before the command began. It
+is verified before it gets its final name or goes to standard output. Verifying
 takes as much memory as a server uses. A failed backup leaves no file, and the
-exit code is not 0.
-`tar` opens backups too; the unpacked directory is a dataDir.
-In a server's container or pod, it copies that server and needs no inventory.")]
+exit code is not 0. `tar` opens backups too; the unpacked directory is a
+dataDir. In a server's container or pod, the command backs up that server and
+needs no inventory.")]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(super) struct Backup {
     #[command(subcommand)]

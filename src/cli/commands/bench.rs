@@ -29,14 +29,14 @@ Examples
   zkctl bench --mix watch -c 5000 127.0.0.1:2181  # with maxClientCnxns: 0
   zkctl bench --mix get -c 64 --scaling
 
-It makes its znodes below /zkctl-bench-<pid> and removes them at the end, also
-when interrupted. At a fixed rate requests are sent on schedule, as if by many
-independent clients, and latency is measured from the scheduled time.")]
+The command creates its znodes below /zkctl-bench-<pid> and removes them at the
+end, even if it is interrupted. With --rate, requests are sent on schedule, as
+if by many independent clients, and latency is measured from the scheduled time.")]
 pub(super) struct Bench {
     /// Servers as HOST:PORT; the inventory's nodes by default. Sessions are spread over them in turn
     #[arg(value_name = "SERVER", value_delimiter = ',', conflicts_with = "server")]
     servers: Vec<String>,
-    /// Sessions, each with a connection of its own
+    /// The number of sessions; each uses its own connection
     #[arg(short, long, value_name = "N", default_value_t = 16)]
     connections: usize,
     /// Requests that each session keeps in flight
@@ -48,7 +48,7 @@ pub(super) struct Bench {
     /// Bytes of data in each znode
     #[arg(short, long, value_name = "BYTES", default_value_t = 1024)]
     size: usize,
-    /// Znodes that get and set choose from
+    /// The number of znodes that the `get` and `set` workloads use
     #[arg(short, long, value_name = "N", default_value_t = 1000)]
     keys: u64,
     /// How long to measure: seconds, or a duration such as 1m30s
@@ -75,7 +75,7 @@ pub(super) struct Bench {
     /// workloads get, set, create and mixed
     #[arg(long, conflicts_with_all = ["servers", "server", "null", "rate", "count", "server_pids", "keep", "ca", "cert", "user", "Kerberos"])]
     scaling: bool,
-    /// Leave the znodes of the run where they are
+    /// Do not delete the benchmark's znodes afterwards
     #[arg(long)]
     keep: bool,
     /// Seed for the random choice of keys
@@ -94,15 +94,15 @@ enum Operations {
     Get,
     /// create of new znodes
     Create,
-    /// Nine getData to one setData
+    /// 90 % getData and 10 % setData
     Mixed,
     /// Like an application: multis of small creates and deletes, child lists, watches, sessions that come and go
     App,
     /// Sessions that are opened and closed
     Connect,
-    /// Changes of one znode that all sessions watch, each timed until the last session is notified
+    /// All sessions watch one znode; each change is timed until the last session is notified
     Watch,
-    /// Nothing, to see what idle sessions cost
+    /// No requests; measures the cost of idle sessions
     Idle,
 }
 
@@ -112,7 +112,7 @@ impl Bench {
         let mut options = self.options(login.tls.as_ref());
         if let Some(list) = self.client.list(&cli.globals)? {
             if !list.chroot.is_empty() {
-                let failure = Failure::new(exit::USAGE, "the load writes below /, not below a chroot");
+                let failure = Failure::new(exit::USAGE, "`zkctl bench` does not support a chroot");
                 return Err(failure.next(format!("leave {} out of --server", list.chroot)));
             }
             options.servers = list.to_string().split(',').map(str::to_owned).collect();
@@ -197,8 +197,8 @@ fn compare(options: &BenchOptions, screen: Screen) -> u8 {
         Ok(scaling) if !is_text => print_json(&scaling),
         Ok(scaling) if !scaling.apart => out(&format!(
             "Server and clients share the {} cores of this machine, so ops/s shows no gain.\n\
-             Read `serial` in a row with fronts: it is the main loop's part of the work,\n\
-             which more cores cannot share.\n",
+             See the `serial` column where `fronts` is above 0. It shows the main loop's\n\
+             share of the work, which cannot be spread over more cores.\n",
             scaling.cores
         )),
         Ok(_) => {}
@@ -243,7 +243,10 @@ impl Run for Bench {
         }
         let is_app = self.mix == Operations::App;
         if self.scaling && is_app {
-            return fail("--scaling does not run `app`; use -m get, set, create or mixed", 2);
+            return fail(
+                "--scaling does not support the `app` workload; use -m get, set, create or mixed",
+                2,
+            );
         }
         if cfg!(debug_assertions) {
             err(

@@ -3,7 +3,7 @@
 use super::prelude::*;
 use zkctl_ops::features::check::{Checked, Finding, Severity, exit_code};
 
-/// Find what would make a deploy fail or a server slow
+/// Check hosts for problems that break a deploy or slow a server
 #[derive(Parser)]
 #[command(name = "check", args = ignores(&["yes"]))]
 #[command(after_help = "\
@@ -12,13 +12,13 @@ Examples
   zkctl check zk3
   zkctl check -o json | jq '.findings[].fix'
 
-All hosts are asked at once: ssh and sudo, ports from each host to the others,
-names, clocks, disks, limits, other clusters. Each finding comes with its fix.
-Nothing is changed; to time its disk, each host writes a small file and removes
-it again.
+All hosts are checked in parallel: ssh and sudo, ports from each host to the
+others, names, clocks, disks, limits, other clusters. Each finding comes with
+its fix. The command changes nothing, except that it writes and removes a small
+file on each host to measure disk latency.
 
-Exit code: 0 nothing is in the way of a deploy (there may be warnings), 8 a host
-cannot work as it is, 4 a host cannot be reached.")]
+Exit code: 0 if nothing blocks a deploy (there may be warnings), 8 if a host has
+a problem that must be fixed, 4 if a host cannot be reached.")]
 pub(super) struct Check {
     #[command(flatten)]
     nodes: Nodes,

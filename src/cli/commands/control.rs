@@ -29,8 +29,8 @@ Examples
   zkctl stop
   zkctl stop zk2 --yes
 
-Stopping some nodes is refused when the others would lose their quorum, unless
---force is given.")]
+The command refuses to stop a subset of the nodes if the remaining nodes would
+lose their quorum. Pass --force to stop the nodes anyway.")]
 pub(super) struct Stop {
     #[command(flatten)]
     control: Control,
@@ -75,8 +75,8 @@ Examples
   zkctl lead zk3
   zkctl lead zk3 --dry-run
 
-There is no election. Writes wait some milliseconds, and clients stay connected.
-`stop`, `restart` and `upgrade` transfer leadership by themselves.")]
+There is no election. Writes pause for a few milliseconds, and clients stay
+connected. `stop`, `restart` and `upgrade` transfer leadership by themselves.")]
 pub(super) struct Lead {
     /// The next leader
     #[arg(add = complete::nodes())]

@@ -13,10 +13,10 @@ Examples
   zkctl deploy --dry-run
   zkctl deploy inventories/local.yaml --yes
 
-It gathers facts, shows the plan with file differences, and asks before it
-begins. Running nodes get a rolling restart, the leader last, and each step is
-proven by an acknowledged write. A second run changes nothing; an interrupted
-run is completed by the next.")]
+The command inspects the hosts, shows the plan with file differences, and asks
+for confirmation. Running nodes get a rolling restart, the leader last. Each
+step is verified with a test write. A second run changes nothing. If a run is
+interrupted, run the command again to complete it.")]
 pub(super) struct Deploy {
     /// The inventory to act on
     #[arg(value_name = "INVENTORY", add = complete::inventories())]
@@ -28,10 +28,10 @@ pub(super) struct Deploy {
     /// With --gone: the node whose database is kept, if the databases of the surviving nodes have diverged
     #[arg(long, value_name = "NODE", requires = "gone", add = complete::nodes())]
     survivor: Option<String>,
-    /// Start from the databases on disks that were copied from another, stopped cluster
+    /// Use the existing databases when the disks were copied from another cluster. That cluster must be stopped
     #[arg(long)]
     adopt: bool,
-    /// With --adopt: the cluster's name, instead of typing it
+    /// With --adopt: confirm with the cluster's name, to skip the prompt
     #[arg(long, value_name = "NAME", requires = "adopt")]
     confirm: Option<String>,
     #[command(flatten)]

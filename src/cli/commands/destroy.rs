@@ -10,13 +10,13 @@ Examples
   zkctl destroy
   zkctl destroy --data --confirm test
 
-Snapshots and txn logs stay unless --data is given. The cluster's name has to be
-typed; where there is no terminal, --confirm gives it.")]
+Snapshots and txn logs stay unless --data is given. You must type the cluster's
+name to confirm. Without a terminal, pass the name with --confirm.")]
 pub(super) struct Destroy {
     /// Remove snapshots and txn logs too
     #[arg(long)]
     data: bool,
-    /// The cluster's name, instead of typing it
+    /// Confirm with the cluster's name, to skip the prompt
     #[arg(long, value_name = "NAME")]
     confirm: Option<String>,
     #[command(flatten)]

@@ -14,12 +14,12 @@ Examples
   zkctl exec -- 'df -h | grep data'
   zkctl exec -o json -- cat /etc/machine-id
 
-Each host runs it once, as root where the inventory says become: sudo. The exit
-code is the highest of all hosts. Ctrl-C terminates zkctl; commands that have
-started on the hosts keep running.
+The command runs once on each host. It runs as root if the inventory sets
+`become: sudo`. The exit code is the highest of all hosts. Ctrl-C terminates
+zkctl; commands that have started on the hosts keep running.
 
-Several words are an executable and its arguments, which no shell interprets.
-A single word is a line for sh.")]
+If you pass several arguments after --, they are executed directly, without a
+shell. A single argument is run as a command line by sh.")]
 pub(super) struct Exec {
     #[command(flatten)]
     nodes: Nodes,

@@ -25,16 +25,17 @@ Examples
   zkctl health --ready --timeout 2
   zkctl health --ready --server zk1:2181
 
-In a container it asks that container's server through its control socket, so it
+In a container, the command queries the local server's control socket, so it
 needs no certificate or password. Elsewhere it sends `srvr` to localhost:2181,
-or to the one server of --server. That needs no authentication other than TLS.
+or to the server given with --server. `srvr` needs no authentication other than
+TLS.
 
-Exit code: 0 healthy, 1 not.")]
+Exit code: 0 healthy, 1 unhealthy.")]
 pub(super) struct Health {
-    /// The server responds or is starting; it needs no quorum
+    /// Check that the server responds or is starting; no quorum is required
     #[arg(long, conflicts_with = "ready")]
     live: bool,
-    /// The server leads, is synchronized with a leader, or is standalone; the default
+    /// Check that the server is the leader, is synchronized with a leader, or is standalone (the default check)
     #[arg(long)]
     ready: bool,
     /// How long to wait for the answer: seconds, or a duration such as 500ms
@@ -78,7 +79,7 @@ async fn ask_port((host, port): (String, u16), tls: Option<&Tls>, within: Durati
         Some(mode) => Ok(Ok(mode)),
         None if answer.trim_end() == NOT_SERVING.trim_end() => Ok(Err(NO_LEADER)),
         None => Err(format!(
-            "{host}:{port} does not answer `srvr`; if the port takes only TLS, use --ca and --cert"
+            "{host}:{port} does not answer `srvr`; if the port requires TLS, use --ca and --cert"
         )),
     }
 }
@@ -88,7 +89,12 @@ impl Run for Health {
         let server = match self.client.server.as_ref().map(|list| list.servers.as_slice()) {
             None => None,
             Some([server]) => Some(server.clone()),
-            Some(_) => return refuse(exit::USAGE, "--server: name one server; `zkctl status` asks several"),
+            Some(_) => {
+                return refuse(
+                    exit::USAGE,
+                    "--server: name one server; to check several servers, use `zkctl status`",
+                );
+            }
         };
         let tls = match self.client.tls.load() {
             Ok(tls) => tls,

@@ -19,20 +19,21 @@ Examples
   zkctl import 10.0.0.1 10.0.0.2 10.0.0.3 --user deploy --sudo --name prod
   zkctl import zk1.example -i - > prod.yaml
 
-It may be Apache ZooKeeper, set up by hand. The other members are found from the
-member list. The command shows what is wrong with the ensemble and what to do
-about it. It neither changes nor installs anything on the hosts.
+The ensemble may be a manual installation of Apache ZooKeeper. One host is
+enough, because zkctl finds the other hosts in the member list. The command
+shows what is wrong with the ensemble and what to do about it. It neither
+changes nor installs anything on the hosts.
 
 The inventory is inventories/NAME.yaml unless -i names another. An existing file
 is not changed.")]
 pub(super) struct Import {
-    /// Hosts of the ensemble, as ssh reaches them; one is enough
+    /// The ssh addresses of the ensemble's hosts; one host is enough
     #[arg(required = true, value_name = "HOST", value_parser = host)]
     hosts: Vec<String>,
     /// What to call the ensemble; zookeeper by default
     #[arg(long, value_name = "NAME", value_parser = name)]
     name: Option<String>,
-    /// The client port of one of its servers, if a host has several ensembles
+    /// Select the ensemble by a server's client port, if a host runs several ensembles
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
     /// The login name on the hosts; by default the user in your ssh configuration
@@ -93,7 +94,7 @@ fn next(import: &import::Import) -> String {
     if plan.is_empty() {
         return format!("`zkctl deploy` cannot say yet what it would change:\n{refusals}");
     }
-    format!("`zkctl deploy` would not leave everything as it is:\n{}{refusals}", plan::plan(plan, false))
+    format!("`zkctl deploy` would make these changes:\n{}{refusals}", plan::plan(plan, false))
 }
 
 /// Writes the inventory. One that is there already is left alone.
@@ -105,7 +106,7 @@ fn save(file: &Path, text: &str, secret: bool) -> Result<(), Failure> {
             if std::fs::read_to_string(file).is_ok_and(|known| known == text) {
                 return Ok(());
             }
-            Err(failed("it exists, and has different content")
+            Err(failed("the file already exists with different content")
                 .next("name another file with -i, or another ensemble with --name; `-i -` only prints the inventory"))
         }
         Err(error) => Err(failed(&error.to_string())),
@@ -157,7 +158,7 @@ fn others(import: &import::Import) -> String {
 fn findings(all: &[Finding], colour: bool) -> String {
     let mut out = String::new();
     for (severity, head, code) in [
-        (Severity::Error, "Can stop the service or lose data", "31"),
+        (Severity::Error, "Problems that can cause an outage or data loss", "31"),
         (Severity::Warning, "Could be better", "33"),
     ] {
         let mut some = all.iter().filter(|finding| finding.severity == severity).peekable();

@@ -22,14 +22,15 @@ Examples
   zkctl init prod --hosts zk1.example,zk2.example,zk3.example --user root --safe
   zkctl init prod --ansible hosts.ini --group zookeeper
 
-At a terminal it asks for what the flags do not say, and proposes what --safe
-sets, except with --local or --yes. The file is inventories/NAME.yaml unless -i
-names another. An existing file is not changed.")]
+In a terminal, the command prompts for values that you did not pass as flags. It
+also offers the settings of --safe, unless you pass --local or --yes. The file
+is inventories/NAME.yaml unless -i names another. An existing file is not
+changed.")]
 pub(super) struct Init {
     /// The ensemble's name, such as prod
     #[arg(value_name = "NAME", value_parser = name)]
     cluster: Option<String>,
-    /// The hosts, as ssh reaches them; leave out to run three servers on this machine
+    /// The ssh addresses of the hosts; omit this option to run three servers on this machine
     #[arg(long, value_name = "HOST", value_delimiter = ',', num_args = 1.., value_parser = host)]
     hosts: Vec<String>,
     /// Take the hosts and their ssh settings from this Ansible inventory
@@ -47,10 +48,10 @@ pub(super) struct Init {
     /// Run commands on the hosts with sudo
     #[arg(long)]
     sudo: bool,
-    /// The directory on the hosts that holds everything; /data/server by default
+    /// The base directory on the hosts; /data/server by default
     #[arg(long, value_name = "DIR")]
     base: Option<String>,
-    /// Make a session key and, with root or sudo, run the servers as the user zookeeper
+    /// Generate a session key. If root or sudo is available, also run the servers as the user zookeeper
     #[arg(long)]
     safe: bool,
     /// Run the servers as this user, which deploy creates
@@ -88,7 +89,7 @@ impl Run for Init {
         };
         let file = cli.globals.inventory.unwrap_or_else(|| default_file(&draft.cluster));
         if file == Path::new("-") {
-            return refuse(exit::USAGE, "init writes a file, not standard output; name one with -i FILE");
+            return refuse(exit::USAGE, "init cannot write to standard output; name a file with -i FILE");
         }
         // The default, `../.zkctl`, lies outside the project if the file is not in `inventories`.
         if draft.hosts.is_empty() && !is_in_inventories(&file) {
@@ -107,7 +108,7 @@ impl Run for Init {
         if let Err(error) = write_new(&file, &text, false) {
             let why = match error.kind() {
                 io::ErrorKind::AlreadyExists => {
-                    "it exists; name another file with -i, or remove it".to_owned()
+                    "the file already exists; remove it, or name another file with -i".to_owned()
                 }
                 _ => error.to_string(),
             };
@@ -137,7 +138,7 @@ fn report(as_json: bool, draft: &Draft, file: &Path, key: Option<&Path>) {
     out(&format!("wrote {shown}\n"));
     if let Some(key) = key {
         out(&format!(
-            "{} holds the session key: git ignores it, and every operator needs a copy\n",
+            "{} holds the session key. Git ignores this file, so give every operator a copy\n",
             key.display()
         ));
     }
@@ -165,7 +166,9 @@ fn safe_defaults(wanted: &Init, ask: bool, draft: &Draft, options: &mut DraftOpt
     options.service_user = wanted.service_user.clone();
     if options.service_user.is_none() && (wanted.safe || ask) && !draft.hosts.is_empty() {
         if !has_root(draft, options) {
-            err("note: without root or sudo there is no service user: the servers run as the login user\n");
+            err(
+                "note: creating a service user requires root or sudo, so the servers run as the login user\n",
+            );
         } else if agrees(format!("Run the servers as the user {SERVICE_USER}, which deploy creates?"))? {
             options.service_user = Some(SERVICE_USER.into());
         }
@@ -241,7 +244,7 @@ fn ask_for_the_rest(wanted: &Init, draft: &mut Draft) -> io::Result<()> {
         return Ok(());
     }
     let hosts = Input::<String>::new()
-        .with_prompt("Hosts, as ssh reaches them (empty: three servers on this machine)")
+        .with_prompt("Hosts to connect to with ssh (empty: three servers on this machine)")
         .allow_empty(true)
         .validate_with(|text: &String| words(text).try_for_each(refuse_host));
     draft.hosts = words(&answer(hosts.interact_text())?).map(str::to_owned).collect();

@@ -20,15 +20,15 @@ use zkctl_runtime::{Record, ServeOptions, Severity, Until, container, log_line, 
 #[derive(Parser)]
 #[command(name = "kubernetes", hide = true)]
 pub(super) enum Kubernetes {
-    /// Run this pod's server, once the ensemble is founded
+    /// Run this pod's server, once the ensemble has been bootstrapped
     Pod,
     /// Answer a Job's request on stdin
     Agent,
-    /// Found the ensemble, unless this generation has existed
+    /// Bootstrap the ensemble, unless it was already bootstrapped with this `generation` value
     Found {
         #[command(flatten)]
         values: Values,
-        /// The backup with which a new ensemble begins
+        /// The backup to restore into a new ensemble
         #[arg(long, value_name = "FILE")]
         restore_from: Option<PathBuf>,
     },
@@ -36,9 +36,9 @@ pub(super) enum Kubernetes {
     Shrink(HookFlags),
     /// Make every pod a voter
     Grow(HookFlags),
-    /// Keep the pods and the voters at replicas, in the place of the hooks
+    /// Run a controller that keeps the number of pods and voters equal to `replicas`. It replaces the Helm hooks
     Control(Values),
-    /// Keep a backup of a pod that serves
+    /// Back up a pod that is serving clients
     Backup {
         /// The directory to write the backup to
         #[arg(long, value_name = "DIR")]
@@ -53,10 +53,10 @@ pub(super) enum Kubernetes {
 
 #[derive(Args)]
 pub(super) struct Values {
-    /// The chart's value replicas
+    /// The `replicas` value of the Helm chart
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..))]
     replicas: u8,
-    /// The chart's value generation
+    /// The `generation` value of the Helm chart
     #[arg(long)]
     generation: u32,
 }
@@ -129,7 +129,8 @@ fn found(release: &Release, values: &Values, backup: Option<&Path>) -> Result<()
         let opened = open(backup.unwrap_or(Path::new("")), &unpacked.0, Until::End);
         let (manifest, database) = opened.map_err(|failure| failure.what.clone())?;
         let epoch = epoch_after(manifest.epoch.max(manifest.contents.last_zxid.epoch()));
-        let epoch = epoch.ok_or("no epoch is left: zxids are used up")?;
+        let epoch =
+            epoch.ok_or("cannot start a new epoch: the backup's epoch is too close to the maximum")?;
         database
             .write_beginning(epoch, &stage.0)
             .map_err(|e| format!("the snapshot could not be written: {e}"))

@@ -9,7 +9,7 @@ use zkctl_proto::config::lint::{LintInput, lint_with};
 use zkctl_proto::config::{Draft, DynamicFile, MyId, ServerConfig};
 use zkctl_runtime::{ServeOptions, preflight};
 
-/// Check inventories and zoo.cfg files, several as one ensemble
+/// Check inventories, or the zoo.cfg files of one ensemble
 #[derive(Parser)]
 #[command(name = "lint", args = ignores(&["inventory", "yes", "quiet", "color"]))]
 #[command(after_help = "\
@@ -18,14 +18,14 @@ Examples
   zkctl lint zk1/conf/zoo.cfg zk2/conf/zoo.cfg zk3/conf/zoo.cfg
   zkctl lint inventories/prod.yaml
 
-A zoo.cfg is checked as serve would check it, with the files that it names.
-Inventories are checked as deploy would check them, without asking a host.
-Exit code: 0 nothing wrong (there may be warnings), 3 errors.")]
+A zoo.cfg and the files that it refers to get the same checks as in `serve`.
+Inventories get the same checks as in `deploy`, but no host is contacted. Exit
+code: 0 nothing wrong (there may be warnings), 3 errors.")]
 pub(super) struct Lint {
     /// The files
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Set a property, as for serve
+    /// Set a property, as with `zkctl serve -D`
     #[arg(short = 'D', value_name = "NAME=VALUE", value_parser = define)]
     defines: Vec<(String, String)>,
 }
@@ -97,7 +97,7 @@ fn port_used_twice(config: &ServerConfig) -> Option<String> {
     let (plain, secure) = (config.client.as_ref()?, config.secure_client.as_ref()?);
     let overlap = plain.address.is_none() || secure.address.is_none() || plain.address == secure.address;
     (overlap && plain.port == secure.port && plain.port != 0).then(|| {
-        let fix = "give each its own port, or use only clientPort with client.portUnification=true";
+        let fix = "set them to different ports, or use only clientPort with client.portUnification=true";
         format!("{}: clientPort and secureClientPort are both {}; {fix}", config.file, plain.port)
     })
 }

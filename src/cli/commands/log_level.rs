@@ -14,7 +14,7 @@ Examples
   zkctl log-level debug
   zkctl log-level info zk2
 
-It lasts until the server restarts. Servers start with level info.")]
+The new level applies until the server restarts. Servers start with level info.")]
 pub(super) struct LogLevel {
     /// The lowest level to log
     #[arg(value_parser = ["error", "warn", "info", "debug", "trace"])]

@@ -16,7 +16,7 @@ Examples
   zkctl logs --since 10m -n 1000
   zkctl logs --session 0x100004a2b3c0001
 
-They include systemd's messages about a node's unit. Times are in UTC.")]
+The logs include systemd's messages about a node's unit. Times are in UTC.")]
 pub(super) struct Logs {
     #[command(flatten)]
     nodes: Nodes,
@@ -27,7 +27,7 @@ pub(super) struct Logs {
     /// zone is given)
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
-    /// Only the lines about this session, such as those with its client's address
+    /// Show only the lines about this session, for example to find the client's address
     #[arg(long, value_name = "SESSION", value_parser = session)]
     session: Option<i64>,
     /// How many of the last lines to show for each node; 50 by default, or all lines with --since or --session
@@ -42,7 +42,11 @@ impl Run for Logs {
     fn run(self, cli: Invocation) -> u8 {
         cli.on(self.nodes.inventory()).operate(async |context, screen| {
             let since = self.since.as_deref().map(since).transpose()?;
-            let lines = self.lines.unwrap_or(if since.is_some() || self.session.is_some() { usize::MAX } else { LINES });
+            let lines = self.lines.unwrap_or(if since.is_some() || self.session.is_some() {
+                usize::MAX
+            } else {
+                LINES
+            });
             let how = (lines, since.as_deref(), self.follow);
             let (session, mut is_found) = (self.session.map(|id| format!("{id:#x}")), false);
             let line = |line: &features::LogLine| {
@@ -59,7 +63,10 @@ impl Run for Logs {
             };
             let failed = features::logs(context, &self.nodes.names(), how, line).await?;
             if let Some(id) = session.filter(|_| !is_found) {
-                err(&format!("no line names session {id}: it may be older than these logs, or left out by their rate limit\n"));
+                err(&format!(
+                    "no log line mentions session {id}: the session may be older than these logs, or log \
+                 rate limiting may have dropped its lines\n"
+                ));
             }
             Ok(missing(&failed))
         })

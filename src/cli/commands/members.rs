@@ -17,12 +17,12 @@ Examples
   zkctl add zk4 --host 10.0.0.4
   zkctl add zk4 --host 10.0.0.1 --client-port 2191    beside another node
 
-The new server joins as an observer, and gets its vote when it has the database.
-No server is restarted.")]
+The new server joins as an observer, and becomes a voter once it has
+synchronized with the leader. No server is restarted.")]
 pub(super) struct Add {
     /// The new node's name
     node: String,
-    /// The new node's host, as ssh reaches it
+    /// The ssh address of the new node's host
     #[arg(long)]
     host: String,
     #[command(flatten)]
@@ -30,7 +30,7 @@ pub(super) struct Add {
     /// The new node's id; the next free one by default
     #[arg(long)]
     id: Option<i64>,
-    /// The server that the node runs: zkctl, unless the inventory names an archive of Apache ZooKeeper
+    /// The node's server implementation. The default is zkctl, unless the inventory names an archive of Apache ZooKeeper
     #[arg(long)]
     engine: Option<EngineName>,
     #[command(flatten)]
@@ -62,12 +62,13 @@ Examples
   zkctl add-observer zk4 --host 10.0.0.4    add a new node
 
 An observer serves clients and has no vote. The new quorum size is shown before
-anything is done. The inventory is changed in place, comments and layout kept.")]
+anything is done. The inventory is edited in place; its comments and layout are
+preserved.")]
 pub(super) struct AddObserver {
     /// The node: an existing node is converted, and a new node is added
     #[arg(add = complete::nodes())]
     node: String,
-    /// The new node's host, as ssh reaches it
+    /// The ssh address of the new node's host
     #[arg(long)]
     host: Option<String>,
     #[command(flatten)]
@@ -75,7 +76,7 @@ pub(super) struct AddObserver {
     /// The new node's id; the next free one by default
     #[arg(long, requires = "host")]
     id: Option<i64>,
-    /// What the new node runs: zkctl, unless the inventory names an archive of Apache ZooKeeper
+    /// The new node's server implementation. The default is zkctl, unless the inventory names an archive of Apache ZooKeeper
     #[arg(long, requires = "host")]
     engine: Option<EngineName>,
     #[command(flatten)]
@@ -143,13 +144,13 @@ Examples
   zkctl remove zk4
   zkctl remove zk3 --gone       its host does not exist any more
 
-The other servers continue without it, and none is restarted. Then the node's
-server is stopped permanently. Its data stays on its host.")]
+The other servers continue without the node and are not restarted. Then the
+node's server is stopped permanently. Its data stays on its host.")]
 pub(super) struct Remove {
     /// The node
     #[arg(add = complete::nodes())]
     node: String,
-    /// Its host is permanently lost, and its server will never run again
+    /// Declare that the node's host is permanently lost, and that its server will never run again
     #[arg(long)]
     gone: bool,
     #[command(flatten)]
@@ -179,13 +180,13 @@ Examples
   zkctl replace zk3 --host 10.0.0.9
   zkctl replace zk3 --host 10.0.0.9 --dry-run
 
-The new server takes the database from the others. If the old one still runs, it
-is stopped permanently first.")]
+The new server copies the database from the other servers. If the old server is
+still running, it is stopped permanently first.")]
 pub(super) struct Replace {
     /// The node
     #[arg(add = complete::nodes())]
     node: String,
-    /// Its new host, as ssh reaches it
+    /// The ssh address of the node's new host
     #[arg(long)]
     host: String,
     #[command(flatten)]
@@ -221,10 +222,10 @@ struct Endpoints {
     /// The node's client port. On a host that already has a node, free ports are chosen by default
     #[arg(long, value_name = "PORT", requires = "host", value_parser = value_parser!(u16).range(1..))]
     client_port: Option<u16>,
-    /// Its quorum port
+    /// The node's quorum port
     #[arg(long, value_name = "PORT", requires = "host", value_parser = value_parser!(u16).range(1..))]
     quorum_port: Option<u16>,
-    /// Its election port
+    /// The node's election port
     #[arg(long, value_name = "PORT", requires = "host", value_parser = value_parser!(u16).range(1..))]
     election_port: Option<u16>,
 }

@@ -2,7 +2,7 @@
 
 use super::prelude::*;
 
-/// Migrate from Apache ZooKeeper to zkctl, or back, while it serves
+/// Migrate a live ensemble from Apache ZooKeeper to zkctl, or back
 #[derive(Parser)]
 #[command(name = "migrate")]
 #[command(after_help = "\
@@ -13,16 +13,16 @@ Examples
   zkctl migrate --finish                    permanently
 
 The servers are replaced in a rolling restart, the leader last, on the same data
-directories, ports and zoo.cfg. Sessions survive. You can stop after any node
-and continue, or revert, later: an ensemble of both kinds works.
+directories, ports and zoo.cfg. Sessions survive. A mixed ensemble works, so you
+can stop after any node and later continue or revert.
 
-Before the first step it checks that the other server can start on each node:
+The command first checks that the new server can start with each node's
 settings, certificates and database. Settings on the command line of Apache's
-JVM are written into the inventory. If the other server would not honour a
-setting that protects something, the migration is refused.
+JVM are written into the inventory. If the new server would ignore a protective
+setting, the migration is refused.
 
 --finish gives zkctl's servers a zoo.cfg of their own, so that Apache ZooKeeper
-can be removed, and new sessions get passwords that cannot be predicted.")]
+can be removed. After --finish, new sessions get unpredictable passwords.")]
 pub(super) struct Migrate {
     #[command(flatten)]
     nodes: Nodes,

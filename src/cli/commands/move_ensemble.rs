@@ -3,7 +3,7 @@
 use super::prelude::*;
 use crate::cli::invocation::flags::SetAside;
 
-/// Move the ensemble to other machines while it serves
+/// Move a live ensemble to other machines
 #[derive(Parser)]
 #[command(name = "move")]
 #[command(after_help = "\
@@ -11,15 +11,16 @@ Examples
   zkctl move inventories/new.yaml --from inventories/prod.yaml --dry-run
   zkctl move inventories/new.yaml --from inventories/prod.yaml --keep-old
 
-New nodes get names and ids that no old one has. They take over the database and
-then all votes at once; no write and no session is lost. Nodes that both
-inventories name stay. With --keep-old the old servers go on serving clients
-until you run the command without it.")]
+Give the new nodes names and ids that differ from those of the old nodes. The
+new nodes copy the database, and then replace the old voters in one step. No
+write or session is lost. A node stays in the ensemble if it is listed in both
+inventories. With --keep-old, the old servers keep serving clients until you run
+the command again without that flag.")]
 pub(super) struct Move {
     /// The inventory of the new nodes
     #[arg(value_name = "NEW", add = complete::inventories())]
     file: PathBuf,
-    /// The inventory of the ensemble as it is
+    /// The ensemble's current inventory
     #[arg(long, value_name = "OLD", add = complete::inventories())]
     from: PathBuf,
     /// Let the old servers go on serving clients, without a vote

@@ -13,8 +13,8 @@ Examples
   zkctl purge -c /data/server/zk1/conf/zoo.cfg -n 5
   zkctl purge /data/server/zk1/data /data/server/zk1/txlog -n 3 --dry-run
 
-The newest COUNT intact snapshots stay, and every log that one of them needs.
-The server may be running. It also purges automatically, according to
+The command keeps the newest COUNT intact snapshots and the logs that they need.
+The server may be running. The server also purges automatically, according to
 autopurge.* in its zoo.cfg. bin/zkCleanup.sh on the hosts takes the same
 arguments as Apache ZooKeeper's script.")]
 pub(super) struct Purge {

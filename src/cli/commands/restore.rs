@@ -24,12 +24,12 @@ Examples
   zkctl restore prod-20261222T040000Z.tar.gz --to-time 2026-12-22T03:59:00Z
   zkctl restore ./zookeeper/data --log-dir ./zookeeper/txlog
 
-All servers stop during the restore. Their old databases stay beside the new
-ones. Running clients reconnect and get new sessions. If the ensemble has data,
-you must type the cluster's name, or pass it with --confirm.
+All servers stop during the restore. Each old database is kept next to the
+restored database. Running clients reconnect and get new sessions. If the
+ensemble has data, you must type the cluster's name, or pass it with --confirm.
 For new machines, run `zkctl deploy` first.")]
 pub(super) struct Restore {
-    /// The backup, or a snapshot or data directory of either engine; - for standard input
+    /// The backup, or a snapshot or data directory from zkctl or Apache ZooKeeper; - for standard input
     file: PathBuf,
     /// The dataLogDir of a data directory, if its txn logs are elsewhere
     #[arg(long, value_name = "DIR")]
@@ -42,7 +42,7 @@ pub(super) struct Restore {
     /// 1970, or a duration before now such as 1h30m
     #[arg(long, value_name = "TIME", value_parser = local_time)]
     to_time: Option<Timestamp>,
-    /// The cluster's name, instead of typing it
+    /// Confirm with the cluster's name, to skip the prompt
     #[arg(long, value_name = "NAME")]
     confirm: Option<String>,
     #[command(flatten)]

@@ -11,8 +11,8 @@ Examples
   zkctl schema > inventories/schema.json
   zkctl schema | jq .properties.nodes
 
-Editors with the YAML language server complete and check an inventory that
-begins with this line:
+To get completion and validation in editors that use the YAML language server,
+start the inventory with this line:
   # yaml-language-server: $schema=schema.json")]
 pub(super) struct Schema;
 

@@ -29,8 +29,9 @@ Examples
   zkctl serve -c conf/zoo.cfg --log-dir logs -D zookeeper.snapCount=50000
   zkctl serve --dev --port 0
 
-Without a file it takes ./conf/zoo.cfg, else ../conf/zoo.cfg beside the binary.
-With --dev it prints its address on stdout as soon as it serves.")]
+If you name no file, the server reads ./conf/zoo.cfg, or else ../conf/zoo.cfg
+relative to the binary. With --dev, the server prints its address on stdout as
+soon as it accepts clients.")]
 pub(super) struct Serve {
     /// The zoo.cfg
     #[arg(value_name = "CONFIG", conflicts_with = "config")]
@@ -53,13 +54,13 @@ pub(super) struct Serve {
     /// Write this server's identity into this file
     #[arg(long, value_name = "FILE", hide = true)]
     state_file: Option<PathBuf>,
-    /// The systemd unit that runs it
+    /// The systemd unit that runs this server
     #[arg(long, value_name = "UNIT", hide = true)]
     unit: Option<String>,
-    /// That unit is a user's
+    /// The unit given with --unit is a systemd user unit
     #[arg(long, requires = "unit", hide = true)]
     user_unit: bool,
-    /// Leave the session of the parent process
+    /// Detach from the session of the parent process
     #[arg(long, hide = true)]
     detached: bool,
 }

@@ -26,12 +26,12 @@ Examples
   zkctl snapshot dump data/version-2/snapshot.100000035 /app --data
   zkctl snapshot diff zk1/snapshot.100000035 zk2/snapshot.100000035
 
-`take` asks running servers; any one of them has the whole tree. The other
-subcommands read files into memory, including compressed snapshots and Apache
-ZooKeeper's. For a backup they show the tree after its last txn.
-`diff` exits with 1 if the znodes differ.")]
+`take` makes running servers write a snapshot. One server is enough, because
+each has the whole tree. The other subcommands read files into memory, including
+compressed snapshots and Apache ZooKeeper's. For a backup they show the tree
+after its last txn. `diff` exits with 1 if the znodes differ.")]
 pub(super) enum Snapshot {
-    /// Let running servers write a snapshot now, and show its path
+    /// Make running servers write a snapshot now, and show its path
     Take(Nodes),
     /// Show every znode with its stat
     #[command(args = ignores(&["inventory", "quiet", "color"]))]
@@ -50,7 +50,7 @@ pub(super) enum Snapshot {
     Summary {
         /// The snapshot file, or a backup
         file: PathBuf,
-        /// Begin here
+        /// The root of the subtree to summarize
         #[arg(default_value = "/")]
         path: String,
         /// How many levels below the path to show
@@ -62,7 +62,7 @@ pub(super) enum Snapshot {
     Diff {
         /// One snapshot file, or a backup
         first: PathBuf,
-        /// Another one
+        /// The second snapshot file or backup
         second: PathBuf,
     },
 }

@@ -17,20 +17,20 @@ Examples
   zkctl status -o json | jq -r .health
   zkctl status --server zk1:2181
 
-Writes are proven by opening a session on each node that serves. Exit code: 0
-healthy, 10 degraded, 11 no write is acknowledged, 4 unknown: too few servers
-could be asked. Notes on limits, elections and failing clients do not change the
-exit code.
+The command tests writes by opening a session on each node that serves clients.
+Exit code: 0 healthy, 10 degraded, 11 no write is acknowledged, 4 unknown: too
+few servers could be asked. Notes on limits, elections and failing clients do
+not change the exit code.
 
-With --server it needs no inventory or ssh. It finds the other members in
-/zookeeper/config, and shows what their client ports tell.")]
+With --server, the command needs no inventory or ssh. It finds the other members
+in /zookeeper/config, and shows the information available on their client ports.")]
 pub(super) struct Status {
     #[command(flatten)]
     nodes: Nodes,
     /// Show the three ports of each node too
     #[arg(long)]
     wide: bool,
-    /// Show it again every two seconds
+    /// Refresh the status every two seconds
     #[arg(short, long)]
     watch: bool,
     #[command(flatten)]

@@ -38,7 +38,7 @@ Examples
     /// List the clients that do not use TLS
     #[command(args = ignores(&["yes"]))]
     #[command(after_help = "\
-`tls: { clients: required }` in the inventory would shut them out.")]
+Clients without TLS cannot connect once you deploy `tls: { clients: required }`.")]
     Check,
     /// Shut out a client by revoking its certificates
     #[command(after_help = "\
@@ -46,24 +46,26 @@ Examples
   zkctl tls revoke anna
   zkctl tls revoke anna --dry-run
 
-The servers close its connections, and refuse every certificate that was made
-for that name so far. One that `zkctl tls client` makes afterwards is accepted.")]
+The servers close the client's connections, and refuse all existing certificates
+for that name. If you later issue a new certificate with `zkctl tls client`, the
+servers accept it.")]
     Revoke {
         /// The client's name in its certificate
         name: String,
         #[command(flatten)]
         dry: DryRun,
     },
-    /// Replace the CA while the ensemble serves
+    /// Replace the CA while the ensemble keeps serving clients
     #[command(after_help = "\
 Examples
   zkctl tls rotate
   zkctl tls client anna --to new
   zkctl tls rotate --finish
 
-It creates a new CA, lets the servers trust both, reissues their certificates,
-and lists the clients that still show an old one. Run it again to resume it, or
-to see that list. When all clients have new files, --finish drops the old CA.")]
+The command creates a new CA, makes the servers trust both CAs, and reissues the
+server certificates. It then lists the clients that still present an old
+certificate. Run the command again to resume the rotation or to see that list.
+When all clients have new files, --finish drops the old CA.")]
     Rotate {
         /// Drop the old CA
         #[arg(long)]
@@ -126,7 +128,7 @@ async fn check(context: &Context, screen: Screen) -> Result<u8, Failure> {
         out(&format!("{host}: {connections} connection{plural} without TLS, to {}\n", nodes.join(", ")));
     }
     if hosts.is_empty() && code == 0 {
-        out("all clients that are connected now use TLS\n");
+        out("all currently connected clients use TLS\n");
     }
     Ok(code)
 }
@@ -137,7 +139,7 @@ fn client(context: &Context, name: &str, to: &Path, screen: Screen) -> Result<u8
     // ca.pem is the same for all clients of the cluster. A rotation adds a CA to it, and takes one away.
     let known = std::fs::read(&authority).ok();
     if known.as_ref().is_some_and(|known| !is_update_of(&made.authority, known)) {
-        return Err(Failure::new(exit::FAILED, format!("{} is there already, with another CA", authority.display()))
+        return Err(Failure::new(exit::FAILED, format!("{} already exists and contains a different CA", authority.display()))
             .next("if the cluster no longer has that CA, remove the file first; or name another directory with --to"));
     }
     std::fs::create_dir_all(to).map_err(|error| unwritten(to, &error))?;
@@ -164,7 +166,7 @@ fn client(context: &Context, name: &str, to: &Path, screen: Screen) -> Result<u8
         );
     } else {
         out(&format!(
-            "{own}  its key and certificate, valid for a year; only you can read it\n{authority}  the CA of the servers' \
+            "{own}  the client's key and certificate, valid for a year; only you can read it\n{authority}  the CA of the servers' \
              certificates\nIn an ACL the client is x509:{}\n",
             made.subject
         ));
@@ -177,7 +179,7 @@ fn write(path: &Path, text: &str, access: Access<'_>) -> Result<(), Failure> {
     durable::create(path, text, access).map_err(|error| match error.kind() {
         std::io::ErrorKind::AlreadyExists => {
             Failure::new(exit::FAILED, format!("{} is there already", path.display()))
-                .next("to renew it, remove it first; or name another directory with --to")
+                .next("to renew the certificate, remove the file first; or name another directory with --to")
         }
         _ => unwritten(path, &error),
     })

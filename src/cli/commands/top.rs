@@ -31,18 +31,18 @@ Examples
   zkctl top --server zk1:2181
   docker exec -it zk1 zkctl top
 
-Keys: q quits; < and > choose the column to sort by, and r reverses it; p, c, o
-and s show only paths, clients, operations or sessions, and a shows all lists;
-- and + change the depth. Without a terminal, or with -o json, it prints once.
+Keys: q quits; < and > choose the column to sort by, and r reverses the order;
+p, c, o and s show only paths, clients, operations or sessions, and a shows all
+lists; - and + change the depth. Without a terminal, or with -o json, the
+command prints one update.
 
-Servers count requests only while this command runs.
-/app/* stands for the paths below /app that
-have no row of their own, and lock-* for sequential znodes. In a container it
-needs no inventory, and shows the container's server. Exit code 4: some servers
-could not be asked.
+Servers count requests only while this command runs. /app/* stands for the paths
+below /app that have no row of their own, and lock-* for sequential znodes. In a
+container, the command needs no inventory, and shows the container's server.
+Exit code 4: some servers could not be asked.
 
-With --server it needs no inventory or ssh, and shows what the four-letter words
-of the members tell.")]
+With --server, the command needs no inventory or ssh. It then shows the data
+that the members report through four-letter words.")]
 pub(super) struct Top {
     #[command(flatten)]
     nodes: Nodes,

@@ -27,9 +27,10 @@ Examples
   zkctl txnlog verify txlog/version-2/log.*
   zkctl txnlog repair txlog/version-2/log.100000001 --data-dir data
 
-A zkctl server with other voters repairs its log by itself. `repair` is for any
-other server. It cuts the log after the last intact txn and keeps a copy of the
-file. Writes that were acknowledged after that txn are then missing.")]
+A zkctl server repairs its own log if the ensemble has other voters. In all
+other cases, use `repair`. It truncates the log after the last intact txn and
+keeps a copy of the file. Writes that were acknowledged after that txn are then
+missing.")]
 pub(super) enum TxnLog {
     /// Show every txn, or those that change a subtree
     Dump {
@@ -39,7 +40,7 @@ pub(super) enum TxnLog {
         /// Show only changes to this znode and its descendants, and the zxid that precedes those changes
         #[arg(long, value_name = "PATH", value_parser = znode_path)]
         path: Option<String>,
-        /// Only txns since this time (local time unless a zone is given), or within a duration such as 2h
+        /// Show only txns since this time (local time unless a zone is given). A duration such as 2h means that long ago
         #[arg(long, value_name = "TIME", value_parser = local_time)]
         since: Option<Timestamp>,
     },
@@ -50,7 +51,7 @@ pub(super) enum TxnLog {
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
-    /// Cut a corrupt log after its last intact txn
+    /// Truncate a corrupt log after its last intact txn
     #[command(args = ignores_all())]
     Repair {
         /// The log file
@@ -85,12 +86,13 @@ impl Run for TxnLog {
             TxnLog::Repair { file, data_dir } => match repair(file, data_dir.as_deref()) {
                 Err(why) => refuse(exit::FAILED, &format!("{why}; nothing was changed")),
                 Ok(Repaired { last, original, mark }) => {
-                    let last = last.map_or("there is no txn left in it".into(), |zxid| {
+                    let last = last.map_or("there is no txn left in the log".into(), |zxid| {
                         format!("its last txn is {zxid}")
                     });
                     out(&format!(
-                        "cut {}: {last}\nthe uncut file is {}\nTxns may be missing, so {} keeps the server from serving. It takes a \
-                     leader's database if there is one. To accept the loss, remove that file.\n",
+                        "cut {}: {last}\nthe uncut file is {}\nTxns may be missing, so the marker file {} keeps the \
+                         server from serving. If the ensemble has a leader, the server copies the leader's \
+                         database. To accept the loss instead, remove the marker file.\n",
                         file.display(),
                         original.display(),
                         mark.display()

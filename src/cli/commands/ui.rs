@@ -14,17 +14,17 @@ Examples
   zkctl ui --server zk1:2181
   ssh -L 8000:127.0.0.1:8000 ops.example zkctl ui --port 8000
 
-It prints an address for a browser on this machine, which works once. The web UI
-shows the servers, the tree and the sessions until you press Ctrl-C.
+The command prints a single-use URL to open in a browser on this machine. The
+web UI shows the servers, the tree and the sessions until you press Ctrl-C.
 
 The command authenticates with --auth, --user or your Kerberos ticket, if there
 is one. You can add a `digest` identity in the web UI. If the inventory has tls,
 the command issues itself a certificate with the key of the cluster's CA. If you
-lack that key, pass --ca and --cert. It connects through ssh to client ports
-that it cannot reach directly.
+lack that key, pass --ca and --cert. If a client port is not directly reachable,
+the command connects through ssh.
 
-With --server it needs no inventory or ssh, and shows what the client ports of
-the members tell.")]
+With --server, the command needs no inventory or ssh. It then shows the
+information available on the members' client ports.")]
 pub(super) struct Ui {
     /// The inventory to show
     #[arg(value_name = "INVENTORY", add = complete::inventories())]
@@ -47,7 +47,9 @@ impl Run for Ui {
                     print_json(&json!({ "schema": 1, "address": address }));
                 } else {
                     out(&format!("{address}\n"));
-                    err("open this address in a browser; it works once. Ctrl-C stops the web UI\n");
+                    err(
+                        "open this address in a browser; it can be used only once. Ctrl-C stops the web UI\n",
+                    );
                 }
             };
             let login = self.client.login()?;

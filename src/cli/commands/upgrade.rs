@@ -2,20 +2,19 @@
 
 use super::prelude::*;
 
-/// Give the servers another release in a rolling upgrade
+/// Do a rolling upgrade of the servers to another release
 #[derive(Parser)]
 #[command(name = "upgrade")]
 #[command(after_help = "\
 Examples
   zkctl upgrade                         this binary
   zkctl upgrade --binary ./zkctl-0.2    another one
-  zkctl upgrade --binary releases/      for each host the archive that fits
+  zkctl upgrade --binary releases/      the matching archive for each host
   zkctl upgrade zk3                     on one node first
 
-The leader is last. Each server must acknowledge a write before the next one is
-upgraded. A server that does not come back is rolled back, and the upgrade stops
-at that node.
-The configuration stays as it is.
+The leader is upgraded last. Each server must acknowledge a write before the
+next one is upgraded. A server that does not come back is rolled back, and the
+upgrade stops at that node. The configuration stays as it is.
 
 Servers of Apache ZooKeeper get the archive that the inventory names.")]
 pub(super) struct Upgrade {

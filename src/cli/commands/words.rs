@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::prelude::*;
 use crate::cli::output::table;
 
-/// Show a four-letter word of all servers side by side
+/// Send a four-letter word to all servers and compare the replies
 #[derive(Parser)]
 #[command(name = "words", args = ignores(&["yes"]))]
 #[command(after_help = "\
@@ -14,8 +14,9 @@ Examples
   zkctl words conf -o json
   zkctl words srvr --server zk1:2181,zk2:2181
 
-A line whose values differ begins with an asterisk. With --server, only the
-named servers are asked. A word needs no authentication other than TLS.")]
+An asterisk marks the lines whose values differ between servers. With --server,
+only the named servers are asked. Four-letter words need no authentication other
+than TLS.")]
 pub(super) struct Words {
     /// The word, such as mntr
     #[arg(add = complete::words())]

@@ -16,7 +16,7 @@ pub(crate) struct ClientFlags {
     /// Use these servers instead of an inventory: HOST:PORT,HOST:PORT, optionally with a /CHROOT
     #[arg(long, value_name = "LIST")]
     pub(crate) server: Option<ServerList>,
-    /// Authenticate as digest:USER:PASSWORD; @FILE reads that from a file. May be repeated
+    /// Authenticate as digest:USER:PASSWORD; @FILE reads the credentials from a file. May be repeated
     #[arg(long, value_name = "IDENTITY", env = "ZKCTL_AUTH", hide_env_values = true)]
     pub(crate) auth: Vec<String>,
     #[command(flatten)]
@@ -83,10 +83,13 @@ impl ClientFlags {
     ) -> Result<Option<Direct>, Failure> {
         match self.named(context, nodes)? {
             Some(servers) => Ok(Some(Direct::new(servers, self.login()?))),
-            None if self.tls.is_given() || self.sasl.is_given() => {
-                Err(usage("flags for TLS and authentication need --server")
-                    .next("leave them out: an inventory's servers are queried from their own hosts"))
-            }
+            None if self.tls.is_given() || self.sasl.is_given() => Err(usage(
+                "flags for TLS and authentication need --server",
+            )
+            .next(
+                "omit the TLS and authentication flags: with an inventory, zkctl queries each server from \
+                     that server's own host",
+            )),
             None => Ok(None),
         }
     }

@@ -67,7 +67,7 @@ pub(super) enum Colour {
 /// The nodes that a command acts on.
 #[derive(Args)]
 pub(crate) struct Nodes {
-    /// Only these nodes. A name that ends in .yaml is the inventory
+    /// Act only on these nodes. An argument that ends in .yaml selects the inventory instead
     #[arg(value_name = "NODE", add = complete::nodes_or_inventory())]
     nodes: Vec<String>,
 }
@@ -110,7 +110,7 @@ pub(crate) struct DryRun {
 /// The flag of commands that deploy a member list.
 #[derive(Args)]
 pub(crate) struct Older {
-    /// Go on although the inventory is older than the ensemble
+    /// Continue even if the inventory is older than the ensemble's current configuration
     #[arg(long)]
     pub(super) allow_older: bool,
 }
@@ -118,7 +118,7 @@ pub(crate) struct Older {
 /// The flag of commands that may bring a node into the ensemble.
 #[derive(Args)]
 pub(crate) struct SetAside {
-    /// Rename a database that this node cannot use, and let the node begin without it
+    /// If this node cannot use its existing database, rename the database and start the node without it
     #[arg(long, value_name = "NODE", value_delimiter = ',', add = complete::nodes())]
     set_aside: Vec<String>,
 }
@@ -137,7 +137,7 @@ impl SetAside {
 pub(crate) struct Converge {
     #[command(flatten)]
     pub(crate) dry: DryRun,
-    /// The binary, release archive or directory of archives for nodes that have none yet; by default the inventory's `binary`,
+    /// The binary, release archive or directory of archives for nodes that have no binary yet; by default the inventory's `binary`,
     /// or else the running zkctl binary
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
@@ -147,7 +147,7 @@ pub(crate) struct Converge {
     /// Allow this node's address or data path to change
     #[arg(long, value_name = "NODE", value_delimiter = ',', add = complete::nodes())]
     allow_move: Vec<String>,
-    /// The member with this id has permanently lost its host or its database
+    /// Declare that the member with this id has permanently lost its host or its database
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     gone: Vec<i64>,
     #[command(flatten)]
@@ -167,7 +167,7 @@ impl Converge {
     }
 }
 
-/// The server that nodes run.
+/// The server implementation that a node runs.
 #[derive(Clone, Copy, ValueEnum)]
 pub(crate) enum EngineName {
     /// zkctl's own server

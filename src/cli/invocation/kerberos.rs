@@ -14,10 +14,10 @@ use zkctl_gssapi::{Cause, Error, Initiator, canonical_name};
 #[derive(Args)]
 #[group(id = "Kerberos", multiple = true, conflicts_with = "user")]
 pub(super) struct Kerberos {
-    /// Authenticate with the Kerberos ticket from kinit; the default where the inventory has `kerberos`
+    /// Authenticate with the Kerberos ticket from kinit. This is the default if the inventory sets `kerberos`
     #[arg(long)]
     kerberos: bool,
-    /// Authenticate with Kerberos and this keytab instead
+    /// Authenticate with this Kerberos keytab instead of a ticket from kinit
     #[arg(long, value_name = "FILE")]
     keytab: Option<PathBuf>,
     /// Your Kerberos principal; by default the principal in the ticket cache, or the first one in the keytab

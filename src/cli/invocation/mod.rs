@@ -181,7 +181,7 @@ impl Invocation {
                 biased;
                 () = interrupt(&context) => match dry {
                     Some(_) if context.changes.load(Ordering::Relaxed) => Err(Failure::new(exit::INTERRUPTED, "interrupted")
-                        .next("`zkctl status` shows each server's state; run the same command again to complete it")),
+                        .next("`zkctl status` shows each server's state; run the same command again to complete the change")),
                     Some(_) => Err(Failure::new(exit::INTERRUPTED, NOT_BEGUN)),
                     None => Ok(exit::INTERRUPTED),
                 },

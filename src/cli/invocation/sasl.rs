@@ -16,13 +16,13 @@ use zkctl_ops::features::ClientPorts;
 use zkctl_ops::hosts::agent::JvmFlags;
 use zkctl_proto::text::Kind;
 
-/// A SASL user. The password is no argument, since other users can see those.
+/// A SASL user. The password is not passed on the command line, where other users could see it.
 #[derive(Args)]
 pub(crate) struct SaslUser {
     /// Authenticate as this SASL user (DIGEST-MD5); the password is in ZKCTL_PASSWORD or --password-file
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// A file with that user's password
+    /// A file that contains the password for --user
     #[arg(long, value_name = "FILE", requires = "user")]
     password_file: Option<PathBuf>,
     #[command(flatten)]

@@ -8,7 +8,7 @@ use zkctl_ops::planner::{FileChange, Need, NodePlan};
 pub(crate) fn plan(plan: &Plan, colour: bool) -> String {
     let mut out = String::new();
     if plan.refusals.is_empty() && plan.is_empty() && plan.later.is_empty() {
-        out.push_str("nothing to change: every node is as the inventory says\n");
+        out.push_str("nothing to change: every node matches the inventory\n");
     }
     let changed: Vec<&NodePlan> = plan.nodes.iter().filter(|node| node.need != Need::Nothing).collect();
     let mut needs: Vec<(Vec<&str>, String)> = Vec::new();

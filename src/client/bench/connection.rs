@@ -258,7 +258,8 @@ impl Connection {
     /// Takes the answer to the handshake or to a step of SASL, if it is complete. Returns what is wrong with the answer, if anything.
     fn open(&mut self) -> Option<Received> {
         let State::Opening(_, answer) = &mut self.state else { return None };
-        let invalid = |e| Some(Received::Invalid(format!("its answer to the handshake is invalid: {e}")));
+        let invalid =
+            |e| Some(Received::Invalid(format!("the server's answer to the handshake is invalid: {e}")));
         let payload = match frame::next(answer, HANDSHAKE_MAX) {
             Ok((payload, _)) => payload,
             Err(jute::Error::Short(_)) => return None,

@@ -149,7 +149,7 @@ pub enum BenchError {
         "only {open} of {all} sessions are open, and {server} refuses more: {reason}. By default each server accepts 60 connections \
          from one address. To lift that limit, set {}",
         zkctl_proto::container::advice(
-            "`maxClientCnxns: 0` under `config` in the inventory and deploy",
+            "`maxClientCnxns: 0` under `config` in the inventory, then run `zkctl deploy`",
             "maxClientCnxns to 0, as with ZOO_MAX_CLIENT_CNXNS"
         )
     )]
@@ -197,7 +197,7 @@ fn check(options: &BenchOptions) -> Result<(), BenchError> {
     let files = options.connections * (1 + usize::from(options.null)) + OTHER_FILES;
     if let Some(limit) = getrlimit(Resource::Nofile).current.filter(|limit| *limit < files as u64) {
         return refuse(format!(
-            "{} connections need {files} open files, and this process may have {limit}; raise `ulimit -n`, or lower -c",
+            "{} connections need {files} open files, but this process is limited to {limit}; raise `ulimit -n`, or lower -c",
             options.connections
         ));
     }

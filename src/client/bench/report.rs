@@ -339,11 +339,8 @@ impl BenchReport {
     /// Adds hints where the figures alone would mislead.
     fn write_hints(&self, out: &mut String) -> std::fmt::Result {
         if self.mix == Mix::Watch.name() {
-            writeln!(
-                out,
-                "\nAn operation is one change, until the last session has its event. Before each,"
-            )?;
-            writeln!(out, "all sessions set their watch again. That counts for ops/s, but not for latency.")?;
+            writeln!(out, "\nAn operation is one change, timed until the last session is notified.")?;
+            writeln!(out, "The time to set the watches again is included in ops/s, but not in latency.")?;
         } else if self.mix == Mix::Idle.name() && self.servers.is_empty() && !self.null {
             writeln!(
                 out,
@@ -352,7 +349,7 @@ impl BenchReport {
         } else if self.mix == Mix::Idle.name() && self.seconds < (PING_SECONDS + 1) as f64 {
             writeln!(
                 out,
-                "\nSessions ping every {PING_SECONDS} s, so this run was too short for CPU times. Use -t 20."
+                "\nSessions ping every {PING_SECONDS} s, so this run was too short to measure CPU time. Use -t 20."
             )?;
         }
         Ok(())
@@ -388,7 +385,7 @@ impl BenchReport {
         writeln!(out, "  longest time without an answer: {:.1} ms", self.longest_pause)?;
         if let (Some(slowest), Some(median)) = (self.slowest_second, self.median_second) {
             let (slowest, median) = (grouped(slowest), grouped(median));
-            writeln!(out, "  answers in the slowest second: {slowest}; in the median one: {median}")?;
+            writeln!(out, "  answers in the slowest second: {slowest}; in the median second: {median}")?;
         }
         Ok(())
     }
@@ -397,7 +394,7 @@ impl BenchReport {
         let sessions = self.connections as f64;
         // One change costs as much as thousands of other operations.
         let (unit, factor) = if self.mix == Mix::Idle.name() {
-            ("microseconds a second for each session", 1e6 / (self.seconds * sessions))
+            ("microseconds per second for each session", 1e6 / (self.seconds * sessions))
         } else if self.mix == Mix::Watch.name() {
             ("milliseconds for each change", 1e3 / (self.operations.max(1) as f64))
         } else {

@@ -266,7 +266,7 @@ pub fn run(options: &BenchOptions, mut each: impl FnMut(&Row)) -> io::Result<Sca
         return Err(io::Error::other("--scaling measures for a duration, not a number of operations"));
     };
     if length < SHORTEST {
-        return Err(io::Error::other("--scaling measures for a tenth of a second at least (-t 0.1)"));
+        return Err(io::Error::other("--scaling needs a duration of at least a tenth of a second (-t 0.1)"));
     }
     let own = affinity::get()?;
     // A container may have less processor time than cores.

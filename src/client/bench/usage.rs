@@ -12,7 +12,12 @@ pub(super) fn process_seconds(pid: u32) -> io::Result<f64> {
     // after it: utime is the 12th, stime the 13th.
     let fields: Vec<&str> = text.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
     let ticks = |at: usize| {
-        let bad = || io::Error::new(io::ErrorKind::InvalidData, "its stat file has no CPU times");
+        let bad = || {
+            io::Error::new(
+                io::ErrorKind::InvalidData,
+                "the process's stat file in /proc contains no CPU times",
+            )
+        };
         fields.get(at).and_then(|f| f.parse::<u64>().ok()).ok_or_else(bad)
     };
     Ok((ticks(11)? + ticks(12)?) as f64 / rustix::param::clock_ticks_per_second() as f64)

@@ -26,14 +26,14 @@ pub(super) struct Spec {
 
 /// Every command, sorted by name as Apache ZooKeeper lists them.
 pub(super) const COMMANDS: &[Spec] = &[
-    spec("addWatch", "[-m mode] path", "watch a znode permanently, with all below it", "", "m", (1, 1)),
+    spec("addWatch", "[-m mode] path", "set a persistent watch on a znode or subtree", "", "m", (1, 1)),
     spec("addauth", "scheme auth", "add an identity, as in addauth digest user:password", "", "", (1, 2)),
     spec("close", "", "end the session", "", "", (0, 0)),
     spec("config", "[-c] [-w] [-s]", "show the ensemble's members", "cws", "", (0, 0)),
     spec("connect", "host:port", "open a session on other servers", "", "", (0, 1)),
     spec("create", "[-s] [-e] [-c] [-t ttl] path [data] [acl]", "create a znode", "sec", "t", (1, 3)),
     spec("delete", "[-v version] path", "delete a znode without children", "", "v", (1, 2)),
-    spec("deleteall", "path [-b batch size]", "delete a znode and all below it", "", "b", (1, 1)),
+    spec("deleteall", "path [-b batch size]", "delete a znode and its subtree", "", "b", (1, 1)),
     spec("delquota", "[-n|-b|-N|-B] path", "remove limits", "nbNB", "", (1, 1)),
     spec("du", "[-n depth] [-s] [path]", "count the znodes and bytes of each subtree", "s", "n", (0, 1)),
     spec("get", "[-s] [-w] [-b] [-x] path", "show a znode's data", "swbx", "", (1, 2)),
@@ -42,8 +42,8 @@ pub(super) const COMMANDS: &[Spec] = &[
     spec("getEphemerals", "path", "list this session's ephemeral znodes", "", "", (0, 1)),
     spec("help", "[command]", "list the commands, or explain one", "", "", (0, 1)),
     spec("history", "", "list the last commands", "", "", (0, 0)),
-    spec("listquota", "path", "show limits and what is used of them", "", "", (1, 1)),
-    spec("ls", "[-s] [-w] [-R] path", "list a znode's children, or all below it", "swR", "", (1, 2)),
+    spec("listquota", "path", "show a path's quota and current usage", "", "", (1, 1)),
+    spec("ls", "[-s] [-w] [-R] path", "list a znode's children or its subtree", "swR", "", (1, 2)),
     spec("printwatches", "on|off", "turn the printing of watch events on or off", "", "", (0, 1)),
     spec("quit", "", "leave", "", "", (0, 0)),
     spec(
@@ -54,7 +54,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         "varmf",
         (0, 0),
     ),
-    spec("redo", "cmdno", "run a command of the history again", "", "", (1, 1)),
+    spec("redo", "cmdno", "repeat a command from the history", "", "", (1, 1)),
     spec(
         "removewatches",
         "path [-c|-d|-p|-r|-a] [-l]",
@@ -89,18 +89,21 @@ pub(super) fn options_of(name: &str) -> &'static [(&'static str, &'static str)] 
         "addWatch" => &[("-m mode", "PERSISTENT, or PERSISTENT_RECURSIVE (the default)")],
         "config" => &[("-c", "client addresses only"), ("-w", "watch it"), ("-s", "show metadata too")],
         "create" => &[
-            ("-s", "add a number that no sibling has"),
-            ("-e", "delete it when this session ends"),
+            ("-s", "append a unique sequence number to the name"),
+            ("-e", "ephemeral: delete the znode when this session ends"),
             ("-c", "container: deleted some time after its last child is deleted"),
-            ("-t ttl", "delete it after this many milliseconds without a change or children"),
+            ("-t ttl", "delete the znode once it is childless and unchanged for ttl ms"),
             ("acl", "scheme:id:perms,... as in world:anyone:cdrwa"),
         ],
-        "delete" => &[("-v version", "only if its data has this version")],
-        "deleteall" => &[("-b batch size", "znodes to delete per transaction (1000)")],
-        "delquota" => {
-            &[("-n, -N", "soft and hard limit of znodes"), ("-b, -B", "soft and hard limit of bytes")]
+        "delete" => &[("-v version", "only if the znode's data has this version")],
+        "deleteall" => &[("-b batch size", "znodes to delete per transaction (default: 1000)")],
+        "delquota" => &[
+            ("-n, -N", "soft and hard limit on the number of znodes"),
+            ("-b, -B", "soft and hard limit on the number of bytes"),
+        ],
+        "du" => {
+            &[("-n depth", "levels to show below the path (default: 1)"), ("-s", "skip unreadable znodes")]
         }
-        "du" => &[("-n depth", "levels to show below the path (1)"), ("-s", "skip unreadable znodes")],
         "get" => &[
             ("-s", "show metadata too"),
             ("-w", "watch it"),
@@ -116,8 +119,8 @@ pub(super) fn options_of(name: &str) -> &'static [(&'static str, &'static str)] 
         "reconfig" => &[
             ("-add list", "servers that join or get another role: server.4=zk4:2182:2183:observer;2181,..."),
             ("-remove list", "ids of servers that leave: 1,2"),
-            ("-members list", "the whole new list, as for -add"),
-            ("-file path", "the same, from a dynamic configuration file"),
+            ("-members list", "the complete new member list, in the format of -add"),
+            ("-file path", "read the new member list from a dynamic configuration file"),
             ("-v version", "only if `config` shows this version now"),
             ("-s", "show metadata afterwards"),
         ],
@@ -125,21 +128,21 @@ pub(super) fn options_of(name: &str) -> &'static [(&'static str, &'static str)] 
             ("-c, -d", "child watches, data watches"),
             ("-p, -r", "persistent watches, recursive watches"),
             ("-a", "all of them (the default)"),
-            ("-l", "also when no server can be reached"),
+            ("-l", "remove the watches locally even if no server can be reached"),
         ],
         "set" => &[
             ("-s", "show metadata afterwards"),
-            ("-v version", "only if its data has this version"),
+            ("-v version", "only if the znode's data has this version"),
             ("-b", "the data is given in base64"),
         ],
         "setAcl" => &[
             ("-s", "show metadata afterwards"),
-            ("-v version", "only if its ACL has this version"),
-            ("-R", "all below it as well"),
+            ("-v version", "only if the znode's ACL has this version"),
+            ("-R", "apply the ACL to the whole subtree"),
         ],
         "setquota" => &[
-            ("-n, -N", "soft and hard limit of znodes; a hard one refuses writes"),
-            ("-b, -B", "soft and hard limit of bytes"),
+            ("-n, -N", "soft and hard limit on znodes; writes over a hard limit fail"),
+            ("-b, -B", "soft and hard limit on the number of bytes"),
         ],
         "stat" => &[("-w", "watch the znode, even if it does not exist")],
         _ => &[],
@@ -267,7 +270,9 @@ fn deprecated(name: &str, parsed: &Parsed) -> Option<&'static str> {
 }
 
 fn one_too_many(word: &str) -> String {
-    format!("`{word}` is one argument too many; put single quotes around data with blanks or double quotes")
+    format!(
+        "`{word}` is one argument too many; if the data contains spaces or double quotes, enclose it in single quotes"
+    )
 }
 
 fn number<T: std::str::FromStr>(word: &str) -> Result<T, String> {
@@ -365,7 +370,8 @@ impl Parsed {
             _ => CreateMode::Persistent,
         };
         let acl = self.arguments.get(2).map(|text| acl::parse(text)).transpose();
-        let acl = acl.map_err(|why| format!("{why}. Data with blanks needs single quotes around it"))?;
+        let acl =
+            acl.map_err(|why| format!("{why}. If the data contains spaces, enclose it in single quotes"))?;
         Ok(Request::Create { path, data: self.arguments.get(1).cloned(), acl, mode, ttl_ms })
     }
 
@@ -493,11 +499,11 @@ mod tests {
             ("set /a", "an argument is missing"),
             (
                 "set /a two words",
-                "`words` is one argument too many; put single quotes around data with blanks or double quotes",
+                "`words` is one argument too many; if the data contains spaces or double quotes, enclose it in single quotes",
             ),
             (
                 "create /a x world:anyone:r y",
-                "`y` is one argument too many; put single quotes around data with blanks or double quotes",
+                "`y` is one argument too many; if the data contains spaces or double quotes, enclose it in single quotes",
             ),
             (
                 "create -c -s /a",
@@ -507,7 +513,7 @@ mod tests {
             ("create -t 0 /a", "ttl must be positive and cannot be larger than: 1099511627775"),
             (
                 "create /a x world:anyone",
-                "world:anyone does not have the form scheme:id:perm. Data with blanks needs single quotes around it",
+                "world:anyone does not have the form scheme:id:perm. If the data contains spaces, enclose it in single quotes",
             ),
             ("setquota /a", "one of -n, -b, -N and -B is needed"),
             ("setquota -n 1 -b 2 /a", "-n and -b cannot go together"),
@@ -515,7 +521,7 @@ mod tests {
             ("addWatch -m X /a", "there is no mode X: PERSISTENT, PERSISTENT_RECURSIVE"),
             ("redo x", "`x` is not a number"),
             ("reconfig -s", "one of -add, -remove, -members and -file is needed"),
-            ("reconfig -members x -file y", "-file and -members cannot go together"),
+            ("reconfig -members x -file y", "-file and -members cannot be combined"),
         ] {
             match read(line) {
                 Err(Wrong::Usage(_, said)) => assert_eq!(said, why, "{line}"),

@@ -76,18 +76,18 @@ pub(super) fn partly_done(request: &Request, changed: usize, error: &ClientError
 /// What a user should know about a request that has succeeded.
 pub(super) fn note_after(request: &Request) -> Option<&'static str> {
     matches!(request, Request::SetQuota { limit: Limit::ZnodesHard | Limit::BytesHard, .. })
-        .then_some("note: a hard quota refuses no write unless the servers have enforceQuota=true\n")
+        .then_some("note: a hard quota is enforced only if the servers have enforceQuota=true\n")
 }
 
 /// These servers close even a connection that asks for `srvr`.
 pub(super) fn crowded(servers: &[String]) -> Failure {
     let what = format!(
-        "connections to {} are closed at once, as when this machine's address has used up maxClientCnxns",
+        "connections to {} are closed at once; this machine's address may have reached the maxClientCnxns limit",
         servers.join(", ")
     );
     Failure::new(exit::PARTIAL, what)
         .state("no request was sent to any server")
-        .next("`ss -tnp` shows which programs here hold connections; stop one, or raise maxClientCnxns")
+        .next("`ss -tnp` shows which local programs hold connections; stop one of those programs, or raise maxClientCnxns")
 }
 
 /// These servers run, and too few others do.
@@ -98,7 +98,7 @@ pub(super) fn no_quorum(servers: &[String]) -> Failure {
         "the ensemble has no quorum: {servers} {run} no leader, since too few voters reach each other"
     );
     let fix = advice(
-        "`zkctl status` shows what is missing, and `zkctl start` starts what is stopped",
+        "`zkctl status` shows which servers are missing, and `zkctl start` starts the stopped servers",
         "start the containers of the other servers; their logs show what is missing",
     );
     Failure::new(exit::PARTIAL, what).state("no request was sent to any server").next(format!(
@@ -157,7 +157,7 @@ fn with_advice(failure: Failure, code: ErrorCode, path: &str, request: &Request)
     match (code, request) {
         (ErrorCode::NONODE, Request::Create { .. }) => failure.next("create its parent first"),
         (ErrorCode::NOTEMPTY, Request::Delete { .. }) => {
-            failure.next(format!("`deleteall {path}` deletes it and everything below it"))
+            failure.next(format!("`deleteall {path}` deletes the znode and everything below it"))
         }
         (ErrorCode::NOTEMPTY, Request::DeleteAll { .. }) => {
             failure.next("other clients are changing this tree; run the command again to delete the rest")
@@ -170,7 +170,7 @@ fn with_advice(failure: Failure, code: ErrorCode, path: &str, request: &Request)
             failure.next(list.rules())
         }
         (ErrorCode::NOAUTH, Request::Reconfig { .. }) => failure.next(
-            "`addauth` with the super user's password, or give yourself `w` by `setAcl /zookeeper/config`",
+            "run `addauth` with the super user's password, or grant yourself the `w` permission with `setAcl /zookeeper/config`",
         ),
         (ErrorCode::NOAUTH, Request::DeleteAll { .. }) => failure.next(
             "deleting a znode needs `d` in its parent's ACL, and this applies to each znode of the subtree; \
@@ -188,19 +188,19 @@ fn with_advice(failure: Failure, code: ErrorCode, path: &str, request: &Request)
             let parent =
                 path.rsplit_once('/').map_or("/", |(parent, _)| if parent.is_empty() { "/" } else { parent });
             let (path, what) =
-                if of_parent { (parent, "may create and delete below it") } else { (path, "has permission") };
+                if of_parent { (parent, "may create and delete children of that znode") } else { (path, "has permission") };
             failure.next(format!(
                 "`getAcl {path}` shows who {what}; `addauth digest USER:PASSWORD` adds an identity"
             ))
         }
         (ErrorCode::INVALIDACL, _) => {
-            failure.next("write scheme:id:perms; `auth` needs an identity from `addauth` first")
+            failure.next("write scheme:id:perms; to use the `auth` scheme, first authenticate with `addauth`")
         }
         (ErrorCode::UNIMPLEMENTED, Request::Create { ttl_ms: 1.., .. }) => {
             failure.next("znodes with a TTL need extendedTypesEnabled=true on every server")
         }
         (ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH, _) => failure.next(
-            "these servers answer only clients that have proven who they are (enforce.auth.enabled): begin with `addauth digest \
+            "these servers answer only authenticated clients (enforce.auth.enabled): first run `addauth digest \
              USER:PASSWORD`, or for SASL start the shell with --kerberos or --user",
         ),
         (ErrorCode::AUTHFAILED, _) => {
@@ -309,15 +309,15 @@ pub(super) fn session_event(event: &Event) -> Option<String> {
         }
         Event::Disconnected { server } => format!("lost {server}; trying the next server\n"),
         Event::Expired { session, read_only: true } => {
-            format!("session {session:#x}, which could only read, has ended; opening a new one\n")
+            format!("read-only session {session:#x} has ended; opening a new one\n")
         }
         Event::Expired { session, read_only: false } => format!(
-            "session {session:#x} has expired, and its ephemeral znodes are gone; opening a new one\n"
+            "session {session:#x} has expired, and its ephemeral znodes were deleted; opening a new session\n"
         ),
         // The client does not go on without SASL, and each command says why.
         Event::AuthFailed { scheme } if scheme == "sasl" => return None,
         Event::AuthFailed { scheme } => {
-            format!("the server refuses the identity of scheme {scheme}; going on without it\n")
+            format!("the server refuses this client's {scheme} identity; continuing without that identity\n")
         }
         Event::Fired { .. } | Event::Removed { .. } => return None,
     })
@@ -371,7 +371,7 @@ mod tests {
         };
         let failure = refused(joining("server.4=h:1:2"));
         assert_eq!(failure.what, "Arguments are not valid : -add server.4=h:1:2 -remove 3");
-        assert!(failure.next.as_ref().unwrap().starts_with("a server that joins needs its client port"));
+        assert!(failure.next.as_ref().unwrap().starts_with("the entry for a joining server must end"));
         let leaving = NewMembers::Changes { joining: None, leaving: Some("2,3".into()) };
         assert!(refused(leaving).next.as_ref().unwrap().contains("two voters or more"));
     }
@@ -381,7 +381,10 @@ mod tests {
         let next = |request: &Request| failure(&ClientError::Server(ErrorCode::NOAUTH), request).next.clone();
         let hint = |request| next(&request).unwrap_or_default();
         let delete = |path: &str| Request::Delete { path: path.into(), version: -1 };
-        assert!(hint(delete("/a/b")).starts_with("`getAcl /a` shows who may create and delete below it"));
+        assert!(
+            hint(delete("/a/b"))
+                .starts_with("`getAcl /a` shows who may create and delete children of that znode")
+        );
         assert!(hint(delete("/a")).starts_with("`getAcl /` shows"));
         assert!(
             hint(Request::Sync { path: "/a/b".into() })
@@ -404,7 +407,9 @@ mod tests {
     #[test]
     fn only_sessions_that_could_write_lose_ephemerals() {
         let said = |read_only| session_event(&Event::Expired { session: 1, read_only }).unwrap();
-        assert!(said(false).contains("its ephemeral znodes are gone") && !said(true).contains("ephemeral"));
+        assert!(
+            said(false).contains("its ephemeral znodes were deleted") && !said(true).contains("ephemeral")
+        );
     }
 
     #[test]

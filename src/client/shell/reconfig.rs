@@ -33,10 +33,10 @@ impl NewMembers {
                 "the list needs two voters or more, and if groups are used, every voter must be in a group"
             }
             NewMembers::Changes { joining: Some(text), .. } if !text.contains(';') => {
-                "a server that joins needs its client port at the end: server.4=HOST:2182:2183;2181"
+                "the entry for a joining server must end with its client port: server.4=HOST:2182:2183;2181"
             }
             NewMembers::Changes { joining: Some(_), .. } => {
-                "a server that joins is written server.4=HOST:2182:2183;2181, with ports that no other server has there; \
+                "specify a joining server as server.4=HOST:2182:2183;2181, with ports that no other server on that host uses; \
                  if groups are used, only -members and -file can change the voters"
             }
             NewMembers::Changes { joining: None, .. } => {
@@ -86,7 +86,7 @@ pub(super) fn parse(parsed: &Parsed) -> Result<Request, String> {
         );
     }
     if file.is_some() && members.is_some() {
-        return Err("-file and -members cannot go together".into());
+        return Err("-file and -members cannot be combined".into());
     }
     let hex = |text: &str| {
         i64::from_str_radix(text, 16)

@@ -83,7 +83,7 @@ pub(super) async fn set_acl(State(site): Shared, Json(edit): Json<AclEdit>) -> R
     let (old, _) = client.acl(path).await.map_err(|error| explain(&error, path))?;
     if !edit.force && !keeps_admin(&old, &new, &client.who_am_i().await.unwrap_or_default()) {
         let warning =
-            "With this ACL you may lose the permission ADMIN (a), and could then not change it back.";
+            "With this ACL you may lose the permission ADMIN (a), which you need to change the ACL back.";
         return Ok(Json(json!({ "warning": warning })));
     }
     match client.set_acl(path, &new, edit.aversion).await {

@@ -35,7 +35,8 @@ const RECENT: Duration = Duration::from_secs(60);
 const ANSWER: Duration = Duration::from_secs(5);
 const WORD: Duration = Duration::from_secs(3);
 const CHANGES: usize = 1000;
-const NO_HOSTS: &str = "this needs access to the servers' hosts; `zkctl import` writes an inventory for them";
+const NO_HOSTS: &str =
+    "this feature needs access to the servers' hosts; create an inventory with `zkctl import`";
 
 /// How the servers are asked.
 pub(super) enum Way {
@@ -173,7 +174,7 @@ impl Server {
             .nodes
             .iter()
             .find(|node| node.name == self.row().node)
-            .ok_or("it is not in the inventory")?;
+            .ok_or("the server is not in the inventory")?;
         fleet.ask(ensemble, node, &request(NodeSpec::of(ensemble, node)), ANSWER).await
     }
 
@@ -188,7 +189,7 @@ impl Server {
     /// Sends a four-letter word to its client port.
     pub(super) async fn word(&self, tls: Option<&Tls>, word: Word) -> Result<String, String> {
         let (host, port) =
-            self.seen.survey.addresses[self.at].as_ref().ok_or("its client port is not known")?;
+            self.seen.survey.addresses[self.at].as_ref().ok_or("the server's client port is not known")?;
         four_letter_word(host, *port, tls, word.text(), WORD).await.map_err(|error| error.to_string())
     }
 }

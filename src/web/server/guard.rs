@@ -76,7 +76,7 @@ impl Guard {
                 true if has_key => Verdict::GoOn,
                 true if !self.is_opened.swap(true, Ordering::Relaxed) => Verdict::LetIn,
                 _ => Verdict::Refuse(
-                    "This address has been used already. Run `zkctl ui` again for another one.",
+                    "This address has been used already. Run `zkctl ui` again to get a new address.",
                 ),
             };
         }

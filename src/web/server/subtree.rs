@@ -33,7 +33,7 @@ struct Download(Vec<u8>);
 impl Write for Download {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.0.len() + bytes.len() > EXPORT_BYTES_MAX {
-            return Err(io::Error::other("it has more than 256 MB; use `zkctl data export`"));
+            return Err(io::Error::other("the export is larger than 256 MB; use `zkctl data export`"));
         }
         self.0.write(bytes)
     }
@@ -56,7 +56,7 @@ pub(super) async fn export(
         detail: Detail { data: true, acl: true },
         rate: DEFAULT_RATE,
         skips_unreadable: false,
-        rebuild: |_, _| Err("the web UI reads no files".into()),
+        rebuild: |_, _| Err("the web UI cannot read files".into()),
     };
     let mut download = Download(Vec::new());
     let written = async {
@@ -148,7 +148,7 @@ pub(super) async fn delete_all(State(site): Shared, Json(wanted): Json<Deletion>
     let Census { mut znodes, fingerprint, .. } = census(&client, top).await?;
     if fingerprint != wanted.fingerprint {
         let why = format!(
-            "Another client has changed {top} or a znode below it since they were counted. Nothing was deleted."
+            "Another client has changed {top} or a znode below it since the subtree was counted. Nothing was deleted."
         );
         return Err(Refusal(StatusCode::CONFLICT, why));
     }
@@ -165,7 +165,7 @@ pub(super) async fn delete_all(State(site): Shared, Json(wanted): Json<Deletion>
         let path = &some[at].0;
         let why = match error {
             ClientError::Server(ErrorCode::NOAUTH) => {
-                format!("The ACL of its parent does not permit deleting {path}.")
+                format!("The parent znode's ACL does not permit deleting {path}.")
             }
             ClientError::Server(ErrorCode::NONODE | ErrorCode::NOTEMPTY | ErrorCode::BADVERSION) => {
                 format!("Another client has changed {path} meanwhile.")

@@ -161,7 +161,7 @@ pub(super) fn explain(error: &ClientError, path: &str) -> Refusal {
         ClientError::Server(ErrorCode::NONODE) => (StatusCode::NOT_FOUND, format!("{path} does not exist")),
         ClientError::Server(ErrorCode::NOAUTH) => (
             StatusCode::FORBIDDEN,
-            format!("The ACL does not permit this for {path}. Authenticate as a user that it names."),
+            format!("The ACL does not permit this operation on {path}. Authenticate as a user who has the required permission."),
         ),
         ClientError::Server(ErrorCode::BADVERSION) => {
             (StatusCode::CONFLICT, format!("Another client has changed {path} meanwhile. Nothing was done."))
@@ -301,7 +301,7 @@ pub(super) struct Password {
 /// Takes on a digest identity. Servers do not check it: it is right if an ACL names it.
 pub(super) async fn log_in(State(site): Shared, Json(Password { user, password }): Json<Password>) -> Reply {
     if user.is_empty() || user.contains(':') {
-        return Err(Refusal(StatusCode::BAD_REQUEST, "A user needs a name without a colon".into()));
+        return Err(Refusal(StatusCode::BAD_REQUEST, "Enter a user name that contains no colon".into()));
     }
     let client = site.tree.connect();
     let identity = format!("{user}:{password}");

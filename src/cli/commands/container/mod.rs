@@ -21,16 +21,16 @@ use zkctl_runtime::{ServeOptions, Severity, exit_code, log_line};
 
 const NO_IMAGE: &str = "ZKCTL_RUN_DIR is not set; outside the zkctl image, use `zkctl serve`";
 
-/// Run in the zkctl image
+/// Commands for use inside the zkctl image
 #[derive(Parser)]
 #[command(name = "container", hide = true)]
 pub(super) enum Container {
-    /// Configure a server by the dialect of this container, and run it
+    /// Configure a server from this container's environment variables, and run the server
     Start {
-        /// A zoo.cfg to use instead of the dialect's
+        /// A zoo.cfg to use instead of the container's default zoo.cfg
         config: Option<PathBuf>,
     },
-    /// Write the files of this container's dialect, and run a custom command with its variables
+    /// Write this container's configuration files and set its environment variables, then run a custom command
     Configure {
         /// The command and its arguments
         #[arg(last = true)]
@@ -139,13 +139,13 @@ fn jvm_flags(start: &Start, program: &Path) -> Result<String, String> {
     match bash.env("ZOOCFGDIR", dir).stderr(Stdio::inherit()).output() {
         Ok(output) if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
         Err(e) if e.kind() == ErrorKind::NotFound => Err(format!(
-            "zookeeper-env.sh or java.env in {} needs a shell, and this image has none; remove it, and put its flags into JVMFLAGS",
+            "zookeeper-env.sh or java.env in {} needs a shell, and this image has none; remove the file, and put its flags into JVMFLAGS",
             dir.display()
         )),
         _ => {
             let user = start.user.map_or(String::new(), |(uid, _)| format!(" as uid {uid}"));
             Err(format!(
-                "zookeeper-env.sh or java.env in {} has failed{user}; correct it, make it readable or remove it",
+                "zookeeper-env.sh or java.env in {} has failed{user}; correct the file, make it readable or remove it",
                 dir.display()
             ))
         }

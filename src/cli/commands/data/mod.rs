@@ -29,10 +29,11 @@ Examples
   zkctl data copy /app/config /app/config --to-time 15m
   zkctl data diff prod-20261222T040000Z.tar.gz /app
 
-A source or target is /path in the ensemble of the inventory or of --server, or
-zk://HOST:PORT,HOST:PORT/path. A source may also be a backup, a snapshot, a data
-directory or an export; --path chooses a subtree of it. If this machine has a
-file at /path, write zk:///path for the znode.")]
+Write a source or target as /path or as zk://HOST:PORT,HOST:PORT/path. A plain
+/path refers to the ensemble given by the inventory or by --server. A source may
+also be a backup, a snapshot, a data directory or an export; --path chooses a
+subtree of it. If this machine has a file at /path, write zk:///path for the
+znode.")]
 pub(super) enum Data {
     /// Show the znodes and bytes of each subtree, largest first
     #[command(args = ignores(&["yes"]))]
@@ -82,7 +83,7 @@ pub(super) enum Data {
         #[command(flatten)]
         common: Common,
     },
-    /// Copy a subtree between ensembles or paths, or from the past
+    /// Copy a subtree, or an earlier state of it, between ensembles or paths
     Copy {
         /// The subtree to copy. For a backup, snapshot or data directory, the path defaults to the target's
         /// path
@@ -98,12 +99,12 @@ pub(super) enum Data {
         #[command(flatten)]
         common: Common,
     },
-    /// Show the znodes in which two subtrees differ; exit with 1 if any do, with 2 or more on errors
+    /// Show the differences between two subtrees. The exit code is 1 if they differ, and 2 or higher on errors
     #[command(args = ignores(&["yes"]))]
     Diff {
-        /// One subtree; --to-zxid, --to-time and --before-delete apply to it
+        /// The first subtree; --to-zxid, --to-time and --before-delete apply to this subtree
         first: Location,
-        /// The subtree to compare it with
+        /// The second subtree
         second: Location,
         /// Compare ephemerals and /zookeeper too
         #[arg(long)]
@@ -127,10 +128,10 @@ pub(super) struct Conditions {
     /// The value contains this text
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     contains: Option<String>,
-    /// The value was last set before this time (local time unless a zone is given), or longer ago than a duration such as 30d
+    /// The value was last set before this time (local time unless a zone is given). A duration such as 30d means that long ago
     #[arg(long, value_name = "TIME", value_parser = local_time)]
     older_than: Option<Timestamp>,
-    /// The value was set since this time, or within a duration such as 1h
+    /// The value was set since this time. A duration such as 1h means that long ago
     #[arg(long, value_name = "TIME", value_parser = local_time)]
     newer_than: Option<Timestamp>,
     /// The value has at least this size, such as 100 or 512k
@@ -139,13 +140,13 @@ pub(super) struct Conditions {
     /// The value has at most this size
     #[arg(long, value_name = "BYTES", value_parser = size)]
     max_size: Option<u64>,
-    /// It is an ephemeral of this session, such as 0x100004a2b3c0001
+    /// The znode is ephemeral and owned by this session, such as 0x100004a2b3c0001
     #[arg(long, value_name = "SESSION", value_parser = session)]
     owner: Option<i64>,
-    /// It is an ephemeral of any session
+    /// The znode is ephemeral
     #[arg(long)]
     ephemeral: bool,
-    /// Its ACL lets anyone do more than read
+    /// The znode's ACL grants everyone a permission other than read
     #[arg(long)]
     open_acl: bool,
 }

@@ -5,7 +5,7 @@ use super::transfer::{WriteFlags, copy};
 use crate::cli::commands::prelude::*;
 use zkctl_ops::features::data::{Location, znode_path};
 
-/// Bring back a deleted znode, with all that was below it
+/// Recover a deleted znode and its subtree
 #[derive(Parser)]
 #[command(name = "recover", mut_arg("server", |arg| arg.hide(true)))]
 #[command(after_help = "\
@@ -14,8 +14,9 @@ Examples
   zkctl recover /app
   zkctl recover /app --only-missing
 
-It is short for `zkctl data copy /PATH /PATH --before-delete`. It reads the txn
-logs on the hosts, so it needs an inventory. It shows its plan and asks.")]
+This command is short for `zkctl data copy /PATH /PATH --before-delete`. It
+reads the txn logs on the hosts, so it needs an inventory. It shows its plan and
+asks for confirmation.")]
 pub(crate) struct Recover {
     /// The znode that was deleted
     #[arg(value_parser = znode_path)]
@@ -30,8 +31,14 @@ impl Run for Recover {
     fn run(self, cli: Invocation) -> u8 {
         let lacks_inventory = cli.globals.inventory.is_none() && compat::default_inventory().is_none();
         if lacks_inventory || matches!(self.connect.client.list(&cli.globals), Ok(Some(_))) {
-            let failure = Failure::new(exit::USAGE, "recover reads the txn logs on the hosts, so it needs an inventory instead of --server")
-                .next("name one with -i. Without one, `zkctl data copy DATA_DIR zk://HOST:2181/PATH --before-delete` reads a server's dataDir");
+            let failure = Failure::new(
+                exit::USAGE,
+                "recover reads the txn logs on the hosts, so it needs an inventory instead of --server",
+            )
+            .next(
+                "name an inventory with -i. If you have no inventory, `zkctl data copy DATA_DIR \
+                 zk://HOST:2181/PATH --before-delete` reads a server's dataDir",
+            );
             return cli.screen.fail(&failure);
         }
         let location = Location::Ensemble { servers: None, path: Some(self.path) };

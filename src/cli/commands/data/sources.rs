@@ -26,7 +26,7 @@ pub(crate) struct Common {
     connect: Connect,
 }
 
-/// The flags that choose a part or a moment of a source.
+/// The flags that select a subtree or a point in time of a source.
 #[derive(Args, Default)]
 struct Select {
     /// The subtree of a backup, snapshot, data directory or export
@@ -47,7 +47,7 @@ struct Select {
     log_dir: Option<PathBuf>,
 }
 
-/// The flags for running servers.
+/// The flags that apply when a source or target is a running ensemble.
 #[derive(Args)]
 pub(super) struct Connect {
     #[command(flatten)]
@@ -131,7 +131,7 @@ impl Select {
         }
         if self.is_past() && locations[0].names_servers() {
             return Err(usage(
-                "earlier states are read from the hosts' files, which --server and zk:// do not reach",
+                "earlier states are read from the hosts' files, which are not accessible through --server or zk://",
             )
             .next("name the source as /path with an inventory, or name a backup or data directory"));
         }
@@ -289,7 +289,7 @@ impl Opener<'_> {
 
     pub(super) async fn connect(&mut self, at: usize) -> Result<&mut Servers, Failure> {
         let access =
-            self.sides[at].access.as_ref().ok_or_else(|| usage("a target must be running servers"))?;
+            self.sides[at].access.as_ref().ok_or_else(|| usage("the target must be a running ensemble"))?;
         let count = self.sessions.len();
         let access = data::responsive_first(self.reading.context, access.clone()).await;
         self.sessions.push(Servers::connect(&access).await?);

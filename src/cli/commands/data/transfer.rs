@@ -17,7 +17,7 @@ use zkctl_ops::runner::event::Question;
 
 #[derive(Args)]
 pub(crate) struct WriteFlags {
-    /// Delete the znodes below the target that the source does not have
+    /// Delete znodes below the target if they do not exist in the source
     #[arg(long, conflicts_with = "skip_unreadable")]
     prune: bool,
     /// Allow --prune when the target is / and the source is a subtree. This deletes all other znodes of the target ensemble
@@ -29,10 +29,10 @@ pub(crate) struct WriteFlags {
     /// Create what is missing, and leave the values and ACLs of existing znodes unchanged
     #[arg(long, conflicts_with = "prune")]
     only_missing: bool,
-    /// Raise sequence counters to the source's values, or above the numbers of the children that are written
+    /// Advance the target's sequence counters to the source's values, or past the highest sequence number among the copied children
     #[arg(long)]
     advance_counters: bool,
-    /// Show in the plan how values change: text line by line, binary values by size and hash
+    /// Include value changes in the plan: text line by line, binary values by size and hash
     #[arg(long)]
     values: bool,
     #[command(flatten)]
@@ -168,7 +168,7 @@ async fn carry_out(
     if writes && must_be_saved && undo.is_none() {
         return Err(Failure::new(exit::FAILED, format!("{top} could not be saved"))
             .state("nothing was changed")
-            .next("remove the cause that the warning names, or pass --no-undo"));
+            .next("fix the problem described in the warning, or pass --no-undo"));
     }
     if writes {
         cli.note(&format!("target: {top} in {ensemble}"));
@@ -180,7 +180,7 @@ async fn carry_out(
             let flags =
                 if has_credentials { ", with the target's flags for authentication and TLS" } else { "" };
             let text = format!(
-                "saved {top}. To undo this, which also discards later writes there, run{flags}:\n  {command}"
+                "saved {top}. Undoing this change also discards later writes to that subtree. To undo it, run{flags}:\n  {command}"
             );
             if cli.globals.quiet {
                 err(&format!("{text}\n"))

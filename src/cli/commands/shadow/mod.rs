@@ -24,7 +24,7 @@ const REDRAW: Duration = Duration::from_millis(100);
 /// How often the progress is printed without a terminal.
 const LOG_EVERY: Duration = Duration::from_secs(5);
 
-/// Try zkctl on an Apache ensemble's writes, without changing it
+/// Test zkctl as a passive observer of a live Apache ensemble
 #[derive(Parser)]
 #[command(name = "shadow")]
 #[command(after_help = "\
@@ -38,22 +38,23 @@ each transaction to a copy in memory, and compares its digest with the leader's.
 It never votes, serves no client and forwards nothing. It needs no root or ssh,
 but must reach the client port and the quorum port.
 
-It first says what joining costs the leader, and asks. A watchdog process resets
-the link if the shadow makes no progress for 5 s.
+Before joining, the command describes the extra load on the leader and asks for
+confirmation. A watchdog process resets the link if the shadow makes no progress
+for 5 s.
 
 Exit code: 0 only if digests were compared and none differed; 8 if the shadow
 could not join; 1 for any other result.")]
 pub(super) struct Shadow {
-    /// The inventory, instead of --server
+    /// The ensemble's inventory; an alternative to --server
     #[arg(value_name = "INVENTORY")]
     file: Option<PathBuf>,
     /// Stop after this time: seconds, or a duration such as 1h30m
     #[arg(long, value_name = "SECONDS", value_parser = time::seconds)]
     duration: Option<Duration>,
-    /// Give up if a snapshot takes longer than this plus 1 s for each 10 MB, since the leader queues all transactions meanwhile
+    /// The time limit for receiving a snapshot; 1 s is added for each 10 MB. The leader queues all transactions during the transfer
     #[arg(long, value_name = "SECONDS", default_value = "5", value_parser = time::seconds)]
     snapshot_timeout: Duration,
-    /// At the end, write the copy as a snapshot into this new or empty directory
+    /// On exit, write the shadow's copy of the data as a snapshot into this new or empty directory
     #[arg(long, value_name = "DIR")]
     keep_copy: Option<PathBuf>,
     #[command(flatten)]

@@ -35,7 +35,7 @@ pub(super) struct PeerFlags {
     /// The servers' quorum.auth.kerberos.servicePrincipal, such as zookeeper/_HOST
     #[arg(long, value_name = "NAME")]
     peer_principal: Option<String>,
-    /// A member's zoo.cfg: use its settings for peers, and check whether all its settings can be migrated
+    /// Read the quorum connection settings from this zoo.cfg of a member. Also check that all settings in the file can be migrated
     #[arg(long, value_name = "FILE")]
     peer_config: Option<String>,
 }
@@ -48,7 +48,7 @@ impl PeerFlags {
             .map_err(|problem| problem.to_string())?;
         if !lines.entries.iter().any(|line| line.key == "dataDir" || is_for_peers(&line.key)) {
             return Err(format!(
-                "--peer-config: {file} has neither dataDir nor a setting for peers; name a member's zoo.cfg"
+                "--peer-config: {file} has neither dataDir nor any quorum connection setting; name a member's zoo.cfg"
             ));
         }
         Ok(Some(lines.entries.into_iter().map(|line| (line.key, line.value)).collect()))
@@ -60,7 +60,9 @@ impl PeerFlags {
         settings.retain(|key, _| is_for_peers(key));
         let has_known_type = |file: &&String| [".pem", ".p12", ".jks"].iter().any(|end| file.ends_with(end));
         if let Some(file) = self.peer_ca.iter().chain(&self.peer_cert).find(|file| !has_known_type(file)) {
-            return Err(format!("{file}: the name must end with .pem, .p12 or .jks, which tells the format"));
+            return Err(format!(
+                "{file}: the name must end with .pem, .p12 or .jks, because the extension determines the format"
+            ));
         }
         if self.peer_ca.is_some() {
             settings.retain(|key, _| !key.contains("Store."));

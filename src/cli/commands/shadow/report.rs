@@ -22,7 +22,7 @@ pub(super) fn cost(production: &Production, sid: Sid, timeout: Duration) -> Stri
          The leader sends it one snapshot, and then each transaction.\n\
          The snapshot has {snapshot}.\n\
          Meanwhile the leader queues all writes in its heap, for at most {seconds} s plus 1 s for each 10 MB.\n\
-         If the shadow hangs or lags for 5 s, the link is reset. It gives up after {SNAPSHOTS_MAX} snapshots.\n\
+         If the shadow hangs or lags for 5 s, the link is reset. The shadow gives up after {SNAPSHOTS_MAX} snapshots.\n\
          One risk remains: if this machine or its network vanishes during a snapshot, the leader\n\
          queues every transaction in its heap until TCP gives up, by default after about 15 minutes.\n"
     )
@@ -85,18 +85,19 @@ impl Report {
         Some(match (&self.ended, &self.kept) {
             (Some(why), _) if counts.snapshots == 0 => Failure::new(exit::PREFLIGHT, why),
             (Some(why), _) if counts.digests_differing > 0 => failed(why).next(
-                "do not migrate yet. If zk_digest_mismatches_count in `mntr` has risen on Apache's servers too, they disagree \
-                 among themselves; otherwise report this as a fault of zkctl",
+                "do not migrate yet. If zk_digest_mismatches_count in `mntr` has risen on Apache's servers too, \
+                 those servers disagree among themselves. Otherwise, report the mismatch as a bug in zkctl",
             ),
             (Some(why), _) => failed(why),
             _ if counts.digests_compared == 0 && counts.without_digest > 0 => {
                 failed("nothing was compared, because the leader sends no digests")
-                    .next("digests need Apache ZooKeeper 3.6 or later, without digest.enabled=false")
+                    .next("digests need Apache ZooKeeper 3.6 or later with digest.enabled=true (the default)")
             }
 _ if counts.digests_compared == 0 && self.status.copy.is_none() => failed("nothing was compared, because the shadow was stopped before it had a complete copy"),
             _ if counts.digests_compared == 0 => failed("nothing was compared, because no write reached the shadow after its snapshot")
                 .next("let the shadow run longer, while clients write"),
-            (None, Some(Err(error))) => failed(&format!("the digests agree, but the copy could not be kept: {error}")),
+            (None, Some(Err(error))) => failed(&format!("the digests agree, but the shadow's copy of the data could \
+             not be saved: {error}")),
             (None, _) => return None,
         })
     }
@@ -154,7 +155,7 @@ _ if counts.digests_compared == 0 && self.status.copy.is_none() => failed("nothi
             (
                 "followed",
                 format!(
-                    "for {} of {} s; {} at the end",
+                    "for {} of {} s; final state: {}",
                     counts.followed_ms / 1000,
                     self.elapsed.as_secs(),
                     self.status.state

@@ -24,9 +24,10 @@ Examples
   zkctl shell --server zk1:2281 --ca ca.pem --cert me.pem ls /
   zkctl shell --server zk1.example.com --kerberos whoami
 
-Without a command it is interactive, or reads commands from standard input.
-Type `help` to list the commands. They have the options and the output of Apache
-ZooKeeper's zkCli.sh. bin/zkCli.sh on the hosts also takes the same arguments.
+Without a command, the shell is interactive, or reads commands from standard
+input. Type `help` to list the commands. They have the options and the output of
+Apache ZooKeeper's zkCli.sh. bin/zkCli.sh on the hosts also takes the same
+arguments.
 
 Exit code of a command: 0 done, 1 the servers refused it, 2 wrong usage, 4 no
 server could be reached or the connection was lost. With commands from standard
@@ -38,7 +39,7 @@ pub(super) struct Shell {
     /// Also use a server that has lost its quorum and only answers reads
     #[arg(short, long)]
     read_only: bool,
-    /// Stop at the first command from standard input that fails, and exit with its code
+    /// When reading commands from standard input, stop at the first failure and exit with that command's code
     #[arg(long)]
     stop_on_error: bool,
     #[command(flatten)]

@@ -98,7 +98,7 @@ fn parse(arguments: &[String]) -> Result<Arguments, String> {
             "-waitforconnection" => {}
             "-client-configuration" => wanted.configuration = Some(value()?),
             other if other.starts_with('-') => {
-                return Err(format!("there is no option {other}; there are {OPTIONS}"));
+                return Err(format!("there is no option {other}; the valid options are {OPTIONS}"));
             }
             _ => {
                 wanted.command = std::iter::once(option).chain(rest).cloned().collect();

@@ -18,8 +18,8 @@ Examples
   zkctl ls /
   zkctl ls -R /app --server zk1:2181
 
-It prints one name on each line, or with -R one path. Exit code 12: the znode
-does not exist.")]
+The command prints one name per line. With -R, it prints full paths. Exit code
+12: the znode does not exist.")]
 pub(crate) struct Ls {
     /// The znode
     #[arg(default_value = "/", value_parser = znode_path)]
@@ -83,8 +83,8 @@ Examples
   zkctl get /app/config -o json | jq .stat.version
   zkctl get /app/key --auth digest:anna:secret
 
-A file or a pipe gets the value's bytes and nothing else. Exit code 12: the
-znode does not exist.")]
+If the output is a file or a pipe, only the raw bytes of the value are written.
+Exit code 12: the znode does not exist.")]
 pub(crate) struct Get {
     /// The znode
     #[arg(value_parser = znode_path)]

@@ -17,7 +17,7 @@ const CLOSE: Duration = Duration::from_secs(1);
 
 #[derive(Args)]
 pub(super) struct Recursion {
-    /// Include all znodes below it
+    /// Include all descendants of the znode
     #[arg(short = 'R', short_alias = 'r', long)]
     pub(super) recursive: bool,
 }
@@ -75,24 +75,25 @@ impl Session {
             ErrorCode::NODEEXISTS => {
                 failure(exit::CONFLICT, "exists already").next("`zkctl set` replaces its value")
             }
-            ErrorCode::BADVERSION => failure(exit::CONFLICT, "has another version, and was not changed")
+            ErrorCode::BADVERSION => failure(exit::CONFLICT, "does not have the expected version, and was not changed")
                 .next("`zkctl get -o json` shows its value and version"),
             ErrorCode::NOAUTH => {
                 failure(exit::FAILED, &format!("is protected: this client lacks the permission {permission}"))
-                    .next("pass an identity with --auth, --user, --kerberos or --cert; a wrong digest password counts as another identity")
+                    .next("pass an identity with --auth, --user, --kerberos or --cert; check any digest password \
+                     too, because servers treat a wrong password as a different identity")
             }
             ErrorCode::NOTEMPTY => failure(exit::FAILED, "has children").next("--recursive deletes them too"),
             ErrorCode::NOCHILDRENFOREPHEMERALS => {
                 failure(exit::FAILED, "cannot be created, since its parent is an ephemeral")
             }
             ErrorCode::INVALIDACL => failure(exit::FAILED, "cannot have this ACL").next(
-                "check its schemes and ids; the scheme `auth` needs an identity, such as one given with --auth",
+                "check the ACL's schemes and ids; the scheme `auth` needs an identity, such as one given with --auth",
             ),
             ErrorCode::QUOTAEXCEEDED => failure(exit::FAILED, "would exceed a hard quota")
                 .next("`zkctl shell listquota PATH` shows a quota"),
             ErrorCode::BADARGUMENTS => failure(
                 exit::FAILED,
-                "was not changed: it belongs to the servers, or the tree is at its memory limit",
+                "was not changed: either the znode is reserved for the servers, or the tree is at its memory limit",
             )
             .next("`zkctl status` shows whether the tree is at its limit"),
             ErrorCode::OPERATIONTIMEOUT => {

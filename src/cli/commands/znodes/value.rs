@@ -39,7 +39,7 @@ fn read_all(name: &str, input: io::Result<impl Read>) -> Result<Vec<u8>, Failure
     let mut bytes = Vec::new();
     let why = match input.and_then(|input| input.take(VALUE_MB_MAX << 20).read_to_end(&mut bytes)) {
         Ok(len) if (len as u64) < VALUE_MB_MAX << 20 => return Ok(bytes),
-        Ok(_) => format!("it has {VALUE_MB_MAX} MB or more, and a znode usually holds at most 1 MB"),
+        Ok(_) => format!("the value is {VALUE_MB_MAX} MB or more, but a znode usually holds at most 1 MB"),
         Err(error) => error.to_string(),
     };
     Err(Failure::new(exit::USAGE, format!("{name}: {why}")).state("nothing was changed"))

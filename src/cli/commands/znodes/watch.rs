@@ -20,8 +20,9 @@ Examples
 Each line has an event and a path. The events are created, changed, deleted and,
 without -R, children. The znode need not exist yet.
 
-Servers do not repeat events after a lost connection. The command then warns,
-and reports only how the named znode itself has changed meanwhile.")]
+Servers do not resend events that were missed while the connection was lost. In
+that case the command prints a warning. After reconnecting, it reports missed
+changes only for the named znode itself.")]
 pub(crate) struct Watch {
     /// The znode
     #[arg(value_parser = znode_path)]

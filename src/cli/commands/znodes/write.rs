@@ -18,7 +18,7 @@ const LONG_VALUE: usize = 64 << 10;
 
 #[derive(Args)]
 struct Condition {
-    /// Only if the znode has this version, which `get -o json` shows
+    /// Make the change only if the znode has this version; `get -o json` shows the current version
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     if_version: Option<i32>,
 }
@@ -49,7 +49,7 @@ fn write_failure(
     ))
 }
 
-/// Replace the value of a znode, also from a file
+/// Set the value of a znode from an argument or a file
 #[derive(Parser)]
 #[command(name = "set", args = ignores(&["yes"]))]
 #[command(after_help = "\
@@ -58,7 +58,8 @@ Examples
   zkctl set /app/config --file config.xml --if-version 3
   gzip -c state.json | zkctl set /app/state
 
-Exit code 12: the znode does not exist; 13: it has another version.")]
+Exit code 12: the znode does not exist; 13: its version does not match
+--if-version.")]
 pub(crate) struct Set {
     /// The znode
     #[arg(value_parser = znode_path)]
@@ -103,7 +104,7 @@ impl Run for Set {
     }
 }
 
-/// Create a znode, also from a file and protected by an ACL
+/// Create a znode, optionally with a value and an ACL
 #[derive(Parser)]
 #[command(name = "create", args = ignores(&["yes"]))]
 #[command(after_help = "\
@@ -123,20 +124,21 @@ pub(crate) struct Create {
     path: String,
     #[command(flatten)]
     source: ValueSource,
-    /// Create missing parents, empty and open to everyone. If the znode itself is to be empty and open too, it is not an error
-    /// that it exists
+    /// Create missing parents, with an empty value and an open ACL. The command also succeeds if the znode already exists,
+    /// unless you pass a non-empty value, --acl, --sequential, --container or --ttl
     #[arg(short, long)]
     parents: bool,
-    /// Who may do what, as SCHEME:ID:PERMISSIONS with the letters cdrwa; by default everyone may do everything
+    /// The znode's ACL, as SCHEME:ID:PERMISSIONS with the letters cdrwa; by default everyone has all permissions
     #[arg(long, value_name = "ACL", value_delimiter = ',')]
     acl: Vec<String>,
-    /// Append a number that no sibling has
+    /// Append a unique sequence number to the name
     #[arg(long)]
     sequential: bool,
     /// Create a container znode, which the servers delete some time after its last child is deleted
     #[arg(long, conflicts_with_all = ["sequential", "ttl"])]
     container: bool,
-    /// Let the servers delete it after this long without a change or children: seconds, or a duration such as 1h
+    /// The time to live, in seconds or as a duration such as 1h. The servers delete the znode if it has no children and has
+    /// not changed for this long
     #[arg(long, value_name = "SECONDS", value_parser = time::seconds)]
     ttl: Option<Duration>,
     #[command(flatten)]
@@ -152,7 +154,7 @@ fn acl_entry(text: &str) -> Result<AclItem, Failure> {
     let item = acl_item(text.trim())
         .map_err(|_| wrong("write SCHEME:ID:PERMISSIONS, with the letters c, d, r, w and a"))?;
     if item.scheme == "digest" && !item.id.split_once(':').is_some_and(|(_, hash)| is_digest_hash(hash)) {
-        return Err(wrong("a digest id is USER:HASH, and one without a hash would lock out every client"));
+        return Err(wrong("a digest id is USER:HASH, and an id without a hash would lock out every client"));
     }
     if text.trim().ends_with(':') {
         return Err(wrong("an entry without permissions allows nothing"));
@@ -195,8 +197,8 @@ impl Create {
                 Ok(path.to_owned())
             }
             Err(ClientError::Server(ErrorCode::NODEEXISTS)) if self.sequential => {
-                Err(Failure::new(exit::CONFLICT, format!("{ensemble}: the next number for {path} is taken"))
-                    .next("if the parent was recovered or copied, repeat that command with --only-missing --advance-counters"))
+                Err(Failure::new(exit::CONFLICT, format!("{ensemble}: the next sequence number for {path} is taken"))
+                    .next("if the parent was recovered or copied, repeat the recovery or copy with --only-missing --advance-counters"))
             }
             Err(ClientError::Server(ErrorCode::NONODE)) => {
                 Err(Failure::new(exit::NO_ZNODE, format!("{ensemble}: the parent of {path} does not exist"))
@@ -254,7 +256,7 @@ impl Run for Create {
     }
 }
 
-/// Delete a znode, or with -R a subtree
+/// Delete a znode, or a whole subtree with -R
 #[derive(Parser)]
 #[command(name = "delete", mut_arg("recursive", |arg| arg.conflicts_with("if_version")))]
 #[command(mut_arg("dry_run", |arg| arg.requires("recursive").conflicts_with("if_version")))]
@@ -264,10 +266,12 @@ Examples
   zkctl delete -R /app --dry-run
   zkctl delete -R /app
 
-With -R it counts the znodes, asks, saves them, and prints the command that
-brings them back. `zkctl recover` finds a deleted znode in the txn logs.
+With -R, zkctl counts the znodes and asks for confirmation. It saves the znodes
+before deleting them, and prints the command that restores them. `zkctl recover`
+finds a deleted znode in the txn logs.
 
-Exit code 12: the znode does not exist; 13: it has another version.")]
+Exit code 12: the znode does not exist; 13: its version does not match
+--if-version.")]
 pub(crate) struct Delete {
     /// The znode
     #[arg(value_parser = znode_path)]

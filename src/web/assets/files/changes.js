@@ -49,7 +49,7 @@ export function changes(view, about, signal) {
       rows.length > 0 && el("table.changes", {},
         el("thead", {}, el("tr", {}, heads.map((head) => el("th", { scope: "col" }, head)))),
         el("tbody", {}, rows.slice(0, limit).map(row))),
-      more > 0 && el("button", { onclick: () => { limit += PAGE; show(); } }, `Show more of ${number(more)}`),
+      more > 0 && el("button", { onclick: () => { limit += PAGE; show(); } }, `Show more (${number(more)} remaining)`),
     ].filter(Boolean));
   }
 

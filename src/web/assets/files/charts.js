@@ -120,7 +120,7 @@ export class Hour {
       else figures.push(el("div", {}, el("dt", {}, title), el("dd", {}, now === undefined ? "–" : scale.text(now)), el("dd", {}, plot(lines, scale, span, [...this.servers.keys()]))));
     }
     return el("section.hour", {}, legend([...this.servers.keys()], span), el("dl.figures", {}, figures),
-      this.counters.size > 0 && el("p.muted", {}, `The latencies of ${[...this.counters.keys()].join(", ")} are those since the server's start.`),
+      this.counters.size > 0 && el("p.muted", {}, `The latencies of ${[...this.counters.keys()].join(", ")} cover the whole time since each server started.`),
       untold.length > 0 && el("p.muted", {}, `No values from the servers so far: ${untold.join(", ")}.`));
   }
 }

@@ -75,9 +75,9 @@ export function open_editor(pane, { path, stat: { version, czxid } }, stored, in
   const field = el("textarea", { name: "data", "aria-label": "Data", spellcheck: "false" }, is_reformatted ? indented : stored);
   const original = field.value;
   const [review, buttons, problem] = [el("div.review"), el("div.buttons"), el("p.problem", { role: "alert" })];
-  const hint = `This replaces version ${version}, unless another client changes it meanwhile.`;
+  const hint = `Saving replaces version ${version}, and fails if another client has changed the data in the meantime.`;
   const element = el("div.editor", {}, el("h1.path", {}, `Edit ${path}`),
-    el("p.muted", {}, hint, is_reformatted && " The JSON is stored on one line, as it was."), field, review, problem, buttons);
+    el("p.muted", {}, hint, is_reformatted && " The JSON is stored on one line, like the current value."), field, review, problem, buttons);
   const is_changed = () => field.value !== original;
 
   function close() {
@@ -118,7 +118,7 @@ export function open_editor(pane, { path, stat: { version, czxid } }, stored, in
     const data = is_reformatted && !why ? with_spacing(stored, field.value) : with_line_ends(stored, field.value);
     if (data === stored) return notice("Nothing has changed");
     review.replaceChildren(changes(is_reformatted && !why ? original : stored, field.value));
-    [field.hidden, review.hidden, problem.textContent] = [true, false, why ? `The data was valid JSON, and this is not: ${why}` : ""];
+    [field.hidden, review.hidden, problem.textContent] = [true, false, why ? `The stored data is valid JSON, but the edited data is not: ${why}` : ""];
     const saves = el("button.primary", { onclick: (/** @type {MouseEvent} */ click) => save(click, data) }, why ? "Save it anyway" : "Replace the data");
     buttons.replaceChildren(el("button", { onclick: show_field }, "Back to the editor"), saves, el("button", { onclick: cancel }, "Cancel"));
     review.querySelector("pre").focus();

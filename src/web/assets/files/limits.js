@@ -22,8 +22,8 @@ async function mode(path, stat) {
   if (stat.owner) return "ephemeral";
   const { mode, ttl_ms } = await ask("mode", { path }).catch(() => ({}));
   if (mode === "container") return "container: deleted after its last child";
-  if (mode === "ttl") return `TTL of ${ttl_ms < 1000 ? `${ttl_ms} ms` : duration(ttl_ms)}: deleted when it has no children and is unchanged for so long`;
-  return mode ?? "persistent, container or TTL: clients are not told which";
+  if (mode === "ttl") return `TTL of ${ttl_ms < 1000 ? `${ttl_ms} ms` : duration(ttl_ms)}: deleted when it has no children and has not changed for that long`;
+  return mode ?? "persistent, container or TTL: servers do not report the type to clients";
 }
 
 /**
@@ -74,8 +74,8 @@ async function sizes(path, stat) {
   // An admin port lists only the first names.
   const list_bytes = list ? Math.round(list.list_bytes * list.all / (list.listed || list.all)) : 0;
   const parts = [
-    { size: stat.bytes, what: "Its data", beyond: "Servers refuse more." },
-    { size: list_bytes, what: `The list of its ${plural(stat.children, "child", "children")}`, beyond: "Java clients cannot read a longer one." },
+    { size: stat.bytes, what: "Its data", beyond: "Servers refuse data above that limit." },
+    { size: list_bytes, what: `The list of its ${plural(stat.children, "child", "children")}`, beyond: "Java clients cannot read a list above that limit." },
   ];
   return parts.filter(({ size }) => size >= NEAR * MAX_BUFFER)
     .map(({ size, what, beyond }) => `${what} has ${bytes(size)}, ${share(size)} of the default jute.maxbuffer. ${beyond}`);

@@ -53,7 +53,7 @@ identity.addEventListener("click", async () => {
   }
   decide({
     question: "Authenticate",
-    text: "Znodes are then read and changed as this user. Servers do not check the password: a wrong one has no permissions.",
+    text: "Znodes are then read and changed as this user. Servers do not check the password: with a wrong password, you do not get this user's permissions.",
     fields: [
       field("User", el("input", { name: "user", required: true, autocomplete: "username" })),
       field("Password", el("input", { name: "password", type: "password", autocomplete: "current-password" })),

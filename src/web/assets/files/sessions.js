@@ -18,14 +18,14 @@ function details(connection) {
   const { watches, ephemerals } = connection;
   return el("tr.remark", {}, el("td", { colspan: 9 }, watches.count || ephemerals.count
     ? el("div.columns", {}, paths("Watches", watches), paths("Ephemeral znodes", ephemerals))
-    : "Watches nothing, and has no ephemeral znodes."));
+    : "This session has no watches and no ephemeral znodes."));
 }
 
 /// What the servers keep to themselves, and the setting that lets them tell it.
 function hint(refused, about) {
   if (!refused.length) return null;
   const told = { cons: "sessions", wchc: "watches", dump: "ephemeral znodes" };
-  return el("p.hint", {}, `The servers do not tell their ${refused.map((word) => told[word]).join(", ")}. `,
+  return el("p.hint", {}, `The servers do not report their ${refused.map((word) => told[word]).join(", ")}. `,
     "To see them, add these words to ", el("code", {}, "4lw.commands.whitelist"), about.hosts ? " in the inventory, and deploy: " : " in their zoo.cfg: ",
     el("code", {}, refused.join(", ")));
 }
@@ -67,7 +67,7 @@ export function sessions(view, about, signal) {
       all.found > 0 && el("table.sessions", {},
         el("thead", {}, el("tr", {}, heads.map((head) => el("th", { scope: "col" }, head)))),
         el("tbody", {}, all.connections.flatMap(row).filter(Boolean))),
-      more > 0 && el("button", { onclick: () => { limit += PAGE; look(); } }, `Show more of ${number(more)}`),
+      more > 0 && el("button", { onclick: () => { limit += PAGE; look(); } }, `Show more (${number(more)} remaining)`),
     ].filter(Boolean));
     focus_again(place, focused);
   }

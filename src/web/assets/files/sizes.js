@@ -52,7 +52,7 @@ export function subtree_sizes(about, signal) {
       sizes.set(path, answer.sizes[path]);
       fill(path);
     }
-    const without = answer.unreadable ? `, without what is in ${plural(answer.unreadable, "unreadable znode")}` : "";
+    const without = answer.unreadable ? `, excluding the contents of ${plural(answer.unreadable, "unreadable znode")}` : "";
     const large = answer.large.slice(0, LARGE_MAX).map(({ path, children, bytes }) =>
       el("span.near", {}, el("a", { href: link(path) }, path), `: ${children ? "child list" : "data"} at ${share(bytes)} of jute.maxbuffer`));
     status.replaceChildren(`Sizes at ${new Date(answer.at).toLocaleTimeString("en-GB")}${without}. `, again("Count again"), ...large);

@@ -13,7 +13,7 @@ export async function download(path) {
   const href = URL.createObjectURL(new Blob([file], { type: "application/octet-stream" }));
   el("a", { href, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(href), 60000);
-  return `The browser saves ${name} (${bytes(file.size)}), which zkctl data import writes back.`;
+  return `The browser saves ${name} (${bytes(file.size)}). To restore the znodes from this file, use zkctl data import.`;
 }
 
 /**
@@ -32,10 +32,10 @@ export async function delete_all(path, deleted) {
     saved.textContent = "Reading …";
     saved.textContent = await download(path).catch((error) => error.message);
   };
-  const ephemerals = counted.ephemerals ? ` Ephemeral, and not in an export: ${number(counted.ephemerals)}.` : "";
+  const ephemerals = counted.ephemerals ? ` Ephemeral znodes, which an export does not include: ${number(counted.ephemerals)}.` : "";
   decide({
     question,
-    text: `This permanently deletes ${plural(counted.znodes, "znode")} with ${bytes(counted.bytes)} of data.${ephemerals} Nothing is done if any has changed since this count.`,
+    text: `This permanently deletes ${plural(counted.znodes, "znode")} with ${bytes(counted.bytes)} of data.${ephemerals} Nothing is deleted if any of these znodes has changed since they were counted.`,
     fields: [el("div.offer", {}, el("button", { type: "button", onclick: save }, "Download the export first"), saved)],
     button: `Delete ${plural(counted.znodes, "znode")}`,
     danger: true,

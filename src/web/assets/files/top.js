@@ -89,7 +89,7 @@ export function top(view, _about, signal) {
   let paused = false;
 
   const depth = el("select", {}, el("option", { value: 0 }, "their share of the load"),
-    [1, 2, 3, 4].map((names) => el("option", { value: names }, names === 1 ? "their first name" : `their first ${names} names`)));
+    [1, 2, 3, 4].map((names) => el("option", { value: names }, names === 1 ? "their first component" : `their first ${names} components`)));
   const pause = el("button", { onclick: () => { paused = !paused; pause.textContent = paused ? "Resume" : "Pause"; } }, "Pause");
   const head = el("div.summary", {}, el("p.muted", {}, "Asking the servers …"));
   const places = LISTS.map(([name]) => el(`section.${name}-list`));

@@ -116,8 +116,8 @@ export function tree(view, about, signal) {
     const left = node.count - node.children.length;
     const more = node.next && left > 0 && el("button.more", {
       "aria-level": node.level + 1, onclick: () => load(node, true).then(draw),
-    }, `Show more of ${number(left)}`);
-    const rest = !node.next && left > 0 && el("p.more.muted", { "aria-level": node.level + 1 }, `and ${number(left)} more, which a search by the whole name finds`);
+    }, `Show more (${number(left)} remaining)`);
+    const rest = !node.next && left > 0 && el("p.more.muted", { "aria-level": node.level + 1 }, `and ${number(left)} more; to find one of them, search for its full name`);
     return [row(node), ...node.children.flatMap(rows), more, rest].filter(Boolean);
   }
 
@@ -161,11 +161,11 @@ export function tree(view, about, signal) {
   async function look_for(text, long) {
     if (in_values.checked || !text.includes("/")) {
       const { found, seen, is_whole, unreadable } = await ask(in_values.checked ? "find-values" : "find", { find: text, long });
-      const without = unreadable ? `, without ${plural(unreadable, "unreadable subtree")}` : "";
-      const further = in_values.checked ? "zkctl data find --contains searches all" : "a path such as /app/name searches there";
+      const without = unreadable ? `, excluding ${plural(unreadable, "unreadable subtree")}` : "";
+      const further = in_values.checked ? "to search all znodes, use zkctl data find --contains" : "to search the children of one znode, enter a path such as /app/name";
       if (found.length >= FOUND_MAX) return [`The first ${number(found.length)} that were found`, found];
       if (is_whole) return [`${number(found.length)} found in ${number(seen)} znodes${without}`, found];
-      const rest = long ? `There are more znodes; ${further}` : el("button.link", { onclick: () => search(true) }, "Search on");
+      const rest = long ? `There are more znodes; ${further}` : el("button.link", { onclick: () => search(true) }, "Continue searching");
       return [[`${number(found.length)} found in the first ${number(seen)} znodes${without}. `, rest], found];
     }
     const path = text.startsWith("/") ? text : `/${text}`;

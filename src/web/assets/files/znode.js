@@ -85,7 +85,7 @@ const letters = (bits) => permitted(bits).map((word) => word[0]).join("");
 const is_closed = (entries) => !entries?.some((entry) => entry.scheme === "world" && entry.permissions === 31);
 
 function acl(entries) {
-  if (!entries) return el("p.muted", {}, "Its ACL may not be read.");
+  if (!entries) return el("p.muted", {}, "You do not have permission to read this znode's ACL.");
   return el("dl.facts.acl", {}, entries.flatMap(({ scheme, id, permissions }) => [
     el("dt", { title: `${scheme}:${id}` }, `${scheme}:${scheme === "digest" ? id.split(":")[0] : id}`),
     el("dd", {}, el("code", {}, letters(permissions)), " ", el("small", {}, permitted(permissions).join(", ") || "no permission")),
@@ -146,14 +146,14 @@ export function znode(pane, about, signal, changed) {
   function create(found) {
     decide({
       question: "New znode",
-      text: `It is created below ${found.path}.`,
+      text: `The new znode is created below ${found.path}.`,
       fields: [
         field("Name", el("input", { name: "name", required: true, autocapitalize: "off", autocomplete: "off", spellcheck: "false" })),
         field("Data", el("textarea", { name: "data", rows: 6, spellcheck: "false" })),
         el("label.check", {}, el("input", { name: "sequential", type: "checkbox" }), "Append a number to the name"),
         about.user
           ? el("label.check", {}, el("input", { name: "own", type: "checkbox", checked: is_closed(found.acl) }), `Only ${about.user} may read and change it`)
-          : el("p.muted", {}, "Anyone may read and change it. Authenticate to create znodes for one user."),
+          : el("p.muted", {}, "Anyone may read and change the new znode. To restrict it to one user, authenticate first."),
       ],
       button: "Create it",
       act: async ({ name, data, sequential, own }) => {
@@ -175,7 +175,7 @@ export function znode(pane, about, signal, changed) {
     if (stat.children) return delete_all(path, deleted).catch((error) => notice(error.message));
     decide({
       question: `Delete ${path}?`,
-      text: `Its ${bytes(stat.bytes)} of data are deleted permanently. Nothing is done if it has changed since version ${stat.version}.`,
+      text: `Its ${bytes(stat.bytes)} of data are deleted permanently. Nothing is deleted if the znode has changed since version ${stat.version}.`,
       button: "Delete it",
       danger: true,
       act: async () => {
