@@ -52,19 +52,18 @@ def beside_apache(results: Results, rows: list[tuple[str, str, str]]) -> str:
     return table(["figure", "zkctl", "Apache", "ratio", SPREAD], lines)
 
 
+def latencies(results: Results, row: str, name: str) -> str:
+    return " / ".join(number(results.median(row, key, name)) for key in ("p50_ms", "p99_ms", "p999_ms")) + " ms"
+
+
 def throughput(results: Results) -> str:
     lines = [
         [row, cell(results, row, "per_second"), cell(results, row, "per_second", "apache"), gain(results, row, "per_second"),
-         spread(results, row, "per_second"), cell(results, row, "cpu_us"), cell(results, row, "cpu_us", "apache")]
+         spread(results, row, "per_second"), *(latencies(results, row, name) for name in COLOURS),
+         *(cell(results, row, "cpu_us", name) for name in COLOURS)]
         for row in FULL_LOADS
     ]
-    return table(["load", "zkctl", "Apache", "ratio", SPREAD, "CPU per request: zkctl", "Apache"], lines)
-
-
-def latencies(results: Results) -> str:
-    lines = [[row, *(cell(results, row, key, name) for key in ("p50_ms", "p99_ms", "p999_ms") for name in COLOURS)]
-             for row in [*FULL_LOADS, "2,000 sets a second"]]
-    return table(["load", "p50: zkctl", "Apache", "p99: zkctl", "Apache", "p99.9: zkctl", "Apache"], lines)
+    return table(["load", "zkctl", "Apache", "ratio", SPREAD, "p50 / p99 / p99.9: zkctl", "Apache", "CPU per request: zkctl", "Apache"], lines)
 
 
 def trees(results: Results) -> str:
@@ -78,13 +77,13 @@ def trees(results: Results) -> str:
 def figures(results: Results) -> str:
     setup = results.setups[0]
     light = [("a get, one at a time: p50", "one get", "p50_ms"), ("a set, one at a time: p50", "one set", "p50_ms"),
+             ("2,000 sets a second: p50", "2,000 sets a second", "p50_ms"),
+             ("2,000 sets a second: p99.9", "2,000 sets a second", "p999_ms"),
              ("2,000 sets a second: CPU per set", "2,000 sets a second", "cpu_us"),
              ("resident memory of an idle server", "idle", "resident_mib")]
     starts = [("time to start three empty servers", "start", "ms"), ("pause of `zkctl bench` after the leader is killed", "failover", "ms")]
     commands = [["`zkctl status`", cell(results, "status", "ms")], ["`zkctl deploy` with nothing to change", cell(results, "second deploy", "ms")]]
-    return f"""**Measured:** {setup["build"]}, and Apache ZooKeeper {setup["apache"]}.
-
-**Hardware:** {setup["hardware"]}.
+    return f"""**Measured:** {setup["build"]}, and Apache ZooKeeper {setup["apache"]}. **Hardware:** {setup["hardware"]}.
 
 ## Throughput
 
@@ -95,11 +94,6 @@ The ensemble has three servers. The load comes from 32 connections, each with 16
 {throughput(results)}
 For comparison, a server that replies without storing or replicating anything (`zkctl bench --null`) uses {cell(results, "set, null server", "cpu_us")} of CPU per set.
 
-## Latency
-
-The last row is a fixed rate of writes to disk. The other rows are the full loads above, where most of the latency is time spent in queues.
-
-{latencies(results)}
 ## Light load
 
 The three servers keep their data on disk.

@@ -73,7 +73,7 @@ fn sessions_that_open_watch_and_idle_are_measured() {
     assert!(idle.errors.is_empty() && idle.operations == 0, "{idle:?}");
     let grown: u64 = idle.servers.iter().map(|server| server.grown_kib).sum();
     assert!(idle.to_table().contains("memory for each session"), "{grown} KiB for 300 sessions");
-    assert!(idle.to_table().contains("too short for CPU times"), "no session has pinged in 200 ms");
+    assert!(idle.to_table().contains("too short to measure CPU time"), "no session has pinged in 200 ms");
     assert_clean(&ensemble);
 }
 
@@ -120,7 +120,10 @@ fn a_limit_of_its_own_files_is_named() {
     let script = "ulimit -n 100 && exec \"$0\" bench --null -m idle -c 200";
     let refused = Command::new("sh").args(["-c", script, env!("CARGO_BIN_EXE_zkctl")]).output().unwrap();
     let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(refused.status.code() == Some(2) && said.contains("may have 100; raise `ulimit -n`"), "{said}");
+    assert!(
+        refused.status.code() == Some(2) && said.contains("is limited to 100; raise `ulimit -n`"),
+        "{said}"
+    );
 }
 
 #[test]

@@ -140,7 +140,7 @@ fn a_new_inventory_is_written_once_and_can_be_deployed() {
     let before = fs::read_to_string(project.path.join("inventories/prod.yaml")).unwrap();
     let output = project.run_args(&["init", "prod", "--local"]);
     assert_eq!(code(&output), 1);
-    assert!(stderr(&output).contains("it exists"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("the file already exists"), "{}", stderr(&output));
     assert_eq!(fs::read_to_string(project.path.join("inventories/prod.yaml")).unwrap(), before);
     let output = project.run_args(&["init", "twice", "--hosts", "a,a"]);
     assert_eq!(code(&output), 3);
@@ -197,7 +197,7 @@ fn init_local_writes_what_the_shipped_inventory_says() {
     };
     assert!(rendered(&project).contains("server.3=127.0.0.1:2382:2383"));
     assert_eq!(lines(rendered(&project)), lines(rendered(&checkout)));
-    assert!(project.expect("init --local", 1).contains("it exists"));
+    assert!(project.expect("init --local", 1).contains("the file already exists"));
     assert!(project.expect("init --local -i -", 2).contains("-i FILE"));
     assert!(
         project.expect("init --local -i /dev/null/x", 1).contains("cannot create the directory /dev/null")

@@ -80,10 +80,10 @@ fn values_make_the_round_trip(s: &Setup) {
     s.says("create @ /app/v", 12, "--parents");
     assert_eq!(s.pipe(&binary, "create @ -p /app/v", 0).stdout, b"/app/v\n");
     s.says("set @ /app/v", 2, "there is no value");
-    s.says("set @ /app/v x --if-version 1", 13, "another version");
+    s.says("set @ /app/v x --if-version 1", 13, "does not have the expected version");
     s.says("create @ -p /app/v x", 13, "exists already");
     s.says("create @ -p /app/v", 0, "was not changed");
-    s.says("delete @ /app/v --if-version 1", 13, "another version");
+    s.says("delete @ /app/v --if-version 1", 13, "does not have the expected version");
     s.says("delete @ /app/v --if-version 0 --dry-run", 2, "--dry-run");
     s.says("delete @ /app", 1, "--recursive");
     s.pipe(&[0; 2 << 20], "set @ /app/v", 4);

@@ -332,7 +332,7 @@ fn files_keep_modes_and_moments(s: &Setup) {
     s.data("du DIR --to-zxid 0x7000000000", 1)
         .says("is out of range: its snapshots and logs cover the range from zxid 0x0 (");
     s.data("du DIR --to-time 2001-01-01T00:00:00Z", 1).says("2001-01-01T00:00:00Z is out of range");
-    s.data("du ZK/modes --to-zxid 1", 2).says("zk:// do not reach");
+    s.data("du ZK/modes --to-zxid 1", 2).says("not accessible through --server or zk://");
 }
 
 fn sizes_and_searches_agree_for_every_source(s: &Setup) {

@@ -84,7 +84,7 @@ fn a_line_of_the_inventory_locks_an_ensemble_and_opens_it_again() {
     assert!(project.expect("deploy --dry-run", 0).contains("nothing to change"));
     let said = project.expect("tls client anna", 0);
     assert!(said.contains("x509:CN=anna"), "{said}");
-    assert!(project.expect("tls client anna", 1).contains("to renew it, remove it first"));
+    assert!(project.expect("tls client anna", 1).contains("to renew the certificate, remove the file first"));
 
     // With a certificate, a client is known by its name. Plain clients go on as before.
     let options = Options { tls: Some(tls_of(&project, "anna.pem")), ..Options::default() };
@@ -103,7 +103,7 @@ fn a_line_of_the_inventory_locks_an_ensemble_and_opens_it_again() {
         assert!(said.contains("127.0.0.1: 1 connection without TLS, to zk"), "{said}");
         without.close().await.unwrap();
     });
-    assert!(project.expect("tls check", 0).contains("all clients that are connected now use TLS"));
+    assert!(project.expect("tls check", 0).contains("all currently connected clients use TLS"));
 
     let who = zk_cli(&project, "anna.pem", "whoami");
     assert!(who.contains("x509: CN=anna"), "{who}");

@@ -32,7 +32,7 @@ pub(crate) fn visit(ensemble: &Ensemble) {
     browser.click("Sessions");
     browser.sees("in their zoo.cfg");
     browser.open(&page.address().replace(&page.path, "/#/tree/app/a"));
-    browser.sees("clients are not told which");
+    browser.sees("servers do not report the type to clients");
     browser.click("Edit ACL");
     browser.fill("acl", "ip:10.0.0.1:cdrwa");
     browser.click("Replace the ACL");

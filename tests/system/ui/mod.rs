@@ -246,7 +246,7 @@ fn a_person_reads_and_changes_znodes_in_chromium() {
 
     browser.sees("no access");
     browser.run("location.hash = '#/tree/app/closed'");
-    browser.sees("The ACL does not permit this for /app/closed");
+    browser.sees("The ACL does not permit this operation on /app/closed");
     browser.click("Authenticate");
     browser.fill("user", "bob");
     browser.fill("password", "secret");
@@ -313,7 +313,7 @@ fn visit_crowd(znodes: usize, sessions: usize) {
         "document.querySelector('[data-path=\"/flat\"] .twist').click()",
         &row("/flat/order-0000199"),
     );
-    browser.sees("Show more of");
+    browser.sees("Show more (");
     time("its last child by name", &typed(&format!("/flat/{last}")), &has("1 of"));
     time("a search with many hits", &typed("/flat/9"), &row("/flat/order-0000009"));
     time("a name anywhere", &typed("order-0000020"), &row("/flat/order-0000020"));
@@ -321,7 +321,7 @@ fn visit_crowd(znodes: usize, sessions: usize) {
     let deep = format!("/deep{}", "/d".repeat((znodes / 100).min(200) - 1));
     time("the deepest znode", &format!("location.hash = '#/tree{deep}'"), &row(&deep));
     time("sessions", "location.hash = '#/sessions'", &has("connections"));
-    browser.sees("Show more of");
+    browser.sees("Show more (");
     assert_eq!(browser.run("return document.querySelectorAll('tbody tr').length"), 200);
     time("one of them", &typed("worker-00277"), "document.querySelectorAll('tbody tr').length === 1");
     assert!(largest_answer(&browser) < 100_000);

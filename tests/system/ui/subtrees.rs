@@ -48,7 +48,7 @@ fn a_person_sees_limits_and_changes_acls_and_subtrees_in_chromium() {
 
     for (path, texts) in [
         ("/app/locks", ["container: deleted after", "no access", "Children"]),
-        ("/app/lease", ["TTL of 1 h", "world:anyone", "without what is in 1 unreadable znode"]),
+        ("/app/lease", ["TTL of 1 h", "world:anyone", "excluding the contents of 1 unreadable znode"]),
         (
             "/jobs/job-0001",
             ["451 of 100 znodes (soft), set on /jobs", "The quota of /jobs is exceeded", "ACL"],
@@ -61,14 +61,14 @@ fn a_person_sees_limits_and_changes_acls_and_subtrees_in_chromium() {
     look(&browser, "tree");
     browser.run("document.querySelector('[name=values]').click()");
     browser.fill("Find a path", "10.0.0.2");
-    browser.sees("znodes, without 1 unreadable subtree");
+    browser.sees("znodes, excluding 1 unreadable subtree");
     browser.click("/app/config");
     browser.sees("\"orders\"");
 
     browser.click("Edit");
     browser.fill("data", "{\"name\":");
     browser.click("Review the changes");
-    browser.sees("The data was valid JSON, and this is not");
+    browser.sees("The stored data is valid JSON, but the edited data is not");
     assert_eq!(runtime.block_on(client.get("/app/config")).unwrap().1.version, 0);
     browser.click("Save it anyway");
     browser.sees("/app/config has version 1 now");
@@ -129,7 +129,7 @@ fn a_recursive_delete_removes_only_what_was_counted_and_says_how_far_it_got() {
     let counted = count("/app");
     assert_eq!((&counted["znodes"], &counted["bytes"]), (&json!(4), &json!(4)));
     runtime.block_on(client.set("/app/a/b", b"2", -1)).unwrap();
-    says(delete(&counted), "since they were counted. Nothing was deleted");
+    says(delete(&counted), "since the subtree was counted. Nothing was deleted");
     permit("/app/a", 16);
     says(count("/app"), "The ACL of /app/a does not permit reading it");
     says(page.get("export?path=/app"), "/app/a is unreadable");

@@ -96,7 +96,7 @@ fn what_zkctl_has_deployed_is_imported_as_it_was() {
     world
         .zkctl("import 192.168.10.127 -i inventories/lost.yaml")
         .expect(1)
-        .says("it exists, and has different content");
+        .says("the file already exists with different content");
     assert_eq!(world.read("inventories/lost.yaml"), "cluster: mine\n");
     world.zkctl("stop --yes").expect(0);
     // While no server runs, TLS is enabled in one step.

@@ -51,7 +51,7 @@ fn the_operator_s_day() {
     assert!(first.took < Duration::from_secs(60));
 
     let again = world.zkctl("deploy inventories/prod.yaml --yes").expect(0);
-    again.says("nothing to change: every node is as the inventory says");
+    again.says("nothing to change: every node matches the inventory");
     world.zkctl("check").expect(0).says("ready: 3 hosts checked");
 
     status_is_what_srvr_says(&world);
