@@ -153,7 +153,9 @@ fn large_items(servers: &[ExaminedServer]) -> Vec<Finding> {
         let (subject, effect) = match kind {
             LargeKind::Value => (format!("the value of {znode} has"), "writes fail"),
             LargeKind::ChildList => (format!("the child list of {znode} has"), "Java clients cannot read it"),
-            LargeKind::Write => ("a write under this leader had a size of".to_owned(), "writes fail"),
+            LargeKind::Write => {
+                ("the largest write that the current leader has proposed was".to_owned(), "writes fail")
+            }
             LargeKind::Answer => (
                 "a value or child list returned to a client had a size of".to_owned(),
                 "Java clients cannot read it",

@@ -86,7 +86,7 @@ fn large_writes_elections_and_divergence_are_named() {
         &project,
         &status,
         0,
-        &["a write under this leader had 900 KB, 87 % of the default jute.maxbuffer"],
+        &["the current leader has proposed was 900 KB, 87 % of the default jute.maxbuffer"],
     );
 
     let leader = ensemble.leader();

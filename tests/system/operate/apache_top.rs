@@ -56,6 +56,7 @@ fn apaches_clients_writes_and_holdings_are_shown() {
     });
     drop(top);
     until("the table names the limits", || {
-        project.run("top -n 1 -d 0.1").stdout.windows(8).any(|text| text == b"no byte counts")
+        String::from_utf8_lossy(&project.run("top -n 1 -d 0.1").stdout)
+            .contains("byte counts and the paths of reads are not shown")
     });
 }

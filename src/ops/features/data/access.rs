@@ -175,9 +175,12 @@ pub(super) enum IdentityNeed {
 }
 
 fn no_identity(why: String) -> Failure {
-    Failure::new(exit::FAILED, format!("writing below znodes with restrictive ACLs needs an identity: {why}"))
-        .state("nothing was changed")
-        .next("pass one with --auth")
+    Failure::new(
+        exit::FAILED,
+        format!("zkctl could not set up the identity that it needs to write below restrictive ACLs: {why}"),
+    )
+    .state("nothing was changed")
+    .next("pass one with --auth")
 }
 
 /// Where this user's import password and undo files are.

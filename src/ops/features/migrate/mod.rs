@@ -276,7 +276,7 @@ pub async fn finish_migration(
         context.note(format!("Apache ZooKeeper can be removed from the hosts{purge}"));
         if let Some(unit) = nodes.iter().find_map(Node::apache_unit) {
             context.note(format!(
-                "before you remove {unit}, change any unit that requires it to depend on zkctl's unit instead"
+                "if other units require {unit}, make them require zkctl's unit before you remove {unit}"
             ));
         }
     }

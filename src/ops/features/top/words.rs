@@ -112,7 +112,7 @@ async fn packets(remote: &Server) -> Result<Connection, String> {
 fn notes(remote: &Server, has_cons: bool, has_clients: bool, known: [bool; 2]) -> Vec<String> {
     let limits = match remote.agent() {
         Some(_) => {
-            "four-letter words and the txn log provide no byte counts, and provide paths only for writes"
+            "byte counts and the paths of reads are not shown, because the figures come from four-letter words and the txn log"
         }
         None => {
             "an inventory is needed to show paths, operations and byte counts; create one with `zkctl import`"

@@ -178,7 +178,7 @@ fn follows_without_harm(engine: Engine) {
         freeze(shadow.watchdog());
         stays_away_for_a_minute(&ensemble, &shadow);
         shadow.wait_for(": following", 2);
-        shadow.wait_for("the watchdog has reset it", 2);
+        shadow.wait_for("the watchdog has reset its connection", 2);
         project.expect(&format!("status --server {}", ensemble.connect_string()), 0);
         assert_eq!(shadow.end(0)["snapshots"], 3);
     });
