@@ -563,7 +563,7 @@ mod tests {
             (
                 "wuu",
                 10,
-                "degraded: writes are acknowledged, so a quorum of the 3 voters serves; b, d could not",
+                "degraded: writes are acknowledged, so a quorum of the 3 voters is serving; b, d could not",
             ),
             ("uuu", 4, "unknown: cannot tell whether writes are acknowledged; a, b, d could not be asked"),
             ("suu", 4, "unknown: "),

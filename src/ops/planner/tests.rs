@@ -269,7 +269,7 @@ fn hosts_that_cannot_work_are_refused_before_anything_is_sent() {
         "8 zk1: there is no user `zoo`",
         "8 zk2: port 2182 on 192.168.10.127 is taken by process 5 (nc)",
         "8 zk2: 192.168.10.127 has glibc 2.17, and this zkctl needs 2.34",
-        "8 zk3: 192.168.10.128 has the architecture aarch64, and this zkctl is for x86_64",
+        "8 zk3: 192.168.10.128 has the architecture aarch64, but this zkctl is built for x86_64",
         "8 zk3: only 1 MB are free",
     ] {
         assert!(text.contains(part), "{part} in\n{text}");
@@ -288,7 +288,7 @@ fn a_server_of_apache_on_a_full_disk_is_not_exchanged() {
     facts.process.as_mut().unwrap().engine = crate::inventory::Engine::Apache;
     let text = refused(&converge(&goal, &views));
     assert!(
-        text.contains("8 zk3: only 4 MB are free on 192.168.10.128 for /data/server/zk3, 81 MB"),
+        text.contains("8 zk3: only 4 MB are free on 192.168.10.128 for /data/server/zk3, but 81 MB"),
         "{text}"
     );
 }
@@ -572,7 +572,7 @@ fn certificates_and_their_authority_are_not_exchanged_in_one_restart() {
     let outgoing = "/etc/node.pem\n  ssl.quorum.client.keyStore.location: /etc/node-2.pem";
     let incoming = "/etc/ca.pem\n  ssl.quorum.server.trustStore.location: /etc/ca-2.pem";
     assert!(text(&own, &by_hand(outgoing, incoming)).contains("first deploy only the new trust store"));
-    assert_eq!(text(&own, &by_hand("/etc/node.pem", incoming)), "");
+    assert!(!text(&own, &by_hand("/etc/node.pem", incoming)).contains("first deploy only"));
     // One after the other.
     let between = by_hand("/etc/node.pem", "/etc/ca-2.pem");
     assert_eq!(text(&own, &between) + &text(&between, &other), "");

@@ -101,7 +101,7 @@ fn values_that_are_not_what_they_seem_get_one_warning() {
         ),
         ("ssl.keyStore.password=tulip\\x", "a backslash in the value starts an escape"),
         ("superUser=jürgen", "reads as Latin-1"),
-        ("snapCount=010000", "`010000` is 4096"),
+        ("snapCount=010000", "`010000` is read as 4096"),
         ("snapCount=500 # txns", "a comment cannot follow"),
         ("leaderServes=false", "`false` has no effect: only `no` is recognized"),
         ("forceSync=No", "`No` has no effect: only `no` is recognized"),

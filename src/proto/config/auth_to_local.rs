@@ -150,8 +150,8 @@ mod tests {
             ("RULE:[1:$2] DEFAULT", "bob@A.COM", Err("`$2`")),
             ("DEFAULT", "super@B.COM", Err("no rule")),
             ("", "bob@A.COM", Err("no rule")),
-            ("DEFAULT", "a/b/c@A.COM", Err("neither")),
-            ("DEFAULT", r"super\@x@A.COM", Err("neither")),
+            ("DEFAULT", "a/b/c@A.COM", Err("not of the form")),
+            ("DEFAULT", r"super\@x@A.COM", Err("not of the form")),
         ] {
             match (mapping(rules, true, true).identity(principal), outcome) {
                 (Ok(identity), Ok(expected)) => assert_eq!(identity, expected, "{rules}"),

@@ -376,7 +376,7 @@ const CONFLUENT_SASL: &str = "ZOOKEEPER_CLIENT_PORT=2181|ZOOKEEPER_AUTH_PROVIDER
 const TYPOS: &[(&str, &str, &str)] = &[
     (BITNAMI_SASL, "ZOO_ENABLE_AUTH=\"yes\"", "write yes or no, without quotes"),
     (BITNAMI_SASL, "ZOO_ENABLE_QUORUM_AUTH=yse", "write yes or no"),
-    (BITNAMI_SASL, "ZOO_ENABLE_AUHT=yes", "write ZOO_ENABLE_AUTH"),
+    (BITNAMI_SASL, "ZOO_ENABLE_AUHT=yes", "rename it to ZOO_ENABLE_AUTH"),
     ("ZOO_ENABLE_AUTH=yes|ZOO_TLS_QUORUM_ENABLE=yes", "ZOO_TLS_CLIENT_ENABLE='true'", "write yes or no"),
     ("ZOO_ENABLE_AUTH=yes|ZOO_TLS_CLIENT_ENABLE=yes", "ZOO_TLS_QUORUM_ENABLE=ture", "write yes or no"),
     ("ZOO_ENABLE_AUTH=yes|ZOO_TLS_CLIENT_ENABLE=yes", "ZOO_TLS_CLIENT_AUTH=ned", "write need, want or none"),

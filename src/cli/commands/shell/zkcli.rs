@@ -137,7 +137,9 @@ mod tests {
         assert_eq!(read("-server"), Err("no argument found for option -server".into()));
         assert_eq!(read("-timeout x"), Err("-timeout: `x` is not a number".into()));
         assert!(
-            read("-secure ls /").unwrap_err().starts_with("there is no option -secure; there are -server")
+            read("-secure ls /")
+                .unwrap_err()
+                .starts_with("there is no option -secure; the valid options are -server")
         );
     }
 }

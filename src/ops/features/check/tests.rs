@@ -145,12 +145,12 @@ const ONE_THING_WRONG: &[(&str, &str, &str)] = &[
     (
         "dial zk3 2182 1 three: line 1: /dev/tcp/three/2182: Connection refused",
         "dial zk3 2183 124 \ndial zk3 2182 124 ",
-        "Error zk3: ports 2182 and 2183 cannot be reached from zk2: no answer | let TCP from 10.0.0.2 to ports 2182 and",
+        "Error zk3: ports 2182 and 2183 cannot be reached from zk2: no answer | allow TCP connections from 10.0.0.2 to ports 2182 and",
     ),
     (
         "dial zk3 2182 1 three: line 1: /dev/tcp/three/2182: Connection refused",
         "dial zk3 2182 1 three: line 1: /dev/tcp/three/2182: No route to host",
-        "Error zk3: port 2182 cannot be reached from zk2: No route to host | let TCP",
+        "Error zk3: port 2182 cannot be reached from zk2: No route to host | allow TCP connections",
     ),
 ];
 

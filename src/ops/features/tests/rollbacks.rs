@@ -22,7 +22,7 @@ fn a_repeated_rollback_of_a_canary_undoes_no_earlier_upgrade() {
     upgrade_to(&world, "c", &["zk3"]);
     world.run(&Invocation::Rollback).unwrap();
     world.refuses(&Invocation::Rollback, "zk3 may have been upgraded or rolled back separately from zk1");
-    world.refuses(&Invocation::RollbackNodes(&["zk2", "zk3"]), "without zk2");
+    world.refuses(&Invocation::RollbackNodes(&["zk2", "zk3"]), "separately from zk2");
     assert_eq!(releases(&world), second);
     world.run(&Invocation::RollbackNodes(&["zk1", "zk2"])).unwrap();
     assert_eq!(releases(&world)[..2], first[..2]);

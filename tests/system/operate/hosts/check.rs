@@ -66,7 +66,7 @@ fn a_check_names_the_host_and_the_fix_before_the_first_deploy() {
         (
             "zk3",
             "ports 2182 and 2183 cannot be reached from zk1: no answer",
-            "| let TCP from 192.168.10.126 to ports",
+            "| allow TCP connections from 192.168.10.126 to ports",
         ),
     ];
     assert_eq!(errors.len(), expected.len(), "{errors:#?}");
