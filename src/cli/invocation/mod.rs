@@ -189,7 +189,35 @@ impl Invocation {
             }
         });
         let result = result.unwrap_or_else(|error| Err(Failure::new(exit::FAILED, error.to_string())));
-        result.unwrap_or_else(|failure| self.screen.fail(&failure))
+        let has_advice = match &result {
+            Ok(code) => ![0, exit::PENDING, exit::INTERRUPTED].contains(code),
+            Err(failure) => failure.to_string().contains("zkctl "),
+        };
+        let code = result.unwrap_or_else(|failure| self.screen.fail(&failure));
+        if has_advice
+            && !self.screen.json
+            && let Some(note) = self.note_on_default_inventory()
+        {
+            err(&note);
+        }
+        code
+    }
+
+    /// Advice names no inventory. If this command was given one that is not the default, pasted advice would act on another cluster.
+    fn note_on_default_inventory(&self) -> Option<String> {
+        let argument = self.positional.as_deref().or(self.globals.inventory.as_deref())?;
+        let directory = std::env::current_dir().ok()?;
+        let environment = std::env::var_os("ZKCTL_INVENTORY").map(PathBuf::from);
+        let (given, _) = locate(&directory, Some(argument), None).ok()?;
+        let (default, _) = locate(&directory, None, environment.as_deref()).ok()?;
+        (given.canonicalize().ok()? != default.canonicalize().ok()?).then(|| {
+            let given = given.to_string_lossy();
+            format!(
+                "note: add `-i {}` to any command that is suggested above; the default inventory is {}\n",
+                shell_words::quote(&given),
+                default.display()
+            )
+        })
     }
 
     /// Names `--server` if the command has it, and has failed because there is no inventory.

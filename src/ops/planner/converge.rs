@@ -101,6 +101,11 @@ pub(crate) fn judged(
     draft.check_keep_old();
     draft.decide_on_founding();
     if let Err(finding) = draft.add_recovery(recovery) {
+        // The ensemble may be healthy elsewhere, so the database of a removed node is no reason for a recovery.
+        let retired = identity::retired_with_data(&goal, views);
+        if !retired.is_empty() {
+            return JudgedPlan::blocked(exit::QUORUM, retired);
+        }
         return JudgedPlan::blocked(exit::QUORUM, [*finding]);
     }
     let stray_logs = preparation::stray_logs(&recovery.choices, views);

@@ -74,7 +74,7 @@ fn leavers_of_other_clusters(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
 }
 
 /// Servers that were removed from an ensemble must not found a new one: clients would see their stale data.
-fn retired_with_data(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
+pub(super) fn retired_with_data(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
     if views.iter().any(|view| view.is_running() || view.is_deployed()) {
         return Vec::new();
     }
@@ -281,11 +281,10 @@ pub(super) fn id_of_a_successor(goal: &Goal, views: &[NodeView]) -> Option<Findi
         let time = told().filter(|(sid, _)| *sid == id).map(|(_, time)| *time).max()?;
         let joined = view.node.joined.max(goal.ensemble.node(name)?.joined);
         let what = format!(
-            "an unfinished command has given id {id} to another server, so \
-             the leader would reject this node"
+            "an earlier `add` or `replace` gave id {id} to another server, so the leader would reject this node"
         );
         let fix = format!(
-            "get the current inventory; to give the id back to this host instead, set `joined: {}` for the node",
+            "check that your inventory is current. To give the id to this host, set `joined: {}` for the node",
             time + 1
         );
         (joined < Some(time)).then(|| Finding::error(what, fix).on(name))
