@@ -261,7 +261,7 @@ impl Step {
             Action::Stop => format!("stop {nodes}{at_once}"),
             Action::Retire => {
                 let whose = if self.nodes.len() > 1 { "their" } else { "its" };
-                format!("stop {nodes} permanently; {whose} data stay")
+                format!("stop {nodes} permanently; {whose} data stays")
             }
             Action::RetireReplaced(old) => {
                 format!("stop the server of {nodes} on {} permanently; its data stays there", old.node.host)

@@ -224,7 +224,7 @@ pub fn render(
 pub fn render_monitoring(context: &Context, to: Option<&Path>) -> Result<Vec<Rendering>, Failure> {
     let (_, inventory) = context.inventory()?;
     let Some(files) = monitoring::files(&inventory.ensemble) else {
-        let text = "no server has a port for its metrics; add `defaults: { metrics_port: 7000 }` to the inventory, and deploy. \
+        let text = "no server has a port for its metrics; add `metrics_port: 7000` to the inventory's `defaults`, and deploy. \
                     Nodes that share a host each need their own `metrics_port`";
         return Err(Failure::new(exit::INVALID, text));
     };
