@@ -88,9 +88,7 @@ fn an_inventory_from_before_a_move_begins_no_second_ensemble() {
     let said = project.expect("deploy inventories/local.yaml --yes", 1);
     assert!(said.contains("zk1: this node was moved or removed, so its data is out of date"), "{said}");
     assert!(said.contains("add `-i inventories/local.yaml` to any command"), "{said}");
-    let without_zk2 =
-        nodes_of(&project, 1..=3).lines().filter(|line| !line.contains("zk2")).collect::<Vec<_>>().join("\n");
-    project.write("inventories/reused.yaml", &without_zk2);
+    project.write("inventories/reused.yaml", &nodes_of(&project, [1, 3]));
     let said = project.expect("check inventories/reused.yaml", 8);
     assert!(said.contains("moved or removed") && !said.contains("--gone"), "{said}");
     project.expect("deploy inventories/local.yaml --allow-move zk1 --yes", 0);

@@ -211,7 +211,7 @@ fn swapped_disks(day: &mut Day<'_>) {
 /// The old server was started, and the command waited for a leader that rejected it.
 fn old_inventory_in_an_unfinished_replace(day: &mut Day<'_>) {
     day.tell(&[Interrupts(Verb::Replace { node: 1, host: 5 }, 4)]);
-    assert_says(&day.expect_in(Stale, "deploy", 1), &["has given id 2 to another server"]);
+    assert_says(&day.expect_in(Stale, "deploy", 1), &["gave id 2 to another server"]);
     assert_says(&day.expect_in(Stale, "destroy --data", 8), &["are current voters: zk1, zk3"]);
     day.expect(&format!("replace zk2 --host {}", address(5)), 0);
     day.assert_whole();
