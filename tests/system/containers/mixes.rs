@@ -169,7 +169,7 @@ fn the_volumes_of_an_earlier_image_open_whole_and_never_join_by_a_guess() {
             .says("ZKCTL_DIALECT=official to open the database unchanged");
     }
     ended(&podman, &format!("{member} {official} -e ZKCTL_DIALECT=confluent"), &[], 2)
-        .says("although /data holds one");
+        .says("although /data already holds a database");
     let moved = official
         .replace(":/datalog", ":/var/lib/zookeeper/log")
         .replace(":/data", ":/var/lib/zookeeper/data");
