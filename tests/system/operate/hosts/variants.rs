@@ -204,7 +204,7 @@ const VARIANTS: &[Variant] = &[
                 "usermod -aG keys zoo && mkdir -m 750 /data/server && mkdir /data/log && touch /data/log/syslog",
             ),
             Run("sed -i 's|base: /data/server|&, logs: /data/log|' inventories/*", 0, &[]),
-            Run(REFUSED, 8, &["`zoo` may not enter /data/server,", "`zoo` may not write to /data/log,"]),
+            Run(REFUSED, 8, &["`zoo` may not enter /data/server,", "`zoo` may not write to /data/log."]),
             Host("chgrp keys /data/server && rm /data/log/syslog && printf %064d 7 >/data/key"),
             Run("sed -i 's|^config: {|& zkctl.session.keyFile: /data/key,|' inventories/*", 0, &[]),
             Run("zkctl check", 8, &["can be read or written by other users"]),
