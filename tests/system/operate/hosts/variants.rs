@@ -180,7 +180,11 @@ const VARIANTS: &[Variant] = &[
             Run(
                 REFUSED,
                 8,
-                &["/data/disk is in the way", "192.168.10.9, where zk1", "only root may open port 888"],
+                &[
+                    "/data/disk is in the way",
+                    "192.168.10.9 is the `bind` address of zk1",
+                    "only root may open port 888",
+                ],
             ),
             Host("[ ! -e /data/server ] && mkdir /data/disk2 && mount -t tmpfs -o noexec disk /data/disk2"),
             Ssh(""),
