@@ -187,14 +187,19 @@ fn what_systemd_started_its_unit_stops_and_starts_under_any_name() {
     let (code, said) = world.run("deploy --yes");
     assert!(code == Some(1) && said.contains("belongs to cluster `local`, not to `other`"), "{said}");
     let (code, said) = world.run("deploy --yes --allow-move zk1 --allow-move zk2 --allow-move zk3");
+    assert_eq!(code, Some(1), "{said}");
+    world.replace_in_inventory("cluster: other", "cluster: local");
+    assert_eq!(world.run("stop --yes").0, Some(0));
+    world.replace_in_inventory("cluster: local", "cluster: other");
+    let (code, said) = world.run("deploy --yes --adopt --confirm other");
     assert!(code == Some(0) && said.contains("systemd/user/zkctl-other-*.service"), "{said}");
     let calls = world.calls();
     let of_node: Vec<&str> = calls.iter().map(String::as_str).filter(|l| l.contains("zk1")).collect();
     let new = "zkctl-other-zk1.service";
     let expected = [
+        stop,
         format!("--user enable {new}"),
         format!("--user disable {unit}"),
-        stop,
         format!("--user start {new}"),
     ];
     assert_eq!(of_node, expected, "{calls:?}");
