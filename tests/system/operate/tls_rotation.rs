@@ -207,7 +207,7 @@ fn a_revoked_client_stays_out_until_it_gets_a_new_certificate() {
     let is_out = || !admits(&project, Some(("anna.pem", "ca.pem")), BRIEFLY);
     until("the refusal is logged", || {
         assert!(is_out());
-        logs(&project.node("zk1")).contains("CN=anna, is refused: it was revoked")
+        logs(&project.node("zk1")).contains("CN=anna, is refused: the certificate was revoked")
     });
     for file in ["annabel.pem", "new/anna.pem"] {
         assert!(admits(&project, Some((file, "ca.pem")), DEADLINE), "{file}");
