@@ -198,8 +198,8 @@ fn what_systemd_started_its_unit_stops_and_starts_under_any_name() {
     let new = "zkctl-other-zk1.service";
     let expected = [
         stop,
-        format!("--user enable {new}"),
         format!("--user disable {unit}"),
+        format!("--user enable {new}"),
         format!("--user start {new}"),
     ];
     assert_eq!(of_node, expected, "{calls:?}");

@@ -43,7 +43,7 @@ fn a_person_sees_limits_and_changes_acls_and_subtrees_in_chromium() {
     }
     browser.sees("election at");
     browser.sees("fsync time, mean");
-    assert_eq!(browser.run("return document.querySelectorAll('.chart .server').length"), 8 * 3);
+    assert_eq!(browser.run("return document.querySelectorAll('.chart .server').length"), 9 * 3);
     look(&browser, "ensemble");
 
     for (path, texts) in [
