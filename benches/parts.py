@@ -116,7 +116,7 @@ class Parts:
         for server in ensemble.servers if mix != "get" else ():
             subprocess.run([self.binary, "purge", "-c", server.dir / "zoo.cfg", "-n", "3"], stdout=subprocess.DEVNULL, check=False)
         return {"per_second": report["per_second"], "cpu_us": 10 * report["servers_per_100k"],
-                "p50_ms": report["latency"]["p50"], "p99_ms": report["latency"]["p99"], "p999_ms": report["latency"]["p999"],
+                "p50_ms": report["latency"]["p50"], "p99_ms": report["latency"]["p99"], "p999_ms": report["latency"]["p99.9"],
                 "resident_mib": resident(ensemble)}
 
     def pipelined(self, mix: str, times: float = 1) -> Callable[[Ensemble], Figures]:
