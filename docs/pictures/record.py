@@ -49,7 +49,7 @@ def running(binary: Path, directory: Path, arguments: str) -> Iterator[Iterator[
 
 
 def record_web_ui(binary: Path, directory: Path) -> None:
-    with running(binary, directory, "ui") as output, chromium(1200, 860) as browser:
+    with running(binary, directory, "ui") as output, chromium(1200, 844) as browser:
         address = next(output).strip()
         browser.open(address, "Healthy")
         browser.open(urljoin(address, f"/#/tree{TOPIC}/partitions/0/state"), "leader_epoch")
