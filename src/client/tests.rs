@@ -111,9 +111,12 @@ async fn a_server_that_takes_no_clients_is_told_from_one_that_is_down() {
     let server = tokio::spawn(async move {
         loop {
             let (mut stream, _) = listener.accept().await.unwrap();
-            let _ = read_frame(&mut stream).await;
+            // Like a real server, this one does not wait for the 369 MB that a TLS hello seems to announce.
+            let _ = tokio::io::AsyncReadExt::read_i32(&mut stream).await;
         }
     });
+    // The first probe for TLS seeds the random generator, which on a busy machine can take longer than `open`.
+    assert_eq!(super::port::mismatch(&list.servers[0], false).await, None);
     assert!(refuses_sessions().await);
     server.abort();
     let _ = server.await;
