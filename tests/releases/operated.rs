@@ -1,10 +1,11 @@
 //! This build operates ensembles whose servers and agents are an earlier release.
 //!
 //! `make soak-releases` runs the ignored tests for each release, whose binary `ZKCTL_BEFORE` names, and
-//! `make soak-releases-COMMIT` for one release. The other test has stand-ins.
+//! `make soak-releases-COMMIT` for one release. The other tests have stand-ins.
 
 use std::fs;
 use std::net::TcpStream;
+use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::LazyLock;
@@ -52,7 +53,6 @@ const COMMANDS: &[(&str, &str, Fails)] = &[
     ("tls client anna", "x509:", Never),
     ("tls rotate --yes", "healthy", Never),
     ("tls rotate --finish --force --yes", "healthy", Never),
-    ("tls revoke anna --yes", "", Second(4)),
     ("top -n 1", "zk3 ", First(4)),
     ("exec -- uname", "Linux", Never),
     ("shell create /kept value", "Created /kept", Never),
@@ -91,6 +91,8 @@ const COMMANDS: &[(&str, &str, Fails)] = &[
     ("status", "{own}", Never),
     ("rollback --yes", "healthy", Never),
     ("status", "{before}", Never),
+    // A revocation would refuse the rollback to 0.1.0.
+    ("tls revoke anna --yes", "", Second(4)),
     ("move inventories/new.yaml --from inventories/local.yaml --yes", "healthy", First(8)),
     ("shell get /kept", "value", Never),
     ("destroy --data --yes --confirm local", "removed", Never),
@@ -267,7 +269,7 @@ fn an_earlier_agent_is_asked_and_replaced_only_where_it_cannot_answer() {
     project.write("agent", EARLIER_AGENT);
     // A process that another thread starts would inherit a file that this one has open for writing.
     must("install", &["-D", project.path.join("agent").to_str().unwrap(), agent.to_str().unwrap()]);
-    std::os::unix::fs::symlink(paths::zkctl(), agent.with_extension("real")).unwrap();
+    symlink(paths::zkctl(), agent.with_extension("real")).unwrap();
     for (line, part) in [
         ("words srvr", "Zxid"),
         ("log-level info", "zk1: "),
@@ -295,4 +297,29 @@ fn an_earlier_agent_is_asked_and_replaced_only_where_it_cannot_answer() {
     assert!(!own.exists());
     says("words srvr", 0, "Zxid");
     assert!(own.exists());
+}
+
+#[test]
+fn a_rollback_that_would_let_refused_clients_in_is_refused() {
+    let project = Project::new("downgrade");
+    let text = fs::read_to_string(project.path.join(INVENTORY)).unwrap();
+    let one_node = text.split_once("  - { name: zk2").unwrap().0;
+    project
+        .write(INVENTORY, &one_node.replace("nodes:", "tls: auto\nconfig: { multiRead.maxOps: 9 }\nnodes:"));
+    project.expect("deploy inventories/local.yaml --yes", 0);
+    let (node, earlier) = (project.node("zk1"), "releases/0.1.0-0123456789ab");
+    fs::create_dir(node.join(earlier)).unwrap();
+    symlink(paths::zkctl(), node.join(earlier).join("zkctl")).unwrap();
+    symlink(earlier, node.join("previous")).unwrap();
+
+    let flags = node.join("run/script-settings.json");
+    fs::write(&flags, r#"[["zookeeper.ssl.server.trustStore.location", "/clients.pem"]]"#).unwrap();
+    run(&project, "rollback --yes").expect(8).says("first remove -Dzookeeper.ssl.server.trustStore.location");
+    fs::remove_file(flags).unwrap();
+
+    project.expect("tls revoke app --yes", 0);
+    run(&project, "rollback --yes").expect(8).says("CN=app is revoked");
+    project.expect("tls rotate --yes", 0);
+    project.expect("tls rotate --finish --force --yes", 0);
+    run(&project, "rollback --dry-run").expect(0).says("ignores `multiRead.maxOps`");
 }

@@ -2,10 +2,9 @@
 
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
-use crate::hosts::agent::server_release::{AFTER_FIRST, is_before, is_first, lacks, precedes, upgrade_first};
+use crate::hosts::agent::server_release::{AFTER_FIRST, is_before, is_first, lacks, upgrade_first};
 use crate::hosts::facts::NodeView;
 use crate::inventory::Engine;
-use crate::inventory::jvm_settings::DIRECTED_STORES;
 use zkctl_proto::config::Properties;
 
 /// Beginnings of the settings that the first release ignores or refuses.
@@ -26,7 +25,7 @@ const NOT_IN_FIRST: &[&str] = &[
 /// The four-letter words that the first release answers.
 const WORDS_OF_FIRST: &[&str] = &["conf", "envi", "isro", "mntr", "ruok", "srvr", "stat"];
 /// Beginnings of the settings that earlier versions ignore, with the version that brought them.
-const SINCE: &[(&str, &str)] = &[
+pub(super) const SINCE: &[(&str, &str)] = &[
     ("multiRead.", "0.4.0"),
     ("ssl.quorum.client.keyStore.", "0.4.0"),
     ("ssl.quorum.server.trustStore.", "0.4.0"),
@@ -87,22 +86,6 @@ pub(crate) fn unknown_settings(view: &NodeView) -> Option<Finding> {
     Some(Finding::error(lacks(facts, &subject, version), fix))
 }
 
-/// The finding if a downgrade to `release` would make the server ignore a store that decides who can connect.
-pub(crate) fn lost_by_downgrade(view: &NodeView, release: &str) -> Option<Finding> {
-    let facts = view.facts.as_ref().ok()?;
-    if is_before(facts, "0.4.0") || !precedes(release, "0.4.0") {
-        return None;
-    }
-    let deployed = Properties::parse("zoo.cfg", facts.zoo_cfg.as_deref()?).ok()?.entries;
-    let lost = deployed
-        .iter()
-        .find(|entry| DIRECTED_STORES.contains(&entry.key.as_str()) && !entry.value.is_empty())?;
-    let what =
-        format!("release {release} ignores `{}`, so the downgrade would change who can connect", lost.key);
-    let fix = advice!("first remove the setting from the inventory, and run `{}`", zkctl!("deploy"));
-    Some(Finding::error(what, fix).on(&view.node.name))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -116,23 +99,6 @@ mod tests {
         {
             let view = NodeView::example(&ensemble.nodes[0], running(release));
             assert_eq!(lacks_word([&view], word).is_some(), lacks, "{release} {word}");
-        }
-    }
-
-    #[test]
-    fn a_downgrade_does_not_drop_the_trust_store_for_clients() {
-        let text = "cluster: c\nnodes:\n- {name: a, id: 1, host: h1}\n";
-        let ensemble = crate::inventory::parse("f", text, std::path::Path::new("/")).unwrap().0;
-        for (from, to, store, is_refused) in [
-            ("0.4.0-a", "0.3.0-a", "/t.pem", true),
-            ("0.4.0-a", "0.3.0-a", "", false),
-            ("0.4.0-a", "0.4.0-b", "/t.pem", false),
-            ("0.3.0-a", "0.2.0-a", "/t.pem", false),
-        ] {
-            let mut facts = running(from);
-            facts.zoo_cfg = Some(format!("ssl.server.trustStore.location={store}\n"));
-            let view = NodeView::example(&ensemble.nodes[0], facts);
-            assert_eq!(lost_by_downgrade(&view, to).is_some(), is_refused, "{from} {to} {store}");
         }
     }
 

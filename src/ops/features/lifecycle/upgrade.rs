@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::control::are_up;
 use crate::base::advice::{advice, zkctl};
+use crate::base::clock::unix_seconds;
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::{Finding, Verdict};
 use crate::engine::Installation;
@@ -15,7 +16,7 @@ use crate::hosts::transport::{Program, binaries};
 use crate::inventory::{Engine, Ensemble, Node};
 use crate::planner::Plan;
 use crate::planner::control::{Control, Verb, control as plan_for};
-use crate::planner::releases::lost_by_downgrade;
+use crate::planner::downgrade;
 use crate::runner::event::{Event, Question};
 use crate::runner::executor::Executor;
 use crate::runner::job::{Context, Job, Outcome, archive, chosen, program};
@@ -234,8 +235,11 @@ impl Operation for Upgrade {
             Some(unfit.prefixed(&format!("{} ", view.node.host)).on(&view.node.name))
         });
         let mut verdict = Verdict::refusing(exit::PREFLIGHT, unfit);
-        let lost = |view: &NodeView| lost_by_downgrade(view, self.wanted.releases.get(&view.node.name)?);
-        verdict.refuse(exit::PREFLIGHT, views.iter().filter_map(lost));
+        for view in views {
+            if let Some(release) = self.wanted.releases.get(&view.node.name) {
+                verdict.append(downgrade::verdict(view, release, unix_seconds()));
+            }
+        }
         verdict
             .warn(views.iter().filter_map(|view| Some(view.extra.full_tree?.finding().on(&view.node.name))));
         Ok(verdict)

@@ -9,7 +9,7 @@ use tokio::task::{JoinError, spawn_blocking};
 
 use super::apply::{account_of, retired};
 use super::client_port::ClientPort;
-use super::extra_facts::{ExtraFacts, FullTree, truncated_copies};
+use super::extra_facts::{ExtraFacts, FullTree, script_setting_names, truncated_copies};
 use super::protocol::{
     Answer, HostFacts, NO_ANSWER, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, SCHEMA,
 };
@@ -80,10 +80,14 @@ async fn node_facts(
         if certificates {
             facts.peer_identity = facts.zoo_cfg.as_deref().and_then(peer_identity);
         }
-        (facts, server, truncated_copies(&node), node)
+        let extra = ExtraFacts {
+            truncated: truncated_copies(&node),
+            script_settings: script_setting_names(&node),
+            ..ExtraFacts::default()
+        };
+        (facts, server, extra, node)
     });
-    let (mut facts, server, truncated, node) = looked.await?;
-    let mut extra = ExtraFacts { truncated, ..ExtraFacts::default() };
+    let (mut facts, server, mut extra, node) = looked.await?;
     facts.answer = server.ask(within).await;
     let mut mntr = String::new();
     if session
