@@ -189,12 +189,9 @@ impl Invocation {
             }
         });
         let result = result.unwrap_or_else(|error| Err(Failure::new(exit::FAILED, error.to_string())));
-        let has_advice = match &result {
-            Ok(code) => ![0, exit::PENDING, exit::INTERRUPTED].contains(code),
-            Err(failure) => failure.to_string().contains("zkctl "),
-        };
         let code = result.unwrap_or_else(|failure| self.screen.fail(&failure));
-        if has_advice
+        let has_failed = ![0, exit::PENDING, exit::INTERRUPTED].contains(&code);
+        if has_failed
             && !self.screen.json
             && let Some(note) = self.note_on_default_inventory()
         {
@@ -204,17 +201,15 @@ impl Invocation {
     }
 
     /// Advice names no inventory. If this command was given one that is not the default, pasted advice would act on another cluster.
+    /// The note recommends neither file, because the failure may be that the given one is out of date.
     fn note_on_default_inventory(&self) -> Option<String> {
         let argument = self.positional.as_deref().or(self.globals.inventory.as_deref())?;
-        let directory = std::env::current_dir().ok()?;
-        let environment = std::env::var_os("ZKCTL_INVENTORY").map(PathBuf::from);
-        let (given, _) = locate(&directory, Some(argument), None).ok()?;
-        let (default, _) = locate(&directory, None, environment.as_deref()).ok()?;
+        let (given, _) = locate(&std::env::current_dir().ok()?, Some(argument), None).ok()?;
+        let default = compat::default_inventory()?;
         (given.canonicalize().ok()? != default.canonicalize().ok()?).then(|| {
-            let given = given.to_string_lossy();
             format!(
-                "note: add `-i {}` to any command that is suggested above; the default inventory is {}\n",
-                shell_words::quote(&given),
+                "note: this command used the inventory {}, but a command without -i uses {}\n",
+                given.display(),
                 default.display()
             )
         })

@@ -87,7 +87,7 @@ fn an_inventory_from_before_a_move_begins_no_second_ensemble() {
     project.expect("move inventories/new.yaml --from inventories/local.yaml --yes", 0);
     let said = project.expect("deploy inventories/local.yaml --yes", 1);
     assert!(said.contains("zk1: this node was moved or removed, so its data is out of date"), "{said}");
-    assert!(said.contains("add `-i inventories/local.yaml` to any command"), "{said}");
+    assert!(said.contains("local.yaml, but a command without -i uses inventories/new.yaml"), "{said}");
     project.write("inventories/reused.yaml", &nodes_of(&project, [1, 3]));
     let said = project.expect("check inventories/reused.yaml", 8);
     assert!(said.contains("moved or removed") && !said.contains("--gone"), "{said}");
