@@ -18,8 +18,8 @@ its fix. The command changes nothing, except that it writes and removes a small
 file on each host to measure disk latency.
 
 Exit code: 0 if nothing blocks a deploy (there may be warnings), 8 if a host has
-a problem that must be fixed, 4 if a host cannot be reached. An inventory that
-replaces all deployed nodes is checked as the target of `zkctl move`.")]
+a problem that must be fixed, 4 if a host cannot be reached. You can also
+check the new hosts of a `zkctl move`, but not their links to the old hosts.")]
 pub(super) struct Check {
     #[command(flatten)]
     nodes: Nodes,

@@ -4,19 +4,47 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use super::Node;
 use super::ensemble::Ensemble;
 use super::locate::state_dir;
 use crate::base::advice::{advice, zkctl};
 use crate::base::durable;
 use crate::base::finding::Finding;
 use crate::base::support::names_in;
+use zkctl_proto::ids::Sid;
 
 fn file(directory: &Path, cluster: &str) -> PathBuf {
     state_dir(directory).join(format!("nodes-of-{cluster}"))
 }
 
-fn line(node: &super::Node) -> String {
+fn line(node: &Node) -> String {
     format!("{} {} on {}\n", node.sid, node.name, node.host)
+}
+
+/// A line of the record.
+struct DeployedNode {
+    sid: Sid,
+    name: String,
+    host: String,
+}
+
+impl DeployedNode {
+    fn parse(line: &str) -> Option<DeployedNode> {
+        let (sid, rest) = line.split_once(' ')?;
+        let (name, host) = rest.split_once(" on ")?;
+        Some(DeployedNode { sid: Sid(sid.parse().ok()?), name: name.into(), host: host.into() })
+    }
+
+    /// The ensemble's node with the same id and host.
+    fn kept_in<'a>(&self, ensemble: &'a Ensemble) -> Option<&'a Node> {
+        ensemble.nodes.iter().find(|node| node.sid == self.sid && node.host == self.host)
+    }
+}
+
+/// The nodes that the cluster was last deployed to; none if the project has not deployed it.
+fn deployed_nodes(directory: &Path, cluster: &str) -> Vec<DeployedNode> {
+    let record = fs::read_to_string(file(directory, cluster)).unwrap_or_default();
+    record.lines().filter_map(DeployedNode::parse).collect()
 }
 
 /// Whether the project has never deployed this cluster, but has deployed one of its nodes under another cluster's name.
@@ -26,8 +54,8 @@ pub(crate) fn may_be_renamed_copy(directory: &Path, ensemble: &Ensemble) -> bool
     }
     let names = names_in(state_dir(directory)).unwrap_or_default();
     let clusters = names.iter().filter_map(|name| name.strip_prefix("nodes-of-"));
-    let mut records = clusters.filter_map(|cluster| fs::read_to_string(file(directory, cluster)).ok());
-    records.any(|record| ensemble.nodes.iter().any(|node| record.contains(&line(node))))
+    let mut deployed = clusters.flat_map(|cluster| deployed_nodes(directory, cluster));
+    deployed.any(|old| old.kept_in(ensemble).is_some_and(|node| node.name == old.name))
 }
 
 /// Records the nodes of a cluster, one per line: id, name and host.
@@ -37,8 +65,7 @@ pub fn remember_nodes(directory: &Path, ensemble: &Ensemble) -> io::Result<()> {
 
 /// Whether the project of `directory` has deployed this cluster, and with a node of this name if one is given.
 pub(super) fn was_deployed(directory: &Path, cluster: &str, node: Option<&str>) -> bool {
-    let text = fs::read_to_string(file(directory, cluster)).unwrap_or_default();
-    text.lines().any(|line| node.is_none() || line.split(' ').nth(1) == node)
+    deployed_nodes(directory, cluster).iter().any(|old| node.is_none_or(|name| name == old.name))
 }
 
 /// The reason to refuse a new, empty ensemble if this cluster was deployed before; `None` if it was not.
@@ -47,42 +74,32 @@ pub fn refuse_second(directory: &Path, ensemble: &Ensemble) -> Option<String> {
 }
 
 pub(crate) fn second_ensemble(directory: &Path, ensemble: &Ensemble) -> Option<Finding> {
-    let file = file(directory, &ensemble.name);
-    let text = fs::read_to_string(&file).ok()?;
-    let nodes: Vec<&str> = text.lines().filter_map(|line| Some(line.split_once(' ')?.1)).collect();
-    if nodes.is_empty() {
+    let deployed = deployed_nodes(directory, &ensemble.name);
+    if deployed.is_empty() {
         return None;
     }
-    let (why, fix) = if keeps_a_node(&text, ensemble) {
+    let (why, fix) = if deployed.iter().any(|old| old.kept_in(ensemble).is_some()) {
         let why = "no node has any data now, so an empty ensemble would be created. The \
          disks with the data may not be mounted";
         (why, advice!("if the data is permanently lost, run `{}` first", zkctl!("destroy")))
     } else {
-        let file = file.display();
+        let file = file(directory, &ensemble.name).display().to_string();
         let fix = advice!(
             "`{}` moves the data to the new nodes; if the old ensemble no longer exists, remove {file}",
             zkctl!("move", "NEW.yaml", "--from", "OLD.yaml")
         );
         ("the inventory lists none of these nodes, so a second, empty ensemble would be created", fix)
     };
+    let nodes: Vec<String> = deployed.iter().map(|old| format!("{} on {}", old.name, old.host)).collect();
     let what = format!("cluster `{}` was deployed to {}, and {why}", ensemble.name, nodes.join(", "));
     Some(Finding::error(what, fix))
 }
 
-/// Whether the ensemble has one of the nodes of `record`, with the same id and host.
-fn keeps_a_node(record: &str, ensemble: &Ensemble) -> bool {
-    record.lines().any(|line| {
-        ensemble.nodes.iter().any(|node| {
-            line.starts_with(&format!("{} ", node.sid)) && line.ends_with(&format!(" on {}", node.host))
-        })
-    })
-}
-
 /// The warning of `check` for an inventory that can be the target of a `move`: it has only new node ids for a deployed cluster.
 pub(crate) fn move_target(directory: &Path, ensemble: &Ensemble) -> Option<Finding> {
-    let record = fs::read_to_string(file(directory, &ensemble.name)).ok()?;
-    let is_new = |node: &super::Node| !record.lines().any(|line| line.starts_with(&format!("{} ", node.sid)));
-    if record.trim().is_empty() || !ensemble.nodes.iter().all(is_new) {
+    let deployed = deployed_nodes(directory, &ensemble.name);
+    let is_new = |node: &Node| deployed.iter().all(|old| old.sid != node.sid);
+    if deployed.is_empty() || !ensemble.nodes.iter().all(is_new) {
         return None;
     }
     Some(Finding::warning(
