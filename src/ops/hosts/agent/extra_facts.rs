@@ -7,7 +7,6 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::configuration;
-use super::drop_in::script_settings;
 use super::protocol::{NodeFacts, NodeSpec};
 use super::storage_facts::Storage;
 use crate::base::advice::{advice, zkctl};
@@ -117,13 +116,6 @@ pub(super) fn truncated_copies(node: &NodeSpec) -> Vec<String> {
     let dir = format!("{}/version-2", node.data);
     let names = names_in(&dir).unwrap_or_default().into_iter().filter(|name| name.starts_with(TRUNCATED));
     names.map(|name| format!("{dir}/{name}")).collect()
-}
-
-/// The names of the node's saved `-D` flags that have a value. The values stay on the host, because some are passwords.
-pub(super) fn script_setting_names(node: &NodeSpec) -> Vec<String> {
-    // A server that cannot read them refuses to start.
-    let settings = script_settings(Some(Path::new(&node.state_file()))).unwrap_or_default();
-    settings.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, _)| name).collect()
 }
 
 #[cfg(test)]

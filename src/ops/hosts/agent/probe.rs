@@ -9,12 +9,12 @@ use tokio::task::{JoinError, spawn_blocking};
 
 use super::apply::{account_of, retired};
 use super::client_port::ClientPort;
-use super::extra_facts::{ExtraFacts, FullTree, script_setting_names, truncated_copies};
+use super::extra_facts::{ExtraFacts, FullTree, truncated_copies};
 use super::protocol::{
     Answer, HostFacts, NO_ANSWER, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, SCHEMA,
 };
 use super::state::{self, State, sha256};
-use super::{Mode, apache, java, process, read_config, units, vitals};
+use super::{Mode, apache, java, process, read_config, saved_flags, units, vitals};
 use crate::base::clock::unix_seconds;
 use crate::base::pem::{certificates_in, seconds_left};
 use crate::base::support::names_in;
@@ -82,7 +82,7 @@ async fn node_facts(
         }
         let extra = ExtraFacts {
             truncated: truncated_copies(&node),
-            script_settings: script_setting_names(&node),
+            script_settings: saved_flags::names(&node),
             ..ExtraFacts::default()
         };
         (facts, server, extra, node)

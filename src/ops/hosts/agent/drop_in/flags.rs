@@ -4,11 +4,10 @@
 //! systemd, so its settings are saved in its run directory.
 
 use std::fs;
-use std::io;
 use std::path::Path;
 use std::process::Command;
 
-use super::super::read_config;
+use super::super::{read_config, saved_flags};
 use crate::base::durable::{self, Access};
 use zkctl_client::Tls;
 use zkctl_gssapi::jaas::JavaProperties;
@@ -19,8 +18,6 @@ use zkctl_proto::text::Kind;
 const FLAGS_VARIABLE: &str = "ZKCTL_JVM_FLAGS";
 /// The variable with a server's secret settings, as JSON.
 const SECRETS_VARIABLE: &str = "ZKCTL_SECRET_SETTINGS";
-/// The file in a deployed node's run directory with the settings of the last `zkServer.sh start`, as JSON.
-const SAVED: &str = "script-settings.json";
 
 const JAAS: &str = "java.security.auth.login.config";
 /// Prefixes of the properties that configure a server.
@@ -209,7 +206,7 @@ pub(super) fn save(mut settings: Settings, run_dir: &Path) -> Result<(), String>
             *value = path.display().to_string();
         }
     }
-    let file = run_dir.join(SAVED);
+    let file = run_dir.join(saved_flags::FILE);
     let saved = match settings.is_empty() {
         true if file.symlink_metadata().is_err() => Ok(()),
         true => fs::remove_file(&file),
@@ -228,16 +225,11 @@ pub(super) fn save(mut settings: Settings, run_dir: &Path) -> Result<(), String>
 /// # Errors
 /// They cannot be read. The server must not start then: they may restrict access.
 pub fn script_settings(state_file: Option<&Path>) -> Result<Vec<(String, String)>, String> {
-    let Some(file) = state_file.map(|file| file.with_file_name(SAVED)) else {
-        let Ok(text) = std::env::var(SECRETS_VARIABLE) else { return Ok(Vec::new()) };
-        return serde_json::from_str(&text).map_err(|_| format!("{SECRETS_VARIABLE} is corrupt; unset it"));
-    };
-    let failed = |why: &str| format!("{}: {why}; `zkServer.sh start` writes it again", file.display());
-    match fs::read(&file) {
-        Ok(bytes) => serde_json::from_slice(&bytes).map_err(|_| failed("the file is corrupt")),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        Err(error) => Err(failed(&error.to_string())),
+    if let Some(state_file) = state_file {
+        return saved_flags::read(state_file);
     }
+    let Ok(text) = std::env::var(SECRETS_VARIABLE) else { return Ok(Vec::new()) };
+    serde_json::from_str(&text).map_err(|_| format!("{SECRETS_VARIABLE} is corrupt; unset it"))
 }
 
 #[cfg(test)]
@@ -280,7 +272,7 @@ mod tests {
         let read = || script_settings(Some(&run.join("server.json")));
         save(vec![("jute.maxbuffer".into(), "2".into())], &run).unwrap();
         assert_eq!(shown(&read().unwrap()), "jute.maxbuffer=2");
-        fs::write(run.join(SAVED), "[[").unwrap();
+        fs::write(run.join(saved_flags::FILE), "[[").unwrap();
         assert!(read().unwrap_err().contains("is corrupt"));
         save(Vec::new(), &run).unwrap();
         assert_eq!(read(), Ok(Vec::new()));
