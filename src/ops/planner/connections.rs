@@ -120,6 +120,11 @@ impl Protection {
     }
 }
 
+/// Whether the node's server checks the certificates or the logins of other servers.
+pub(super) fn authenticates_peers(node: &Node) -> bool {
+    PROTECTIONS.iter().any(|protection| protection.of_node(node) > Adoption::Off)
+}
+
 fn lines(zoo_cfg: &str) -> Vec<Entry> {
     Properties::parse("", zoo_cfg).map(|lines| lines.entries).unwrap_or_default()
 }

@@ -19,9 +19,9 @@ use super::{
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Verdict};
-use crate::hosts::facts::{Lack, NodeView};
+use crate::hosts::facts::{Lack, NodeView, live_members};
 use crate::planner::releases;
-use zkctl_proto::config::MemberList;
+use zkctl_proto::config::{Member, MemberList, Role};
 use zkctl_proto::ids::Sid;
 
 /// A plan without refusals, and the findings that refuse it.
@@ -130,6 +130,21 @@ pub(crate) fn judged(
     JudgedPlan { plan: draft.plan, verdict: draft.verdict, is_blocked: false }
 }
 
+/// The inventory's members, and the servers that `--keep-old` must keep in the list as observers: with TLS or Kerberos, a leader
+/// refuses hosts that are not members.
+fn desired_members(goal: &Goal, views: &[NodeView]) -> MemberList {
+    let mut list = goal.ensemble.members();
+    if goal.allowed.keep_old && goal.ensemble.nodes.iter().any(connections::authenticates_peers) {
+        let live = live_members(views).unwrap_or_default();
+        let kept = views.iter().filter(|view| !view.in_inventory && view.is_running());
+        for member in kept.filter_map(|view| live.get(view.node.sid)) {
+            list.members.push(Member { role: Role::Observer, ..member.clone() });
+        }
+        list.members.sort_by_key(|member| member.sid);
+    }
+    list
+}
+
 /// A plan while the phases of `judged` build it.
 struct Draft<'a> {
     goal: &'a Goal,
@@ -149,7 +164,7 @@ impl<'a> Draft<'a> {
     fn observe(goal: &'a Goal, views: &'a [NodeView], verdict: Verdict) -> Draft<'a> {
         let AllowedChanges { gone, forget, keep_old, .. } = &goal.allowed;
         // A forgotten member leaves like one that is gone, but until then it may lead.
-        let mut seen = Observation::new(views, &goal.ensemble.members(), &(gone - forget));
+        let mut seen = Observation::new(views, &desired_members(goal, views), &(gone - forget));
         let forgotten = set_of((gone & forget).iter().filter_map(|sid| seen.registry.index(*sid)));
         seen.change.gone |= forgotten;
         seen.change.outdated = seen.set_of(views.iter().filter(|view| must_restart(goal, view)));

@@ -220,7 +220,9 @@ fn all_settings(nodes: &[Node]) -> BTreeMap<String, BTreeSet<String>> {
             ("paths.logs", Some(path(&paths.logs))),
         ];
         let others = others.into_iter().filter_map(|(key, value)| Some((key, value?)));
-        for (key, value) in settings(node).map(|(key, value)| (key, value.to_owned())).chain(others) {
+        for (key, value) in
+            settings(node).map(|(key, value)| (key, value.replacen(&paths.dir, "{dir}", 1))).chain(others)
+        {
             out.entry(key.to_owned()).or_default().insert(value);
         }
     }

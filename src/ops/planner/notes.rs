@@ -5,6 +5,7 @@ use super::goal::Goal;
 use super::membership::Change;
 use super::model::Effect;
 use super::{Plan, Step, arithmetic, differences, split};
+use crate::hosts::facts::member_history::{DeployedList, MemberHistory};
 use crate::hosts::facts::{NodeView, Service, live_members};
 use crate::inventory::Node;
 use zkctl_proto::config::{Member, MemberList, Properties};
@@ -37,7 +38,7 @@ pub(super) fn add_postponed(goal: &Goal, views: &[NodeView], end: &Change, plan:
 /// them. The sign is a zoo.cfg that names a dynamic file; a foreign zoo.cfg proves nothing, since `deploy` leaves that line in
 /// it.
 pub(super) fn changed_by_clients(goal: &Goal, views: &[NodeView], live: &MemberList) -> Option<String> {
-    let is_ours = |view: &&NodeView| view.node.paths.zoo_cfg.is_none();
+    let is_ours = |view: &&NodeView| view.in_inventory && view.node.paths.zoo_cfg.is_none();
     let is_dynamic = |view: &NodeView| {
         view.zoo_cfg().is_some_and(|text| text.lines().any(|line| line.starts_with("dynamicConfigFile=")))
     };
@@ -90,9 +91,13 @@ fn changed_node(node: &Node, member: &Member) -> Option<String> {
 /// Counts and reports the clients that are still connected to servers which a move stops.
 fn stranded_clients(goal: &Goal, views: &[NodeView], plan: &mut Plan) {
     let live = live_members(views).unwrap_or_default();
+    let deployed = MemberHistory::of(&goal.ensemble.name, views).current().and_then(DeployedList::members);
     let is_old = |view: &&NodeView| {
         let sid = view.node.sid;
-        live.get(sid).is_none() || goal.ensemble.leaving.iter().any(|node| node.sid == sid)
+        // An observer that `--keep-old` has kept is a member, but was not in the last inventory that was deployed.
+        let was_kept = deployed.as_ref().is_some_and(|list| list.get(sid).is_none());
+        live.get(sid).is_none_or(|member| !member.votes() && was_kept)
+            || goal.ensemble.leaving.iter().any(|node| node.sid == sid)
     };
     let stops = |view: &&NodeView| {
         let retires = |step: &Step| step.retires() && step.nodes.contains(&view.node.name);

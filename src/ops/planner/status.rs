@@ -454,6 +454,10 @@ fn unlisted_remark(view: &NodeView, live: Option<&MemberList>) -> Finding {
     let is_member = live.or(own.as_ref()).is_some_and(|list| list.get(view.node.sid).is_some());
     match (is_member, view.is_running()) {
         (true, _) => Finding::warning("it is a member of the ensemble, but not in the inventory", ""),
+        (false, true) if !matches!(view.service(), Service::As(_)) => Finding::warning(
+            "its server still runs, but it has left the ensemble and is not in the inventory",
+            advice!("`{}` stops it permanently", zkctl!("deploy")),
+        ),
         (false, true) => Finding::warning(
             "it serves without a vote and is not in the inventory",
             advice!("`{}` stops it permanently", zkctl!("deploy")),
@@ -650,6 +654,9 @@ mod tests {
         views[2].in_inventory = false;
         let remark = status(&ensemble, &views).nodes[2].remark.clone().unwrap();
         assert!(remark.starts_with("it serves without a vote"), "{remark}");
+        views[2].facts.as_mut().unwrap().answer = Answer::NotServing;
+        let remark = status(&ensemble, &views).nodes[2].remark.clone().unwrap();
+        assert!(!remark.contains("it serves"), "{remark}");
         // One of two is no majority, though a third server runs.
         for view in &mut views[1..] {
             view.facts.as_mut().unwrap().answer = Answer::NotServing;

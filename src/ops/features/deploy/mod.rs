@@ -396,6 +396,11 @@ impl Operation for Converge<'_> {
                 return Err(Failure::new(exit::FAILED, what).next(AGAIN));
             }
         }
+        if self.goal.state.allowed.keep_old {
+            for kept in views.iter().filter(|view| !view.in_inventory && view.is_running()) {
+                runner::serves(kept, views)?;
+            }
+        }
         Ok(())
     }
 }

@@ -80,11 +80,10 @@ impl Executor {
             Action::Upload => self.upload_to_all(&nodes).await,
             Action::CreateUsers(users) => self.create_users(users).await,
             Action::Configure(update) => self.configure_all(&nodes, files(update)).await,
-            Action::Start(update) => {
+            Action::Start(update) | Action::Restart(update) => {
                 self.announce(&nodes, views).await;
                 self.start_all(step, &nodes, plan, files(update)).await
             }
-            Action::Restart(update) => self.start_all(step, &nodes, plan, files(update)).await,
             Action::Lead => self.transfer_leadership(&nodes, views).await,
             Action::Reconfigure(reconfig) => self.reconfigure(&reconfig.members, views).await,
             Action::Stop => self.stop_all(step, &nodes, views, STOP).await,

@@ -9,6 +9,7 @@ mod doc_examples;
 mod import;
 mod releases;
 mod silent_host;
+mod tls_members;
 mod tls_names;
 mod variants;
 mod web_ui;
