@@ -413,7 +413,12 @@ impl<'a> Draft<'a> {
         if let Some(live) = &self.seen.live {
             self.plan.notes.extend(notes::changed_by_clients(self.goal, self.views, live));
         }
-        notes::add_consequences(self.goal, self.views, &self.goal.ensemble.members(), &mut self.plan);
+        notes::add_consequences(
+            self.goal,
+            self.views,
+            &desired_members(self.goal, self.views),
+            &mut self.plan,
+        );
     }
 
     /// The inventory's nodes whose facts are known.

@@ -33,7 +33,12 @@ fn with_tls_the_old_servers_of_a_move_keep_their_clients() {
     world.write("inventories/new.yaml", &inventory(new));
     let said = world.zkctl(&format!("{MOVE} --keep-old")).expect(0).both();
     assert!(!said.contains("no quorum") && !said.contains("on the old nodes"), "{said}");
-    world.zkctl(&format!("{MOVE} --keep-old")).expect(0).says("nothing to change");
+    // With nothing to do, the exit code is that of `status`: degraded until the move is complete.
+    world
+        .zkctl(&format!("{MOVE} --keep-old"))
+        .expect(10)
+        .says("nothing to change")
+        .says("TLS for clients: accepted");
     world.zkctl("restart zk3 --yes --force").expect(0);
     until("the old servers follow the restarted leader", || {
         old.iter().all(|(name, ..)| world.word(name, "srvr").contains("Mode: observer"))
