@@ -9,7 +9,7 @@ use super::ownership::{Obstacle, Ownership};
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::engine::base_of;
-use crate::hosts::agent::configuration;
+use crate::hosts::agent::{configuration, static_settings};
 use crate::hosts::facts::{NodeView, live_members};
 use crate::inventory::Node;
 use zkctl_proto::config::{Member, ServerConfig, my_id_from_text};
@@ -29,7 +29,7 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
         if let Some(finding) = other_id(view) {
             refuse(finding.on(&node.name));
         }
-        if let Some(config) = configuration(facts.zoo_cfg.as_deref()) {
+        if let Some(config) = static_settings(facts.zoo_cfg.as_deref()) {
             paths(goal, view, &config, &mut refuse);
         }
     }

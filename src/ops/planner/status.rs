@@ -6,7 +6,7 @@ use super::{databases, several_leaders, shortage_of_databases, split};
 use crate::base::advice::{Advice, Arguments, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::{Answer, NodeFacts, NodeSpec};
-use crate::hosts::agent::{Mode, Srvr, configuration};
+use crate::hosts::agent::{Mode, Srvr, static_settings};
 use crate::hosts::facts::{NodeView, Service, live_members};
 use crate::inventory::{Ensemble, Node};
 use zkctl_proto::config::{MemberList, Role};
@@ -170,21 +170,29 @@ fn summary(health: Health, views: &[NodeView], nodes: &[Row], list: &MemberList)
 
 /// The TLS state of peer and client connections, from the running servers' zoo.cfg. `None` if both are off.
 fn tls_states(views: &[NodeView]) -> Option<TlsStates> {
-    let running = views.iter().filter(|view| view.is_running()).filter_map(|view| view.facts.as_ref().ok());
-    let files: Vec<&str> = running.filter_map(|facts| facts.zoo_cfg.as_deref()).collect();
-    let common = |of: &dyn Fn(&str) -> TlsState| {
-        let states: Vec<TlsState> = files.iter().map(|file| of(file)).collect();
+    let running = || views.iter().filter(|view| view.is_running());
+    let common = |of: &dyn Fn(&NodeView, &str) -> TlsState| {
+        let states: Vec<TlsState> = running().filter_map(|view| Some(of(view, view.zoo_cfg()?))).collect();
         let first = states.first().copied().unwrap_or(TlsState::Off);
         if states.iter().all(|state| *state == first) { first } else { TlsState::Changing }
     };
-    let servers = common(&|file| match connections::TLS.of_file(file) {
+    let servers = common(&|_, file| match connections::TLS.of_file(file) {
         Adoption::Off => TlsState::Off,
         Adoption::Accepted => TlsState::Accepted,
         Adoption::Used => TlsState::Used,
         Adoption::Required => TlsState::Required,
     });
-    let clients = common(&|file| match configuration(Some(file)) {
-        Some(config) if config.client.is_none() && config.secure_client.is_some() => TlsState::Required,
+    let has_port_in_member_list = |view: &NodeView| {
+        view.members().is_some_and(|list| list.get(view.node.sid).is_some_and(|own| own.client.is_some()))
+    };
+    let clients = common(&|view, file| match static_settings(Some(file)) {
+        Some(config)
+            if config.client.is_none()
+                && config.secure_client.is_some()
+                && !has_port_in_member_list(view) =>
+        {
+            TlsState::Required
+        }
         Some(config) if config.secure_client.is_some() || config.tls.client_port_accepts => {
             TlsState::Accepted
         }
@@ -438,7 +446,7 @@ fn deviations(
             advice!("`{}` changes it", zkctl!("deploy")),
         ));
     }
-    let port = configuration(facts.zoo_cfg.as_deref()).and_then(|config| Some(config.client?.port));
+    let port = static_settings(facts.zoo_cfg.as_deref()).and_then(|config| Some(config.client?.port));
     if let Some(port) = port.filter(|port| *port != view.node.client_port) {
         out.push(Finding::warning(
             format!("its client port is {port}, but the inventory says {}", view.node.client_port),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::rigs::library_client::write_in_one_session;
 use harness::project::Project;
+use harness::wait::until;
 use zkctl::client::Options;
 
 /// The inventory of these nodes, by their ids.
@@ -35,6 +36,16 @@ fn members_that_a_client_has_changed_are_shown_and_changed_back() {
     project.expect("shell reconfig -remove 3", 0);
     let status = project.expect("status", 10);
     assert!(status.contains("zk3: it is no longer a member and has no vote"), "{status}");
+    // The reconfig has moved the members of zk1 to a dynamic file.
+    let zoo_cfg = project.node("zk1").join("conf/zoo.cfg");
+    until("zk1 has rewritten zoo.cfg", || {
+        fs::read_to_string(&zoo_cfg).unwrap().contains("dynamicConfigFile=")
+    });
+    let moved = format!("name: zk1, paths: {{ txlog: {}/elsewhere }},", project.path.display());
+    project.edit("name: zk1,", &moved);
+    let said = project.expect("deploy --yes", 1);
+    assert!(said.contains("zk1: its txn log directory would change"), "{said}");
+    project.edit(&moved, "name: zk1,");
     let said = project.expect("deploy --dry-run", 0);
     assert!(said.contains("clients have changed the members since the last deploy"), "{said}");
     assert!(said.contains("to keep the clients' changes, the inventory needs no zk3"), "{said}");

@@ -11,8 +11,8 @@ use super::source::{Listed, needed, older};
 use super::take::{Read, TRIES, WAIT, no_history, read_back, reads_the_same};
 use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
-use crate::hosts::agent::{ClientPort, client_address_of, configuration, read_config};
-use zkctl_proto::config::{ClientAddress, names_members, without};
+use crate::hosts::agent::{ClientPort, client_address_of, read_config, static_settings};
+use zkctl_proto::config::ClientAddress;
 use zkctl_proto::format::files::SnapshotName;
 use zkctl_proto::memory::CONTAINER_TOO_SMALL;
 use zkctl_proto::zxid::{Epoch, Zxid};
@@ -49,10 +49,7 @@ pub async fn backup_here_with(
     let text = read_config(zoo_cfg).map_err(|e| {
         failed(format!("{}: {e}; no server has started in this container", zoo_cfg.display()))
     })?;
-    let config = configuration(Some(&text)).or_else(|| {
-        // The members are in a dynamic file, and do not matter here.
-        configuration(Some(&without(&text, |key| names_members(key) || key == "standaloneEnabled")))
-    });
+    let config = static_settings(Some(&text));
     let mut config = config.ok_or_else(|| failed(format!("{} is not valid", zoo_cfg.display())))?;
     if config.client.is_none() && config.secure_client.is_none() {
         config.client = port_in_own_line(zoo_cfg);

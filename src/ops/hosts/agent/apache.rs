@@ -179,9 +179,7 @@ pub fn members_in(file: &str, text: &str) -> String {
 
 /// The client address in zoo.cfg, and whether it requires TLS. `None` if only the dynamic file has it.
 pub fn client(zoo_cfg: &str) -> Option<(ClientAddress, bool)> {
-    // Parse the remaining settings as those of a standalone server.
-    let rest = without(zoo_cfg, |key| names_members(key) || key == "standaloneEnabled");
-    client_of(&configuration(Some(&rest))?)
+    client_of(&configuration(Some(&as_standalone(zoo_cfg)))?)
 }
 
 /// Like `client`. Whether TLS is required also depends on the server's line among the `members`, which may name either port.
@@ -211,7 +209,18 @@ fn dynamic_file(zoo_cfg: &str) -> Option<String> {
     Draft::read("zoo.cfg", zoo_cfg, &[]).dynamic_config_file().map(str::to_owned)
 }
 
-/// Parses a zoo.cfg leniently: settings that zkctl's server refuses are dropped, unless they define the members or dataDir.
+/// Like `configuration`, for callers that do not need the members, which a reconfig may have moved to a dynamic file. The client
+/// port may then be missing too.
+pub(crate) fn static_settings(zoo_cfg: Option<&str>) -> Option<ServerConfig> {
+    configuration(zoo_cfg).or_else(|| configuration(Some(&as_standalone(zoo_cfg?))))
+}
+
+fn as_standalone(zoo_cfg: &str) -> String {
+    without(zoo_cfg, |key| names_members(key) || key == "standaloneEnabled")
+}
+
+/// Parses a zoo.cfg leniently: settings that zkctl's server refuses are dropped, unless they define the members or dataDir. `None` if
+/// the members are in a dynamic file.
 pub fn configuration(zoo_cfg: Option<&str>) -> Option<ServerConfig> {
     let text = zoo_cfg?;
     let refused = match Draft::read("zoo.cfg", text, &[]).finish(MyId::Unchecked, None) {
@@ -303,6 +312,15 @@ mod tests {
                 client_of_member(&zoo_cfg, &format!("server.1=a:1:2{ports}"), Some("1\n")).unwrap();
             assert_eq!((at.port, only_tls), expected, "{lines} {ports}");
         }
+    }
+
+    #[test]
+    fn a_dynamic_file_hides_no_other_setting() {
+        let text = "dataDir=/d\ndynamicConfigFile=/c/zoo.cfg.dynamic.100000002\nstandaloneEnabled=false\nsyncLimit=7\n\
+                    leaderServes=no\nzkctl.joined.3=17\n";
+        let config = static_settings(Some(text)).unwrap();
+        assert_eq!((config.data_dir.as_str(), config.sync_limit, config.leader_serves), ("/d", 7, false));
+        assert_eq!(Vec::from_iter(config.zkctl.joined.into_values()), [17]);
     }
 
     #[test]

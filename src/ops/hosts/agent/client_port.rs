@@ -12,7 +12,7 @@ use super::relay::Relay;
 use super::state::{self, State};
 use super::{apache, read_config};
 use zkctl_client::{Client, ClientError, Options, ServerList, Tls, WordError, four_letter_word};
-use zkctl_proto::config::{ServerConfig, TlsSettings, TlsUse, escaped, names_members, without};
+use zkctl_proto::config::{ServerConfig, TlsSettings, TlsUse, escaped};
 use zkctl_proto::text::Kind;
 use zkctl_proto::wire::errcode::ErrorCode;
 
@@ -34,7 +34,7 @@ impl ClientPort {
         let local = |bind: Option<String>| bind.unwrap_or_else(|| "127.0.0.1".into());
         let running = state.and_then(|state| Some((state.bind.clone(), state.client_port?, state.only_tls)));
         let deployed = || {
-            let (client, only_tls) = apache::client_of(&apache::configuration(zoo_cfg)?)?;
+            let (client, only_tls) = apache::client_of(&apache::static_settings(zoo_cfg)?)?;
             Some((client.address, client.port, only_tls))
         };
         let (bind, port, only_tls) =
@@ -153,9 +153,7 @@ fn client_tls(zoo_cfg: &str, state: Option<&State>) -> Option<TlsSettings> {
     let lines = jvm.into_iter().flat_map(apache::jvm_settings).filter(|(key, _)| key.starts_with("ssl."));
     let lines: String =
         lines.map(|(key, value)| format!("{}={}\n", escaped(&key), escaped(&value))).collect();
-    // Read as a standalone server's file, it needs no dynamic file.
-    let rest = without(zoo_cfg, |key| names_members(key) || key == "standaloneEnabled");
-    let mut settings = TlsUse::AsClient.settings(&apache::configuration(Some(&(lines + &rest)))?);
+    let mut settings = TlsUse::AsClient.settings(&apache::static_settings(Some(&(lines + zoo_cfg)))?);
     for path in [&mut settings.key_store.location, &mut settings.trust_store.location] {
         if let Some(pid) = jvm.filter(|_| !path.is_empty() && !path.starts_with('/')) {
             *path = format!("/proc/{pid}/cwd/{path}");

@@ -369,7 +369,7 @@ async fn wait_for_server(wanted: &AwaitRequest) -> Result<Awaited, String> {
 
 /// Whether a zkctl server has less free space than its hard threshold. It then joins only if the others need it.
 fn has_full_disk(node: &NodeSpec, zoo_cfg: Option<&str>) -> bool {
-    let configured = super::configuration(zoo_cfg).and_then(|config| config.zkctl.disk_hard_mb);
+    let configured = super::static_settings(zoo_cfg).and_then(|config| config.zkctl.disk_hard_mb);
     let threshold = configured.map_or(zkctl_proto::limits::DISK_SPACE_HARD_BYTES, |mb| mb << 20);
     !node.engine.profile().runs_on_jvm && free_bytes(node).is_some_and(|free| free < threshold)
 }

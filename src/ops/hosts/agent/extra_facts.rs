@@ -6,8 +6,8 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::configuration;
 use super::protocol::{NodeFacts, NodeSpec};
+use super::static_settings;
 use super::storage_facts::Storage;
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
@@ -84,7 +84,7 @@ impl FullTree {
         let process = facts.process.as_ref().filter(|process| process.engine == Engine::Zkctl)?;
         let capacity =
             memory::capacity(&process.pid.to_string(), |file: &Path| fs::read_to_string(file).ok());
-        let limit = memory::tree_limit(&configuration(facts.zoo_cfg.as_deref())?, capacity)?;
+        let limit = memory::tree_limit(&static_settings(facts.zoo_cfg.as_deref())?, capacity)?;
         let bytes = metric("zk_approximate_data_size")? + metric("zk_znode_count")? * ZNODE_BYTES;
         FullTree { bytes, limit, is_enforced: false }.if_near_limit()
     }

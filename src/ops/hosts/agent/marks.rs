@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use super::probe::has_data;
 use super::protocol::NodeSpec;
-use super::{Owner, configuration, read_config};
+use super::{Owner, read_config, static_settings};
 use zkctl_proto::format::files::OWNER;
 
 /// The file beside the cluster file that holds the cluster id which was last written into the node's marks.
@@ -43,7 +43,7 @@ fn mark_in(dir: &str) -> Option<Owner> {
 /// holds a database that is marked as another cluster's.
 pub fn foreign_database(zoo_cfg: &Path) -> Option<String> {
     let cluster = Cluster::read(&zoo_cfg.with_file_name("zkctl-cluster.json"))?;
-    let config = configuration(read_config(zoo_cfg).ok().as_deref())?;
+    let config = static_settings(read_config(zoo_cfg).ok().as_deref())?;
     [&config.data_dir, &config.data_log_dir].into_iter().find_map(|dir| {
         let owner = mark_in(dir).filter(|mark| !cluster.owns(mark) && has_data(dir))?;
         Some(format!(

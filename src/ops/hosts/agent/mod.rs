@@ -37,6 +37,7 @@ mod vitals;
 
 pub use crate::engine::ARCHIVE;
 pub(crate) use admin_commands::{give_in, time_for};
+pub(crate) use apache::static_settings;
 pub use apache::{allows_reconfig, client, configuration, members_in, process_facts as apache_process_facts};
 pub(crate) use apache::{client_of_member, lacking_flags};
 pub use changes::Change;

@@ -176,7 +176,7 @@ fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
 /// The certificate chain and the trusted certificates that a server with this zoo.cfg uses for its peers. `None` if they cannot
 /// be read.
 fn peer_identity(zoo_cfg: &str) -> Option<(String, String)> {
-    let tls = Some(apache::configuration(Some(zoo_cfg))?.tls).filter(Tls::accepts_servers)?;
+    let tls = Some(apache::static_settings(Some(zoo_cfg))?.tls).filter(Tls::accepts_servers)?;
     certificates(&tls.servers, &|path| fs::read(path).map_err(|e| e.to_string())).ok()
 }
 
@@ -188,7 +188,7 @@ fn last_members(node: &NodeSpec, zoo_cfg: Option<&str>) -> Option<String> {
 /// Whether the server accepts sessions. With `leaderServes=no`, the leader does not.
 pub(super) fn takes_clients(answer: &Answer, zoo_cfg: Option<&str>) -> bool {
     let leads = matches!(answer, Answer::Serving(srvr) if srvr.mode == Mode::Leader);
-    !leads || apache::configuration(zoo_cfg).is_none_or(|config| config.leader_serves)
+    !leads || apache::static_settings(zoo_cfg).is_none_or(|config| config.leader_serves)
 }
 
 /// Sends a four-letter word to the node's server, and returns the response.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use super::protocol::{Answer, NodeFacts, NodeSpec};
-use super::{Mode, Srvr, configuration, process};
+use super::{Mode, Srvr, process, static_settings};
 use zkctl_client::WordError;
 use zkctl_proto::vitals::{CrowdedAddress, Election, LISTED_MAX, LargeItem, LargeKind, REQUEST, Vitals};
 use zkctl_proto::wire::words::ServerReport;
@@ -99,7 +99,7 @@ pub(super) fn complete_on_host(vitals: &mut Vitals, node: &NodeSpec, facts: &Nod
         vitals.election = ago.map(|ago| Election { ago_ms: ago.as_millis() as u64, reason: None });
     }
     let limit =
-        configuration(facts.zoo_cfg.as_deref()).map_or(0, |config| u64::from(config.max_client_cnxns));
+        static_settings(facts.zoo_cfg.as_deref()).map_or(0, |config| u64::from(config.max_client_cnxns));
     let has_few = matches!(&facts.answer, Answer::Serving(srvr) if srvr.connections <= limit);
     if limit > 0 && !has_few && vitals.crowded.iter().all(|crowded| crowded.address.is_none()) {
         let found = crowded(process::clients_of(node, port).iter().map(ToString::to_string), limit);

@@ -21,7 +21,7 @@ pub(crate) use lack::Lack;
 
 use super::agent::earlier_wording::Silence;
 use super::agent::protocol::{Answer, HostFacts, NodeFacts, NodeSpec, ProcessFacts};
-use super::agent::{ExtraFacts, Mode, OldUnit, Srvr, Storage, configuration};
+use super::agent::{ExtraFacts, Mode, OldUnit, Srvr, Storage, configuration, static_settings};
 use super::transport::{FactsTimeout, Fleet, Found, NoFacts, Target};
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
@@ -421,7 +421,7 @@ pub(crate) fn cluster_id(name: &str, views: &[NodeView]) -> Option<String> {
 /// may get one from an older inventory or because it is about to leave.
 fn joined(views: &[NodeView]) -> BTreeMap<Sid, i64> {
     let mut out = BTreeMap::new();
-    let configs = views.iter().filter_map(|view| configuration(view.zoo_cfg()));
+    let configs = views.iter().filter_map(|view| static_settings(view.zoo_cfg()));
     for (sid, at) in configs.flat_map(|config| config.zkctl.joined) {
         let known = out.entry(sid).or_insert(at);
         *known = at.max(*known);
@@ -482,7 +482,7 @@ fn leader_timeout(views: &[NodeView]) -> Duration {
         return Duration::ZERO;
     }
     let configs =
-        views.iter().filter(|view| view.is_running()).filter_map(|view| configuration(view.zoo_cfg()));
+        views.iter().filter(|view| view.is_running()).filter_map(|view| static_settings(view.zoo_cfg()));
     let silences = configs.map(|c| u64::from(c.tick_ms) * u64::from(c.sync_limit));
     Duration::from_millis(silences.max().unwrap_or(0)).min(SYNC_LIMIT_MAX)
 }
