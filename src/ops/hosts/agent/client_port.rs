@@ -34,7 +34,7 @@ impl ClientPort {
         let local = |bind: Option<String>| bind.unwrap_or_else(|| "127.0.0.1".into());
         let running = state.and_then(|state| Some((state.bind.clone(), state.client_port?, state.only_tls)));
         let deployed = || {
-            let (client, only_tls) = apache::client_of(&apache::static_settings(zoo_cfg)?)?;
+            let (client, only_tls) = apache::client_of(&apache::configuration(zoo_cfg)?)?;
             Some((client.address, client.port, only_tls))
         };
         let (bind, port, only_tls) =
