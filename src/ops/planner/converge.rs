@@ -104,9 +104,11 @@ pub(crate) fn judged(
         // The ensemble may be healthy elsewhere, so the database of a removed node is no reason for a recovery.
         let retired = identity::retired_with_data(&goal, views);
         if !retired.is_empty() {
-            return JudgedPlan::blocked(exit::QUORUM, retired);
+            return JudgedPlan::blocked(exit::FAILED, retired);
         }
-        return JudgedPlan::blocked(exit::QUORUM, [*finding]);
+        // Scripts know an interrupted restore by the exit code that `identity::obstacles` gives it.
+        let code = if views.iter().any(NodeView::is_half_restored) { exit::FAILED } else { exit::QUORUM };
+        return JudgedPlan::blocked(code, [*finding]);
     }
     let stray_logs = preparation::stray_logs(&recovery.choices, views);
     if !stray_logs.is_empty() {
