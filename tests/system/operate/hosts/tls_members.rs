@@ -39,7 +39,7 @@ fn with_tls_the_old_servers_of_a_move_keep_their_clients() {
         .expect(10)
         .says("nothing to change")
         .says("TLS for clients: accepted");
-    world.zkctl("restart zk3 --yes --force").expect(0);
+    world.zkctl("restart zk3 --yes").expect(0);
     until("the old servers follow the restarted leader", || {
         old.iter().all(|(name, ..)| world.word(name, "srvr").contains("Mode: observer"))
     });
