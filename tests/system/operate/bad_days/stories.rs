@@ -331,7 +331,7 @@ fn rollback_after_an_addition(day: &mut Day<'_>) {
         &day.expect("rollback", 0),
         &["zk4: the node stays on release", "zkctl upgrade zk4 --binary FILE"],
     );
-    assert_says(&day.expect_in(Stale, "destroy --data", 8), &["are current voters: zk1, zk2, zk3"]);
+    assert_says(&day.expect_in(Stale, "destroy --data", 8), &["it names current voters: zk1, zk2, zk3"]);
 }
 
 fn copied_disks(day: &mut Day<'_>) {
