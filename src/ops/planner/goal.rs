@@ -125,6 +125,11 @@ impl Goal {
         ClusterFile { secrets, ..file }
     }
 
+    /// Whether this is a `move` that takes the ensemble away from this server.
+    pub(super) fn moves_away_from(&self, sid: Sid) -> bool {
+        self.ensemble.leaving.iter().any(|node| node.sid == sid)
+    }
+
     /// The release that a node is to run: its current one, which `deploy` never changes, else the newest. `None` for a foreign
     /// server.
     pub(crate) fn release_for<'a>(&'a self, view: &'a NodeView) -> Option<&'a str> {

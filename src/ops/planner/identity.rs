@@ -218,6 +218,13 @@ fn unlisted(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: 
     let by_hand = "stop the server by hand on its host and prevent it from starting again";
     let (why, fix) = match view.map(|view| (&view.facts, &view.node.name)) {
         Some((Ok(_), _)) => return,
+        Some((Err(why), name)) if goal.moves_away_from(sid) => {
+            let what = format!("it must leave the ensemble, but {why}");
+            let fix = format!(
+                "bring the host back; if it is permanently lost, run the command again with --gone {sid}"
+            );
+            return refuse(Finding::error(what, fix).on(name));
+        }
         Some((Err(gone), name)) => (
             gone.reason.clone(),
             advice!(

@@ -17,6 +17,11 @@ pub(super) fn add_postponed(goal: &Goal, views: &[NodeView], end: &Change, plan:
         let (name, is_gone) = (&view.node.name, goal.allowed.gone.contains(&view.node.sid));
         match &view.facts {
             Err(why) if view.in_inventory => plan.later.push(format!("{name}: {why}")),
+            // `remove` would not help, because the old inventory names the node again in the next run.
+            Err(why) if !is_gone && goal.moves_away_from(view.node.sid) => plan.later.push(format!(
+                "{name}: it must be stopped permanently, but {why}; if its host is permanently lost, run the command again with --gone {}",
+                view.node.sid
+            )),
             Err(why) if !is_gone => plan.later.push(format!(
                 "{name}: it must be stopped permanently, but {why}; if its host is permanently lost, run: zkctl remove {name} --gone"
             )),
@@ -45,6 +50,7 @@ pub(super) fn changed_by_clients(goal: &Goal, views: &[NodeView], live: &MemberL
     let role = |member: &Member| if member.votes() { "" } else { ", role: observer" };
     let kept = |member: &Member| match goal.ensemble.node_of(member.sid) {
         Some(node) => changed_node(node, member),
+        None if goal.moves_away_from(member.sid) => None,
         None => {
             let (sid, at) = (member.sid, member.address());
             let client = member.client.as_ref().map(|client| format!(", client_port: {}", client.port));
@@ -96,8 +102,7 @@ fn stranded_clients(goal: &Goal, views: &[NodeView], plan: &mut Plan) {
         let sid = view.node.sid;
         // An observer that `--keep-old` has kept is a member, but was not in the last inventory that was deployed.
         let was_kept = deployed.as_ref().is_some_and(|list| list.get(sid).is_none());
-        live.get(sid).is_none_or(|member| !member.votes() && was_kept)
-            || goal.ensemble.leaving.iter().any(|node| node.sid == sid)
+        live.get(sid).is_none_or(|member| !member.votes() && was_kept) || goal.moves_away_from(sid)
     };
     let stops = |view: &&NodeView| {
         let retires = |step: &Step| step.retires() && step.nodes.contains(&view.node.name);

@@ -47,10 +47,11 @@ fn diagnose_with(ensemble: &Ensemble, views: &[NodeView], is_useful: impl Fn(&Ad
     let leader = views.iter().position(NodeView::says_it_leads);
     let (mut nodes, mut findings) = (Vec::new(), Vec::new());
     let ownership = Ownership::new(&ensemble.name, views);
+    let expected = expected_members(ensemble, views, live.as_ref());
     for (at, view) in views.iter().enumerate() {
         let mut of_node = match ownership.conflict(view) {
             Some(conflict) => vec![conflict.remark()],
-            None => problems(ensemble, view, live.as_ref()),
+            None => problems(ensemble, &expected, view, live.as_ref()),
         };
         if databases::can_rejoin(view, &ensemble.members(), views) {
             let fix = advice!(
@@ -168,6 +169,16 @@ fn summary(health: Health, views: &[NodeView], nodes: &[Row], list: &MemberList)
     text.into()
 }
 
+/// The member list that is no reason for a remark. Observers outside the inventory, such as those of `move --keep-old`, have a
+/// remark in their own rows.
+fn expected_members(ensemble: &Ensemble, views: &[NodeView], live: Option<&MemberList>) -> MemberList {
+    let mut list = ensemble.members();
+    let unlisted = views.iter().filter(|view| !view.in_inventory).filter_map(|view| live?.get(view.node.sid));
+    list.members.extend(unlisted.filter(|member| !member.votes()).cloned());
+    list.members.sort_by_key(|member| member.sid);
+    list
+}
+
 /// The TLS state of peer and client connections, from the running servers' zoo.cfg. `None` if both are off.
 fn tls_states(views: &[NodeView]) -> Option<TlsStates> {
     let running = || views.iter().filter(|view| view.is_running());
@@ -255,7 +266,12 @@ fn fill_state(row: &mut Row, facts: &NodeFacts) {
 }
 
 /// A node's problems other than its serving state.
-fn problems(ensemble: &Ensemble, view: &NodeView, live: Option<&MemberList>) -> Vec<Finding> {
+fn problems(
+    ensemble: &Ensemble,
+    expected: &MemberList,
+    view: &NodeView,
+    live: Option<&MemberList>,
+) -> Vec<Finding> {
     let Ok(facts) = &view.facts else { return Vec::new() };
     let mut out = Vec::from_iter(databases::remark(view));
     out.extend(databases::replaced(view));
@@ -296,7 +312,7 @@ fn problems(ensemble: &Ensemble, view: &NodeView, live: Option<&MemberList>) -> 
             "",
         ));
     }
-    out.extend(deviations(ensemble, view, facts, live));
+    out.extend(deviations(expected, view, facts, live));
     if facts.process.is_none()
         && let Some(taken) = facts.taken_ports.first()
     {
@@ -398,7 +414,7 @@ fn row(view: &NodeView) -> Row {
 
 /// Remarks on where a server differs from the inventory. `zkctl deploy` corrects these.
 fn deviations(
-    ensemble: &Ensemble,
+    expected: &MemberList,
     view: &NodeView,
     facts: &NodeFacts,
     live: Option<&MemberList>,
@@ -440,7 +456,7 @@ fn deviations(
             format!("it is {is}, the inventory says {role}"),
             advice!("`{}` applies the inventory", zkctl!("deploy")),
         ));
-    } else if view.members().is_some_and(|list| !list.is_same_but_for_clients(&ensemble.members())) {
+    } else if view.members().is_some_and(|list| !list.is_same_but_for_clients(expected)) {
         out.push(Finding::warning(
             "its member list differs from the inventory's",
             advice!("`{}` changes it", zkctl!("deploy")),
@@ -461,7 +477,10 @@ fn unlisted_remark(view: &NodeView, live: Option<&MemberList>) -> Finding {
     let own = view.members();
     let is_member = live.or(own.as_ref()).is_some_and(|list| list.get(view.node.sid).is_some());
     match (is_member, view.is_running()) {
-        (true, _) => Finding::warning("it is a member of the ensemble, but not in the inventory", ""),
+        (true, _) => Finding::warning(
+            "it is a member of the ensemble, but not in the inventory, so a deploy would remove it",
+            "",
+        ),
         (false, true) if !matches!(view.service(), Service::As(_)) => Finding::warning(
             "its server still runs, but it has left the ensemble and is not in the inventory",
             advice!("`{}` stops it permanently", zkctl!("deploy")),

@@ -32,7 +32,9 @@ fn with_tls_the_old_servers_of_a_move_keep_their_clients() {
 
     world.write("inventories/new.yaml", &inventory(new));
     let said = world.zkctl(&format!("{MOVE} --keep-old")).expect(0).both();
-    assert!(!said.contains("no quorum") && !said.contains("on the old nodes"), "{said}");
+    for wrong in ["no quorum", "on the old nodes", "`zkctl deploy` changes it"] {
+        assert!(!said.contains(wrong), "{said}");
+    }
     // With nothing to do, the exit code is that of `status`: degraded until the move is complete.
     world
         .zkctl(&format!("{MOVE} --keep-old"))
@@ -50,10 +52,13 @@ fn with_tls_the_old_servers_of_a_move_keep_their_clients() {
     });
     writer.end();
 
-    world.zkctl(MOVE).expect(0).says("healthy: 1 of 1 voters serve");
+    world.cut("zk2", true);
+    world.zkctl(MOVE).expect(1).says("run the command again with --gone 2");
+    world.zkctl(&format!("{MOVE} --gone 2")).expect(0);
+    world.zkctl("status").expect(0).says("healthy: 1 of 1 voters serve");
     let members = world.zkctl("get /zookeeper/config").expect(0).both();
     assert_eq!(members.matches("server.").count(), 1, "{members}");
-    assert!(old.iter().all(|(name, ..)| !world.listens(name, 2181)));
+    assert!(!world.listens("zk1", 2181));
 }
 
 #[test]
