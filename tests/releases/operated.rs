@@ -1,7 +1,7 @@
 //! This build operates ensembles whose servers and agents are an earlier release.
 //!
 //! `make soak-releases` runs the ignored tests for each release, whose binary `ZKCTL_BEFORE` names, and
-//! `make soak-releases-COMMIT` for one release. The other tests have stand-ins.
+//! `make soak-releases-COMMIT` for one release. The last two tests have stand-ins.
 
 use std::fs;
 use std::net::TcpStream;
@@ -300,6 +300,7 @@ fn an_earlier_agent_is_asked_and_replaced_only_where_it_cannot_answer() {
 }
 
 #[test]
+#[ignore = "rotates a CA: make soak-releases"]
 fn a_rollback_that_would_let_refused_clients_in_is_refused() {
     let project = Project::new("downgrade");
     let text = fs::read_to_string(project.path.join(INVENTORY)).unwrap();
