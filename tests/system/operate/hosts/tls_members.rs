@@ -69,7 +69,7 @@ fn with_tls_a_deploy_brings_back_a_server_that_a_client_has_removed() {
     world.zkctl("deploy --yes").expect(0);
     world.zkctl("lead zk1").expect(0);
     world.zkctl(&format!("shell --server {}:2181 reconfig -remove 3", HOSTS[0].1)).expect(0);
-    world.zkctl("lead zk2");
+    world.zkctl("lead zk2").expect(0);
     until("the new leader refuses zk3", || !world.word("zk3", "srvr").contains("Mode: "));
     world.zkctl("deploy --yes").expect(0).says("healthy: 3 of 3 voters serve");
 }
