@@ -89,6 +89,7 @@ const COMMANDS: &[(&str, &str, Fails)] = &[
     ("audit", "restart", Never),
     ("upgrade --yes", "healthy", Never),
     ("status", "{own}", Never),
+    ("upgrade --dry-run --binary {binary}", "zk3", Never),
     ("rollback --yes", "healthy", Never),
     ("status", "{before}", Never),
     // A revocation would refuse the rollback to 0.1.0.
@@ -154,7 +155,7 @@ fn prepare(project: &Project, line: &str) -> String {
     }
     let backup = fs::read_dir(project.path.join("backups")).into_iter().flatten().flatten().next();
     let backup = backup.map(|file| file.path().display().to_string()).unwrap_or_default();
-    line.replace("{ports}", &ports).replace("{backup}", &backup)
+    line.replace("{ports}", &ports).replace("{backup}", &backup).replace("{binary}", &earlier_release())
 }
 
 fn try_web_ui(project: &Project) {
@@ -218,6 +219,11 @@ fn with_tls_every_command_works_or_names_the_release_that_it_needs() {
     run(&project, "logs").expect(0);
     run(&project, "upgrade --yes").expect(0);
     run(&project, "deploy --yes").expect(0).says("TLS between servers: required");
+    for line in ["rollback --yes".to_owned(), format!("upgrade --yes --binary {}", earlier_release())] {
+        run(&project, &line)
+            .expect(8)
+            .says("ignores `sslQuorum`, so the downgrade would change who can connect");
+    }
 }
 
 #[test]
@@ -316,6 +322,8 @@ fn a_rollback_that_would_let_refused_clients_in_is_refused() {
     let flags = node.join("run/script-settings.json");
     fs::write(&flags, r#"[["zookeeper.ssl.server.trustStore.location", "/clients.pem"]]"#).unwrap();
     run(&project, "rollback --yes").expect(8).says("first remove -Dzookeeper.ssl.server.trustStore.location");
+    fs::write(&flags, "[[").unwrap();
+    run(&project, "rollback --yes").expect(8).says("script-settings.json: the file is corrupt");
     fs::remove_file(flags).unwrap();
 
     project.expect("tls revoke app --yes", 0);

@@ -11,7 +11,6 @@ pub(crate) mod databases;
 pub(crate) mod destroy;
 mod differences;
 pub(crate) mod divergence;
-pub(crate) mod downgrade;
 pub mod fitness;
 pub mod goal;
 mod identity;

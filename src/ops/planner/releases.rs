@@ -25,7 +25,7 @@ const NOT_IN_FIRST: &[&str] = &[
 /// The four-letter words that the first release answers.
 const WORDS_OF_FIRST: &[&str] = &["conf", "envi", "isro", "mntr", "ruok", "srvr", "stat"];
 /// Beginnings of the settings that earlier versions ignore, with the version that brought them.
-pub(super) const SINCE: &[(&str, &str)] = &[
+pub(crate) const SINCE: &[(&str, &str)] = &[
     ("multiRead.", "0.4.0"),
     ("ssl.quorum.client.keyStore.", "0.4.0"),
     ("ssl.quorum.server.trustStore.", "0.4.0"),
@@ -39,6 +39,10 @@ pub(super) const SINCE: &[(&str, &str)] = &[
     ("zkctl.ssl.", "0.2.0"),
     ("zkctl.treeLimitMb", "0.3.0"),
 ];
+
+pub(crate) fn is_missing_in_first(key: &str) -> bool {
+    NOT_IN_FIRST.iter().any(|start| key.starts_with(start))
+}
 
 /// Why a node cannot do what came with `version`, if its server is an earlier zkctl.
 pub(crate) fn too_old(view: &NodeView, version: &str) -> Option<String> {
@@ -71,7 +75,7 @@ pub(crate) fn unknown_settings(view: &NodeView) -> Option<Finding> {
     let deployed = Properties::parse("zoo.cfg", facts.zoo_cfg.as_deref()?).ok()?.entries;
     let needs = |key: &str| {
         let since = SINCE.iter().find(|(start, version)| key.starts_with(start) && is_before(facts, version));
-        let in_first = || NOT_IN_FIRST.iter().any(|start| key.starts_with(start)) && is_first(facts);
+        let in_first = || is_missing_in_first(key) && is_first(facts);
         since.map(|(_, version)| *version).or_else(|| in_first().then_some(AFTER_FIRST))
     };
     let (key, version) = crate::planner::render::settings(&view.node)

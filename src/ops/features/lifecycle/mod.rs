@@ -2,4 +2,5 @@
 
 pub(crate) mod control;
 pub(crate) mod destroy;
+mod downgrade;
 pub(crate) mod upgrade;

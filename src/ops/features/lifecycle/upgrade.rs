@@ -5,18 +5,17 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::control::are_up;
+use super::downgrade;
 use crate::base::advice::{advice, zkctl};
-use crate::base::clock::unix_seconds;
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::{Finding, Verdict};
 use crate::engine::Installation;
 use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::facts::NodeView;
-use crate::hosts::transport::{Program, binaries};
+use crate::hosts::transport::{Fleet, Program, binaries};
 use crate::inventory::{Engine, Ensemble, Node};
 use crate::planner::Plan;
 use crate::planner::control::{Control, Verb, control as plan_for};
-use crate::planner::downgrade;
 use crate::runner::event::{Event, Question};
 use crate::runner::executor::Executor;
 use crate::runner::job::{Context, Job, Outcome, archive, chosen, program};
@@ -202,12 +201,13 @@ async fn change(
         }
         let wanted =
             Control { nodes: nodes.clone(), releases, ..Control::new(&job.ensemble, Verb::Upgrade, &[]) };
-        Ok(Upgrade { wanted, programs, before: BTreeMap::new() })
+        Ok(Upgrade { fleet: Arc::clone(&job.fleet), wanted, programs, before: BTreeMap::new() })
     };
     runner::run(&job, "upgrade", dry_run, goal).await
 }
 
 struct Upgrade {
+    fleet: Arc<Fleet>,
     wanted: Control,
     programs: Programs,
     /// Each node's release when the first step began.
@@ -237,7 +237,11 @@ impl Operation for Upgrade {
         let mut verdict = Verdict::refusing(exit::PREFLIGHT, unfit);
         for view in views {
             if let Some(release) = self.wanted.releases.get(&view.node.name) {
-                verdict.append(downgrade::verdict(view, release, unix_seconds()));
+                let ensemble = &self.wanted.ensemble;
+                let named = self.programs.program.as_ref();
+                let program =
+                    named.map(|named| &**binaries::server_for(ensemble, named, &view.host).unwrap_or(named));
+                verdict.append(downgrade::check(&self.fleet, ensemble, view, release, program).await);
             }
         }
         verdict

@@ -26,8 +26,6 @@ pub(crate) struct ExtraFacts {
     pub(crate) truncated: Vec<String>,
     pub(crate) full_tree: Option<FullTree>,
     pub(crate) vitals: Vitals,
-    /// The names of the `-D` flags that the server keeps from the last `zkServer.sh start`.
-    pub(crate) script_settings: Vec<String>,
     /// The operator's side adds this fact.
     pub(crate) old_unit: Option<OldUnit>,
     /// The operator's side adds this fact too. `None` if it is unknown.

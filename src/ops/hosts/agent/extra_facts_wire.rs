@@ -23,8 +23,6 @@ struct Record {
     storage: Option<Storage>,
     #[serde(skip_serializing_if = "Option::is_none")]
     vitals: Option<Vitals>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    script_settings: Vec<String>,
 }
 
 impl ExtraFacts {
@@ -38,7 +36,6 @@ impl ExtraFacts {
             is_unlimited: self.full_tree.is_some_and(|tree| !tree.is_enforced),
             old_unit: self.old_unit,
             storage: self.storage,
-            script_settings: self.script_settings,
             vitals: Some(self.vitals).filter(|vitals| *vitals != Vitals::default()),
         };
         // Serializing strings, numbers and lists cannot fail.
@@ -48,17 +45,10 @@ impl ExtraFacts {
     /// Decodes and removes the entry. Fails with the reason why the facts are unknown.
     pub(crate) fn take_from(facts: &mut NodeFacts) -> Result<ExtraFacts, String> {
         let Some(json) = facts.apache_files.remove(ENTRY) else { return Ok(ExtraFacts::default()) };
-        let Record { truncated, full_tree, is_unlimited, old_unit, storage, vitals, script_settings } =
+        let Record { truncated, full_tree, is_unlimited, old_unit, storage, vitals } =
             serde_json::from_str(&json).map_err(|error| format!("the facts are corrupt: {error}"))?;
         let full_tree = full_tree.map(|[bytes, limit]| FullTree { bytes, limit, is_enforced: !is_unlimited });
-        Ok(ExtraFacts {
-            truncated,
-            full_tree,
-            old_unit,
-            storage,
-            script_settings,
-            vitals: vitals.unwrap_or_default(),
-        })
+        Ok(ExtraFacts { truncated, full_tree, old_unit, storage, vitals: vitals.unwrap_or_default() })
     }
 }
 

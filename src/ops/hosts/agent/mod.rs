@@ -25,7 +25,7 @@ pub mod protocol;
 mod ps;
 mod reconfig;
 mod relay;
-mod saved_flags;
+pub(crate) mod saved_flags;
 mod selinux;
 mod server_login;
 pub(crate) mod server_release;

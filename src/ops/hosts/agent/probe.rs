@@ -14,7 +14,7 @@ use super::protocol::{
     Answer, HostFacts, NO_ANSWER, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, SCHEMA,
 };
 use super::state::{self, State, sha256};
-use super::{Mode, apache, java, process, read_config, saved_flags, units, vitals};
+use super::{Mode, apache, java, process, read_config, units, vitals};
 use crate::base::clock::unix_seconds;
 use crate::base::pem::{certificates_in, seconds_left};
 use crate::base::support::names_in;
@@ -80,11 +80,7 @@ async fn node_facts(
         if certificates {
             facts.peer_identity = facts.zoo_cfg.as_deref().and_then(peer_identity);
         }
-        let extra = ExtraFacts {
-            truncated: truncated_copies(&node),
-            script_settings: saved_flags::names(&node),
-            ..ExtraFacts::default()
-        };
+        let extra = ExtraFacts { truncated: truncated_copies(&node), ..ExtraFacts::default() };
         (facts, server, extra, node)
     });
     let (mut facts, server, mut extra, node) = looked.await?;

@@ -31,6 +31,11 @@ pub(crate) fn precedes(release: &str, version: &str) -> bool {
     numbers(release).is_some_and(|own| Some(own) < numbers(version))
 }
 
+/// Whether `release` may be older than the node's server. The names of the two releases of 0.1.0 do not tell which is older.
+pub(crate) fn is_downgrade(facts: &NodeFacts, release: &str) -> bool {
+    of(facts).is_some_and(|own| precedes(release, own) || own != release && precedes(release, AFTER_FIRST))
+}
+
 /// Whether the server is the first release, which notes no checksum of its settings and deploys no cluster file.
 pub(crate) fn is_first(facts: &NodeFacts) -> bool {
     let process = facts.process.as_ref();

@@ -147,8 +147,10 @@ impl Program {
             let (version, _) = path.ancestors().take(2).find_map(release_archive::version_and_arch)?;
             Some(version.to_owned())
         };
-        let version =
-            version.or_else(|| version_of(program.filter(|_| may_run)?)).or_else(|| in_path(program?));
+        let version = version
+            .or_else(|| version_of(program.filter(|_| may_run)?))
+            .or_else(|| in_path(program?))
+            .or_else(|| embedded_version(&content_of(program?).ok()?));
         let release =
             format!("{}-{}", version.as_deref().unwrap_or(env!("CARGO_PKG_VERSION")), &sha256[..12]);
         Ok(Program {
@@ -160,6 +162,11 @@ impl Program {
             glibc: glibc(&head),
             is_own: program.is_none(),
         })
+    }
+
+    /// The bytes of the binary, also if its file is a release archive.
+    pub(crate) fn content(&self) -> Result<Vec<u8>, ProgramError> {
+        content_of(&self.file).map_err(|error| ProgramError::new(&self.file, error))
     }
 
     /// The version in the release's name.
@@ -227,6 +234,24 @@ fn version_of(program: &Path) -> Option<String> {
     let text = long_version(program)?;
     let version = text.lines().next()?.strip_prefix("zkctl ")?.trim();
     release_archive::is_version(version).then(|| version.to_owned())
+}
+
+fn content_of(path: &Path) -> io::Result<Vec<u8>> {
+    let (mut file, mut content) = (fs::File::open(path)?, Vec::new());
+    if release_archive::is_archive(&file) {
+        release_archive::read(file, |binary| binary.read_to_end(&mut content))?;
+    } else {
+        file.read_to_end(&mut content)?;
+    }
+    Ok(content)
+}
+
+/// The version of a binary that cannot run here, if it is an earlier release. Each contains the version that `srvr` reports.
+fn embedded_version(binary: &[u8]) -> Option<String> {
+    // Strings in a binary have no delimiter, so only known versions can be recognized.
+    let known = [env!("CARGO_PKG_VERSION"), "0.3.0", "0.2.0", "0.1.0"];
+    let is_embedded = |version: &&str| memmem::find(binary, format!("-zkctl.{version}").as_bytes()).is_some();
+    known.into_iter().find(is_embedded).map(str::to_owned)
 }
 
 /// A string that every zkctl binary contains.
@@ -319,6 +344,8 @@ mod tests {
         elf[60..62].fill(0);
         fs::write(&path, &elf).unwrap();
         assert_eq!(Program::of(Some(&path)).unwrap().arch, "aarch64");
+        fs::write(&path, [&elf[..], b"3.9.5-zkctl.0.3.0127.0.0.1"].concat()).unwrap();
+        assert_eq!(Program::of(Some(&path)).unwrap().version(), "0.3.0");
         fs::write(&path, [b"#!/bin/sh\n", MARK].concat()).unwrap();
         assert_eq!(Program::of(Some(&path)).unwrap().arch, std::env::consts::ARCH);
         fs::write(&path, "#!/bin/sh\n").unwrap();

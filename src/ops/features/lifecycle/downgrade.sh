@@ -1,0 +1,8 @@
+# Prints the saved `-D` flags in file `$1`, if it exists, and whether binary `$2` contains the text `$3`.
+if [ -e "$1" ]; then
+  flags=$(tr -d '\n' <"$1") || exit
+  printf '\nzkctl-flags %s\n' "$flags"
+fi
+if LC_ALL=C grep -qsF -- "$3" "$2"; then
+  printf '\nzkctl-mark found\n'
+fi
