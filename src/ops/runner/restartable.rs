@@ -18,7 +18,7 @@ use crate::inventory::{Node, StartMethod};
 use crate::planner::fitness::lacks_java;
 use crate::planner::{Plan, Step, other_id};
 use crate::runner::job::Job;
-use zkctl_proto::config::{Draft, MyId};
+use zkctl_proto::config::{Draft, DynamicFile, MyId, Problem};
 
 pub(crate) const LAUNCHER: &str = include_str!("launcher.sh");
 
@@ -83,17 +83,25 @@ impl Stopped<'_> {
         if facts.unit.is_none() && self.view.under_systemd() && !node.is_foreign() {
             return missing("its systemd unit".into());
         }
-        let draft = Draft::read(&node.paths.zoo_cfg(), zoo_cfg, &[]);
-        let is_checked = node.paths.zoo_cfg.is_none()
-            && node.engine.profile().reads_zkctl_settings
-            && draft.dynamic_config_file().is_none();
-        if is_checked
-            && let Err(refused) = draft.finish(MyId::Unchecked, None)
-            && let Some(error) = refused.errors.first()
-        {
+        let is_checked = node.paths.zoo_cfg.is_none() && node.engine.profile().reads_zkctl_settings;
+        if is_checked && let Some(error) = self.error_in(zoo_cfg) {
             return Some(Finding::error(error.to_string(), redeploy()));
         }
         lacks_java(self.view)
+    }
+
+    /// The first error for which the server would refuse its zoo.cfg.
+    fn error_in(&self, zoo_cfg: &str) -> Option<Problem> {
+        let file = self.view.node.paths.zoo_cfg();
+        let draft = Draft::read(&file, zoo_cfg, &[]);
+        if draft.dynamic_config_file().is_none() {
+            return draft.finish(MyId::Unchecked, None).err()?.errors.into_iter().next();
+        }
+        // The facts lack the dynamic file. The server's members stand in for it, so only errors on lines of zoo.cfg are certain.
+        let members = self.view.members()?.to_dynamic_text();
+        let refused =
+            draft.finish(MyId::Unchecked, Some(DynamicFile { file: "members", text: &members })).err()?;
+        refused.errors.into_iter().find(|error| error.file == file && error.line.is_some())
     }
 
     /// The arguments of `LAUNCHER`. `None` if the plan installs what starts the server.

@@ -6,7 +6,7 @@ use memchr::memmem;
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::clock::unix_seconds;
 use crate::base::failure::exit;
-use crate::base::finding::{Finding, Verdict};
+use crate::base::finding::{Finding, Severity, Verdict};
 use crate::base::support::keyed_lines;
 use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::agent::saved_flags;
@@ -63,7 +63,12 @@ pub(super) async fn check(
         let what = format!("cannot tell which settings release {release} would ignore: {why}");
         vec![Finding::error(what, "correct this, and run the command again")]
     });
-    Verdict::refusing(exit::PREFLIGHT, findings.into_iter().map(|finding| finding.on(&view.node.name)))
+    let findings = findings.into_iter().map(|finding| finding.on(&view.node.name));
+    let (errors, warnings): (Vec<_>, Vec<_>) =
+        findings.partition(|finding| finding.severity == Severity::Error);
+    let mut verdict = Verdict::refusing(exit::PREFLIGHT, errors);
+    verdict.warn(warnings);
+    verdict
 }
 
 fn is_first_release(program: &Program) -> Result<bool, String> {
@@ -163,7 +168,6 @@ impl Downgrade<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::finding::Severity;
     use crate::hosts::agent::server_release::tests::{FIRST, SECOND, running};
 
     const REFUSED: &[Severity] = &[Severity::Error];

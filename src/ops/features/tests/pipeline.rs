@@ -358,6 +358,22 @@ fn every_command_that_changes_an_ensemble_has_a_row() {
     }
 }
 
+#[test]
+fn a_bad_zoo_cfg_refuses_a_restart_also_if_it_names_a_dynamic_file() {
+    use zkctl_proto::config::{names_members, without};
+    let world = World::new("dynamic-restart", "zk1 zk2 zk3");
+    deployed(&world);
+    let restart = Control(Verb::Restart, &["zk1"]);
+    world.hosts.change("zk1", |facts| {
+        let settings = without(facts.zoo_cfg.as_ref().unwrap(), names_members);
+        facts.zoo_cfg = Some(settings + "\ndynamicConfigFile=/zoo.cfg.dynamic\n");
+    });
+    assert_eq!(world.block_on(restart.run_as(&world.context(), true)).unwrap().plan.refusals, []);
+
+    world.hosts.change("zk1", |facts| facts.zoo_cfg.as_mut().unwrap().push_str("maxSessionTimeout=long\n"));
+    world.refuses(&restart, "maxSessionTimeout");
+}
+
 /// `import` finds neither a unit nor a script for a server that was started with `nohup java ...`.
 #[test]
 fn a_server_without_a_known_start_is_stopped_only_after_a_warning() {

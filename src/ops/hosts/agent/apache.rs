@@ -215,7 +215,8 @@ pub(crate) fn static_settings(zoo_cfg: Option<&str>) -> Option<ServerConfig> {
     configuration(zoo_cfg).or_else(|| configuration(Some(&as_standalone(zoo_cfg?))))
 }
 
-fn as_standalone(zoo_cfg: &str) -> String {
+/// A zoo.cfg without its members, which can be parsed without the dynamic file.
+pub(super) fn as_standalone(zoo_cfg: &str) -> String {
     without(zoo_cfg, |key| names_members(key) || key == "standaloneEnabled")
 }
 

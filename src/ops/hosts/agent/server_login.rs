@@ -8,7 +8,7 @@ use crate::inventory::jvm_settings;
 use crate::inventory::kerberos::JAAS;
 use zkctl_client::Sasl;
 use zkctl_gssapi::jaas::{JavaProperties, section_for_clients, server_property};
-use zkctl_proto::config::{Draft, KerberosLogin, MyId, names_members, without};
+use zkctl_proto::config::{Draft, KerberosLogin, MyId};
 
 /// `None` if the server does not run, or does not require Kerberos of all clients.
 ///
@@ -32,9 +32,7 @@ fn of_server(zoo_cfg: &str, words: &str) -> Result<Option<Sasl>, String> {
     if !names(JAAS) || !(names("sessionRequireClientSASLAuth") || names("enforce.auth.enabled")) {
         return Ok(None);
     }
-    let is_dropped =
-        |key: &str| names_members(key) || matches!(key, "standaloneEnabled" | "dynamicConfigFile");
-    let text = without(zoo_cfg, is_dropped) + "\nclientPort=1\n";
+    let text = apache::as_standalone(zoo_cfg) + "\nclientPort=1\n";
     let (config, _) = Draft::read("zoo.cfg", &text, &jvm_settings::of_command(words.split('\0')))
         .finish(MyId::Unchecked, None)
         .map_err(|errors| format!("cannot tell whether the server requires SASL: {errors}"))?;

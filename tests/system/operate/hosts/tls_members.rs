@@ -63,6 +63,20 @@ fn with_tls_the_old_servers_of_a_move_keep_their_clients() {
 
 #[test]
 #[ignore = "takes a minute or more: make soak-slow"]
+fn with_tls_the_last_step_of_a_move_removes_the_kept_observer() {
+    let world = SshHosts::new(&HOSTS[..2]);
+    world.write("inventories/prod.yaml", &inventory(&HOSTS[..1]));
+    world.zkctl("deploy --yes").expect(0);
+    world.write("inventories/new.yaml", &inventory(&HOSTS[1..2]));
+    world.zkctl(&format!("{MOVE} --keep-old")).expect(0);
+    world.zkctl(MOVE).expect(0).says("healthy: 1 of 1 voters serve");
+    let members = world.zkctl("get /zookeeper/config").expect(0).both();
+    assert_eq!(members.matches("server.").count(), 1, "{members}");
+    assert!(!world.listens("zk1", 2181));
+}
+
+#[test]
+#[ignore = "takes a minute or more: make soak-slow"]
 fn with_tls_a_deploy_brings_back_a_server_that_a_client_has_removed() {
     let world = SshHosts::new(&HOSTS);
     world.write("inventories/prod.yaml", &inventory(&HOSTS));
