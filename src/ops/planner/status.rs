@@ -395,6 +395,10 @@ fn hung_leader_hint(nodes: &[Row]) -> Advice {
 
 fn row(view: &NodeView) -> Row {
     let mut row = empty_row(&view.node);
+    // The record of a node that a move has kept still has the role of the old inventory.
+    if !view.in_inventory && view.service() == Service::As(Mode::Observer) {
+        row.role = Role::Observer.to_string();
+    }
     match &view.facts {
         Ok(facts) => fill_state(&mut row, facts),
         Err(gone) => {

@@ -69,6 +69,7 @@ fn with_tls_the_last_step_of_a_move_removes_the_kept_observer() {
     world.zkctl("deploy --yes").expect(0);
     world.write("inventories/new.yaml", &inventory(&HOSTS[1..2]));
     world.zkctl(&format!("{MOVE} --keep-old")).expect(0);
+    world.zkctl("status -o json").expect(10).says(r#""role": "observer""#);
     world.zkctl(MOVE).expect(0).says("healthy: 1 of 1 voters serve");
     let members = world.zkctl("get /zookeeper/config").expect(0).both();
     assert_eq!(members.matches("server.").count(), 1, "{members}");
