@@ -45,6 +45,11 @@ impl Approver for Prompt {
         if confirmed || (self.yes && !question.certain) {
             return Approval::Yes;
         }
+        if let (Some(given), Some(name)) = (&self.confirm, &question.typed) {
+            err(&format!(
+                "warning: --confirm names `{given}`, but this command would change `{name}`; check that it uses the right inventory\n"
+            ));
+        }
         if !Prompt::can_ask(false) {
             return Approval::CannotAsk;
         }

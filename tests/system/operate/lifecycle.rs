@@ -158,6 +158,7 @@ fn the_first_command_brings_up_three_servers_and_the_client_works() {
     project.expect("stop --yes", 0);
     project.expect("status", 11);
     assert!(project.expect("destroy --data --yes", 9).contains("pass --confirm local"));
+    assert!(project.expect("destroy --data --confirm prod", 9).contains("--confirm names `prod`"));
     project.expect("destroy --confirm local", 0);
     assert!(project.path.join(".zkctl/local/zk1/data/version-2").is_dir());
     assert!(!project.path.join(".zkctl/local/zk1/conf").exists());

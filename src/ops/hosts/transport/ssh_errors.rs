@@ -84,7 +84,10 @@ impl FailedLogin<'_> {
             && cause.starts_with("ssh: connect")
             && cause.ends_with("Connection refused")
         {
-            return "connection refused; is sshd running there?".into();
+            return match self.ssh.port {
+                None | Some(22) => "connection refused; is sshd running there?".into(),
+                Some(port) => format!("connection refused; is sshd running there on port {port}?"),
+            };
         }
         format!("ssh says{}: {cause}", self.via_jump_hosts())
     }
