@@ -85,6 +85,27 @@ fn many_mixes_of_loads_fit() {
     }
 }
 
+/// Seed 120283208. The watchers' backlogs grow side by side, and those that stay connected must not pin the memory of the others.
+#[test]
+#[ignore = "writes gigabytes: make soak-slow"]
+fn the_tree_gets_the_memory_of_watchers_that_were_cut_off() {
+    for (watchers, percent) in [(8, 10), (17, 6), (50, 3), (150, 2)] {
+        let limited = Limited::start(1, Limit::Cgroup, 512, &format!("{PATIENT}maxClientCnxns=0\n"));
+        let mut load = Workload::new(&limited.ensemble, 1);
+        let _watchers = load.deaf_watchers(load.leader, watchers);
+        load.fill(percent, 236, (0, 0));
+        for percent in [15, 50, 70, 85, 100] {
+            load.fill(percent, 10, (130_000, 130_000));
+            let beside_tree =
+                status_mb(load.leader, "RssAnon:") - (metric(load.leader, "zk_tree_bytes") >> 20);
+            let left = metric(load.leader, "zk_num_alive_connections");
+            eprintln!(
+                "{watchers} watchers, {percent} %: {beside_tree} MB beside the tree, {left} connections"
+            );
+        }
+    }
+}
+
 #[test]
 fn a_queue_that_fills_the_tree_can_be_listed_and_deleted() {
     let limited = Limited::start(1, Limit::Rlimit, 128, PATIENT);
