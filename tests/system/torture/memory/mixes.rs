@@ -5,11 +5,12 @@
 
 use super::limited::{Limit, Limited, metric, status_mb};
 use super::workload::Workload;
-use harness::client::Client;
+use harness::client::{Client, set_body};
 use harness::run_dir::{freeze, signal};
-use harness::wait::setting;
+use harness::wait::{setting, until};
 use rustix::process::Signal;
 use std::time::Instant;
+use zkctl::wire::opcode::OpCode;
 
 /// Clients that do not read keep their sessions, and a paused follower its link.
 pub(super) const PATIENT: &str =
@@ -89,11 +90,20 @@ fn many_mixes_of_loads_fit() {
 #[test]
 #[ignore = "writes gigabytes: make soak-slow"]
 fn the_tree_gets_the_memory_of_watchers_that_were_cut_off() {
-    for (watchers, percent) in [(8, 10), (17, 6), (50, 3), (150, 2)] {
-        let limited = Limited::start(1, Limit::Cgroup, 512, &format!("{PATIENT}maxClientCnxns=0\n"));
+    for watchers in [8, 17, 50, 150] {
+        let limited =
+            Limited::start(1, Limit::Cgroup, 512, &format!("{PATIENT}maxClientCnxns=0\nforceSync=no\n"));
         let mut load = Workload::new(&limited.ensemble, 1);
         let _watchers = load.deaf_watchers(load.leader, watchers);
-        load.fill(percent, 236, (0, 0));
+        until("all watches are set", || metric(load.leader, "zk_watch_count") == watchers as u64);
+        let (mut writer, path) = (Client::of(load.leader.address()), format!("/m/{}", "n".repeat(4000)));
+        writer.create(&path, b"");
+        // Until the first watcher is cut off.
+        while metric(load.leader, "zk_watch_count") >= watchers as u64 {
+            for _ in 0..100 {
+                assert!(writer.call(OpCode::SetData, set_body(&path, b"")).unwrap().err.is_ok());
+            }
+        }
         for percent in [15, 50, 70, 85, 100] {
             load.fill(percent, 10, (130_000, 130_000));
             let beside_tree =
