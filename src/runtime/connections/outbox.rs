@@ -14,6 +14,8 @@ const PIECE: usize = 256 << 10;
 /// would take up to twice their length, and the allocator reserves 4 MB at a time for each of their sizes.
 const BLOCK: usize = 64 << 10;
 const LONG_BACKLOG: usize = 2 << 20;
+/// mimalloc puts allocations of up to this size into pages that it frees only as a whole.
+const SHARED_ALLOCATION_MAX: usize = 512 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WriteResult {
@@ -109,7 +111,35 @@ impl Outbox {
             }
             _ => self.queue.push_back(Chunk::Bytes { bytes, from: 0, events }),
         }
+        if self.events > SHARED_ALLOCATION_MAX {
+            self.merge_last_chunks();
+        }
         true
+    }
+
+    /// Moves the short chunks at the end of the queue into one allocation, once that is too large to share a page. The backlogs
+    /// of watchers grow side by side, so otherwise one watcher's blocks would pin the memory of all that were cut off.
+    fn merge_last_chunks(&mut self) {
+        let short = || {
+            self.queue.iter().rev().map_while(|chunk| match chunk {
+                Chunk::Bytes { bytes, from: 0, .. } if bytes.len() <= SHARED_ALLOCATION_MAX => {
+                    Some(bytes.len())
+                }
+                _ => None,
+            })
+        };
+        let (count, len) = (short().count(), short().sum::<usize>());
+        if len <= SHARED_ALLOCATION_MAX {
+            return;
+        }
+        let (mut merged, mut all_events) = (Vec::with_capacity(len), 0);
+        for chunk in self.queue.drain(self.queue.len() - count..) {
+            if let Chunk::Bytes { bytes, events, .. } = chunk {
+                merged.extend_from_slice(&bytes);
+                all_events += events;
+            }
+        }
+        self.queue.push_back(Chunk::Bytes { bytes: merged, from: 0, events: all_events });
     }
 
     fn pack(&mut self, mut rest: &[u8], mut events_left: usize) {
@@ -257,6 +287,19 @@ mod tests {
         let capacity =
             |chunk: &Chunk| if let Chunk::Bytes { bytes, .. } = chunk { bytes.capacity() } else { 0 };
         assert!(outbox.queue.iter().map(capacity).sum::<usize>() < outbox.len() + LONG_BACKLOG);
+    }
+
+    #[test]
+    fn a_backlog_of_events_leaves_the_pages_that_it_would_share() {
+        let (mut outbox, mut socket) = (Outbox::default(), Socket { got: Vec::new(), room: usize::MAX });
+        let all = Vec::from_iter((0..5_000_000).map(|at| (at % 251) as u8));
+        assert!(all.chunks(4000).all(|event| outbox.add(event.to_vec(), event.len(), None)));
+        let is_short = |chunk: &&Chunk| matches!(chunk, Chunk::Bytes { bytes, .. } if bytes.len() <= SHARED_ALLOCATION_MAX);
+        assert!(outbox.queue.iter().filter(is_short).count() <= SHARED_ALLOCATION_MAX / BLOCK);
+        assert_eq!(outbox.events(), all.len());
+        outbox.write(&mut socket, None, usize::MAX);
+        assert!(socket.got == all);
+        assert_eq!((outbox.events(), outbox.memory()), (0, 0));
     }
 
     #[test]
