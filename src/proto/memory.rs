@@ -12,6 +12,9 @@ const RESERVED_BYTES: u64 = 128 << 20;
 /// This part of every limit is left for the gaps in the pages of the tree and the allocator.
 const ALLOCATOR_PART: u64 = 12;
 
+/// mimalloc serves a larger allocation than this alone in any build, and can use its memory for any size once it is freed.
+pub const SHARED_ALLOCATION_MAX: usize = 512 << 10;
+
 /// Why a database is not read beside its server. The released signature of that function has only text for its errors.
 pub const CONTAINER_TOO_SMALL: &str = "reading the database takes as much memory as a second server, and this container has too little free \
     memory; give the container twice the memory (in the Helm chart, resources.limits.memory)";

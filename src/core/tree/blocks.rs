@@ -5,9 +5,8 @@
 //! general allocator cannot move what it has handed out, so one remaining value would keep the memory of many deleted ones.
 
 use super::pool::Pool;
+use zkctl_proto::memory::SHARED_ALLOCATION_MAX;
 
-/// mimalloc serves a larger allocation than this alone in any build, and can use its memory for any size once it is freed.
-const SHARED_ALLOCATION_MAX: usize = 512 << 10;
 /// The usual bytes of a segment: the next multiple of mimalloc's unit.
 const SEGMENT: usize = SHARED_ALLOCATION_MAX + (64 << 10);
 /// mimalloc adds a unit to each segment. So a size that has so many segments gets further ones that are so many times as large.

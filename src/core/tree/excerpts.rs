@@ -5,13 +5,12 @@
 //! name can be sent at any time.
 
 use super::arena::{Arena, NIL};
+use super::saved_names::SavedNames;
 use super::{Tree, Znode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use zkctl_proto::jute;
 
-/// Saved names are kept in buffers of this many bytes.
-const SAVED_BUFFER: usize = 8 << 10;
 /// The memory of an entry of `List::slots` or `Excerpts::users`.
 const ENTRY_BYTES: usize = 32;
 
@@ -24,7 +23,7 @@ struct List {
     /// The slots that are not copied yet, as a bitmap without its empty words.
     slots: BTreeMap<u32, u64>,
     /// The encoded entries of znodes that were deleted before they were copied.
-    saved: Vec<Vec<u8>>,
+    saved: SavedNames,
 }
 
 impl List {
@@ -48,13 +47,6 @@ impl List {
             word.remove();
         }
         Some(slot)
-    }
-
-    fn save(&mut self, entry: &[u8]) {
-        match self.saved.last_mut().filter(|last| last.len() + entry.len() <= SAVED_BUFFER) {
-            Some(last) => last.extend_from_slice(entry),
-            None => self.saved.push(entry.to_vec()),
-        }
     }
 }
 
@@ -232,7 +224,7 @@ impl Excerpts {
                 {
                     let mut entry = Vec::new();
                     put_entry(arena, parent, slot, &mut entry);
-                    list.save(&entry);
+                    list.saved.push(&entry);
                     excerpt.own_bytes += entry.len();
                     self.bytes += entry.len();
                     self.enforce_limit();
@@ -291,8 +283,10 @@ impl Tree {
         self.excerpts.close(id);
     }
 
+    /// Closes the largest excerpts until the rest fits.
     pub(crate) fn limit_excerpts(&mut self, bytes_max: usize) {
         self.excerpts.bytes_max = bytes_max;
+        self.excerpts.enforce_limit();
     }
 
     /// The memory of all excerpts.

@@ -22,6 +22,7 @@ mod payloads;
 mod pool;
 mod prefetch;
 mod quota;
+mod saved_names;
 pub mod shared;
 mod sync;
 pub mod watch;

@@ -7,6 +7,7 @@ use crate::tls::Session;
 use std::collections::VecDeque;
 use std::io::{ErrorKind, Write};
 use zkctl_core::server::SharedEvents;
+use zkctl_proto::memory::SHARED_ALLOCATION_MAX;
 
 /// So many bytes are prepared for the socket at a time.
 const PIECE: usize = 256 << 10;
@@ -14,8 +15,6 @@ const PIECE: usize = 256 << 10;
 /// would take up to twice their length, and the allocator reserves 4 MB at a time for each of their sizes.
 const BLOCK: usize = 64 << 10;
 const LONG_BACKLOG: usize = 2 << 20;
-/// mimalloc puts allocations of up to this size into pages that it frees only as a whole.
-const SHARED_ALLOCATION_MAX: usize = 512 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WriteResult {

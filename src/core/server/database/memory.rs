@@ -50,6 +50,9 @@ impl Database {
         self.memory.budget.used.tree = self.tree.memory_bytes();
         self.memory.budget.set_limit(limit);
         self.memory.find_lower_limit();
+        if self.tree.excerpt_bytes() > self.budget().excerpts_max() {
+            self.limit_excerpts();
+        }
     }
 
     pub(crate) fn limit_output(&mut self, bytes: usize) {
@@ -110,7 +113,7 @@ impl Database {
         !self.budget().is_exhausted_by(self.session_bytes(local_sessions))
     }
 
-    /// Must be called before excerpts can grow.
+    /// Must be called before excerpts can grow, and when their room may shrink.
     pub(super) fn limit_excerpts(&mut self) {
         let bytes_max = self.budget().excerpts_max();
         self.tree.change().limit_excerpts(bytes_max);

@@ -113,7 +113,7 @@ fn the_tree_gets_the_memory_of_watchers_that_were_cut_off() {
 #[test]
 #[ignore = "writes gigabytes: make soak-slow"]
 fn the_tree_gets_the_memory_of_lists_that_were_given_up() {
-    for (clients, percent) in [(6, 12), (16, 6), (60, 3)] {
+    for (clients, percent) in [(6, 12), (16, 6), (60, 3), (300, 3)] {
         let limited = Limited::start(1, Limit::Cgroup, 512, &format!("{PATIENT}maxClientCnxns=0\n"));
         let mut load = Workload::new(&limited.ensemble, 1);
         load.fill(percent, 236, (0, 0));
