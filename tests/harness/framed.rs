@@ -48,6 +48,11 @@ impl Framed {
         self.stream.write_all(bytes)
     }
 
+    /// Waits until the server has begun to answer, and reads nothing.
+    pub fn wait_for_bytes(&self) -> io::Result<()> {
+        uninterrupted(|| self.stream.peek(&mut [0])).map(drop)
+    }
+
     /// The next frame's payload.
     pub fn frame(&mut self) -> io::Result<Vec<u8>> {
         let mut buffer = [0; 64 << 10];

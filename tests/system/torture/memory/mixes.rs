@@ -4,14 +4,12 @@
 //! `MEMORY_ROUNDS` and `MEMORY_ZNODES_LEFT` are the other arguments of `mix`.
 
 use super::limited::{Limit, Limited, metric, status_mb};
-use super::workload::{Workload, raw_client};
-use harness::client::{Client, get_body, set_body};
-use harness::memory::client::request;
+use super::workload::Workload;
+use harness::client::Client;
 use harness::run_dir::{freeze, signal};
-use harness::wait::{setting, until};
+use harness::wait::setting;
 use rustix::process::Signal;
 use std::time::Instant;
-use zkctl::wire::opcode::OpCode;
 
 /// Clients that do not read keep their sessions, and a paused follower its link.
 pub(super) const PATIENT: &str =
@@ -84,58 +82,6 @@ fn many_mixes_of_loads_fit() {
         if began.elapsed().as_secs() >= setting("MEMORY_SECONDS", 0) {
             return;
         }
-    }
-}
-
-/// Seed 120283208. The watchers' backlogs grow side by side, and those that stay connected must not pin the memory of the others.
-#[test]
-#[ignore = "writes gigabytes: make soak-slow"]
-fn the_tree_gets_the_memory_of_watchers_that_were_cut_off() {
-    for watchers in [8, 50, 150, 400] {
-        let limited =
-            Limited::start(1, Limit::Cgroup, 512, &format!("{PATIENT}maxClientCnxns=0\nforceSync=no\n"));
-        let mut load = Workload::new(&limited.ensemble, 1);
-        let _watchers = load.deaf_watchers(load.leader, watchers);
-        until("all watches are set", || metric(load.leader, "zk_watch_count") == watchers as u64);
-        let (mut writer, path) = (Client::of(load.leader.address()), format!("/m/{}", "n".repeat(4000)));
-        writer.create(&path, b"");
-        // Until the first watcher is cut off.
-        while metric(load.leader, "zk_watch_count") >= watchers as u64 {
-            for _ in 0..10 {
-                assert!(writer.call(OpCode::SetData, set_body(&path, b"")).unwrap().err.is_ok());
-            }
-        }
-        fill_with_large_values(&mut load);
-    }
-}
-
-/// Likewise for the names of deleted znodes, which the server saves for each unsent list.
-#[test]
-#[ignore = "writes gigabytes: make soak-slow"]
-fn the_tree_gets_the_memory_of_lists_that_were_given_up() {
-    for (clients, percent) in [(6, 12), (16, 6), (60, 3), (300, 3)] {
-        let limited = Limited::start(1, Limit::Cgroup, 512, &format!("{PATIENT}maxClientCnxns=0\n"));
-        let mut load = Workload::new(&limited.ensemble, 1);
-        load.fill(percent, 236, (0, 0));
-        let mut readers = Vec::from_iter((0..clients).map(|_| raw_client(load.leader)));
-        let received = metric(load.leader, "zk_packets_received");
-        for reader in &mut readers {
-            reader.send(&request(2, OpCode::GetChildren, &get_body("/m")).repeat(2)).unwrap();
-        }
-        until("the requests have arrived", || {
-            metric(load.leader, "zk_packets_received") >= received + clients
-        });
-        load.thin_out(8);
-        fill_with_large_values(&mut load);
-    }
-}
-
-fn fill_with_large_values(load: &mut Workload<'_>) {
-    for percent in [15, 50, 70, 85, 100] {
-        load.fill(percent, 10, (130_000, 130_000));
-        let beside_tree = status_mb(load.leader, "RssAnon:") - (metric(load.leader, "zk_tree_bytes") >> 20);
-        let connections = metric(load.leader, "zk_num_alive_connections");
-        eprintln!("at {percent} %: {beside_tree} MB beside the tree, {connections} connections");
     }
 }
 

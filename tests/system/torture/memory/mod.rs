@@ -4,4 +4,5 @@ mod containers;
 mod limited;
 mod mixes;
 mod other_users;
+mod stalled_clients;
 mod workload;

@@ -158,6 +158,22 @@ impl Workload<'_> {
         }
     }
 
+    /// Clients that divide the znodes among them, ask for the values, and never read. The server may close them.
+    pub(super) fn stalled_readers(&self, clients: usize, as_multi: bool) -> Vec<Framed> {
+        let mut readers = Vec::from_iter((0..clients).map(|_| raw_client(self.leader)));
+        for (number, reader) in readers.iter_mut().enumerate() {
+            let own = self.znodes.iter().skip(number).step_by(clients);
+            let reads = Vec::from_iter(own.map(|it| (OpCode::GetData, get_body(&it.path()))));
+            let bytes = if as_multi {
+                request(2, OpCode::MultiRead, &as_one(&reads).1)
+            } else {
+                reads.iter().cycle().take(1000).flat_map(|(op, body)| request(2, *op, body)).collect()
+            };
+            reader.send(&bytes).and_then(|()| reader.wait_for_bytes()).unwrap();
+        }
+        readers
+    }
+
     /// Clients that set watches, ask for the list, and never read. The server may close them.
     pub(super) fn deaf_watchers(&mut self, server: &Server, clients: usize) -> Vec<Framed> {
         let mut bytes = request(2, OpCode::AddWatch, &[0, 0, 0, 2, b'/', b'm', 0, 0, 0, 1]);
