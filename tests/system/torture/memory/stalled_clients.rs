@@ -56,7 +56,7 @@ fn the_tree_gets_the_memory_of_lists_that_were_given_up() {
 #[ignore = "writes gigabytes: make soak-memory"]
 fn the_tree_gets_the_memory_of_values_that_were_not_read() {
     for (clients, len, as_multi) in
-        [(60, 20_000, false), (400, 200_000, false), (4, 20_000, true), (8, 200_000, true)]
+        [(10, 20_000, true), (30, 3000, true), (8, 200_000, true), (60, 20_000, false), (400, 200_000, false)]
     {
         eprintln!("{clients} clients, values of {len} bytes");
         let limited = server();
