@@ -5,11 +5,12 @@
 //! name can be sent at any time.
 
 use super::arena::{Arena, NIL};
-use super::saved_names::SavedNames;
+use super::saved::{SavedNames, SavedValues, ValuePlace};
 use super::{Tree, Znode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use zkctl_proto::jute;
+use zkctl_proto::memory::SHARED_ALLOCATION_MAX;
 
 /// The memory of an entry of `List::slots` or `Excerpts::users`.
 const ENTRY_BYTES: usize = 32;
@@ -50,11 +51,18 @@ impl List {
     }
 }
 
+enum OldData {
+    /// All gaps for the znode share it.
+    Shared(Arc<[u8]>),
+    /// In `Excerpt::values`.
+    Own(ValuePlace),
+}
+
 enum Source {
-    /// `saved` is the data as it was, once the znode has changed. All gaps for that znode share it.
+    /// `saved` is the data as it was, once the znode has changed.
     Data {
         copied: usize,
-        saved: Option<Arc<[u8]>>,
+        saved: Option<OldData>,
     },
     List(List),
 }
@@ -105,11 +113,15 @@ impl Gap {
     }
 
     /// Appends to `out` until it has about `enough` bytes. Returns the bytes of saved entries that this has freed.
-    fn copy(&mut self, arena: &Arena, enough: usize, out: &mut Vec<u8>) -> usize {
+    fn copy(&mut self, arena: &Arena, values: &SavedValues, enough: usize, out: &mut Vec<u8>) -> usize {
         let (before, mut freed) = (out.len(), 0);
         match &mut self.source {
             Source::Data { copied, saved } => {
-                let data = saved.as_deref().or_else(|| arena.node(self.slot).data()).unwrap_or_default();
+                let data = match saved {
+                    Some(OldData::Shared(data)) => &data[..],
+                    Some(OldData::Own(place)) => values.get(place),
+                    None => arena.node(self.slot).data().unwrap_or_default(),
+                };
                 out.extend_from_slice(&data[*copied..][..self.len.min(enough - before)]);
                 *copied += out.len() - before;
             }
@@ -144,6 +156,7 @@ struct Excerpt {
     copied: usize,
     /// The next one is the last.
     gaps: Vec<Gap>,
+    values: SavedValues,
     /// The memory that only this excerpt holds, and that of the saved data which it shares.
     own_bytes: usize,
     shared_bytes: usize,
@@ -168,7 +181,7 @@ impl Excerpts {
     fn drop_next_gap(&mut self, id: ExcerptId, excerpt: &mut Excerpt) {
         let Some(gap) = excerpt.gaps.pop() else { return };
         self.users.remove(&(gap.slot, id, excerpt.gaps.len()));
-        if let Source::Data { saved: Some(data), .. } = gap.source {
+        if let Source::Data { saved: Some(OldData::Shared(data)), .. } = gap.source {
             excerpt.shared_bytes -= data.len();
             self.bytes -= if Arc::strong_count(&data) == 1 { data.len() } else { 0 };
         }
@@ -197,13 +210,23 @@ impl Excerpts {
             return;
         }
         let mut copy = None;
-        for (id, at) in self.users_of(slot) {
+        let users = self.users_of(slot);
+        for &(id, at) in &users {
             if let Some(excerpt) = self.open.get_mut(&id)
                 && let Source::Data { saved: saved @ None, .. } = &mut excerpt.gaps[at].source
             {
                 let data = arena.node(slot).data().unwrap_or_default();
-                *saved = Some(Arc::clone(copy.get_or_insert_with(|| Arc::from(data))));
-                excerpt.shared_bytes += data.len();
+                let has_saved_much = excerpt.shared_bytes > SHARED_ALLOCATION_MAX;
+                if has_saved_much && users.len() == 1 && data.len() <= SHARED_ALLOCATION_MAX {
+                    let before = excerpt.values.memory_bytes();
+                    *saved = Some(OldData::Own(excerpt.values.push(data)));
+                    let grown = excerpt.values.memory_bytes() - before;
+                    excerpt.own_bytes += grown;
+                    self.bytes += grown;
+                } else {
+                    *saved = Some(OldData::Shared(Arc::clone(copy.get_or_insert_with(|| Arc::from(data)))));
+                    excerpt.shared_bytes += data.len();
+                }
                 self.users.remove(&(slot, id, at));
             }
         }
@@ -242,7 +265,10 @@ impl Tree {
         all.users.extend(gaps.iter().enumerate().map(|(at, gap)| (gap.slot, id, at)));
         let own_bytes = bytes.len() + gaps.iter().map(Gap::memory_at_start).sum::<usize>();
         all.bytes += own_bytes;
-        all.open.insert(id, Excerpt { bytes, copied: 0, gaps, own_bytes, shared_bytes: 0 });
+        all.open.insert(
+            id,
+            Excerpt { bytes, copied: 0, gaps, values: SavedValues::default(), own_bytes, shared_bytes: 0 },
+        );
         all.enforce_limit();
     }
 
@@ -256,7 +282,7 @@ impl Tree {
         while out.len() < enough && !is_complete(&excerpt) {
             match excerpt.gaps.last_mut() {
                 Some(gap) if gap.at == excerpt.copied => {
-                    let freed = gap.copy(&self.arena, enough, out);
+                    let freed = gap.copy(&self.arena, &excerpt.values, enough, out);
                     excerpt.own_bytes -= freed;
                     all.bytes -= freed;
                     if gap.len == 0 {

@@ -22,7 +22,7 @@ mod payloads;
 mod pool;
 mod prefetch;
 mod quota;
-mod saved_names;
+mod saved;
 pub mod shared;
 mod sync;
 pub mod watch;

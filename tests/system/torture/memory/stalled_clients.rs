@@ -68,6 +68,19 @@ fn the_tree_gets_the_memory_of_values_that_were_not_read() {
     }
 }
 
+#[test]
+fn a_stalled_reader_gets_the_values_that_were_deleted_meanwhile() {
+    let limited = Limited::start(1, Limit::Cgroup, 256, PATIENT);
+    let mut load = Workload::new(&limited.ensemble, 1);
+    load.fill(20, 10, (0, 100_000));
+    let expected = load.stalled_readers(1, true)[0].frame().unwrap();
+    assert!(expected.len() > 20 << 20);
+    let mut reader = load.stalled_readers(1, true).remove(0);
+    load.thin_out(6);
+    // The headers differ in their zxids.
+    assert!(reader.frame().unwrap()[16..] == expected[16..]);
+}
+
 fn fill_with_large_values(load: &mut Workload<'_>) {
     for percent in [15, 50, 70, 85, 100] {
         load.fill(percent, 10, (130_000, 130_000));

@@ -1,12 +1,15 @@
-//! The names of znodes that were deleted before an excerpt had copied them.
+//! The names and values that were deleted or changed before an excerpt had copied them.
 //!
-//! One delete saves a name for every unsent list, so the buffers of different lists share the allocator's pages. Closing some
-//! of these lists would free no page. Buffers are therefore packed into allocations that are too large to share one.
+//! Txns save for all excerpts in turn, so small allocations of different excerpts would share the allocator's pages, and closing
+//! some excerpts would free no page. These types use allocations that are too large to share a page.
 
+use std::ops::Range;
 use zkctl_proto::memory::SHARED_ALLOCATION_MAX;
 
 /// The bytes of a buffer, unless it holds a single longer entry.
 const BUFFER: usize = 8 << 10;
+/// The bytes of an allocation for values.
+const SEGMENT: usize = 2 * SHARED_ALLOCATION_MAX;
 
 /// A stack of buffers, each with whole entries.
 #[derive(Default)]
@@ -46,6 +49,39 @@ impl SavedNames {
             }
         }
         self.buffers.pop()
+    }
+}
+
+/// Values that only one excerpt needs. They are freed together.
+#[derive(Default)]
+pub(super) struct SavedValues {
+    segments: Vec<Vec<u8>>,
+}
+
+/// Where `SavedValues` has a value.
+pub(super) struct ValuePlace {
+    segment: u32,
+    bytes: Range<u32>,
+}
+
+impl SavedValues {
+    /// `value` has at most `SHARED_ALLOCATION_MAX` bytes.
+    pub(super) fn push(&mut self, value: &[u8]) -> ValuePlace {
+        if self.segments.last().is_none_or(|last| last.len() + value.len() > SEGMENT) {
+            self.segments.push(Vec::with_capacity(SEGMENT));
+        }
+        let segment = self.segments.len() - 1;
+        let start = self.segments[segment].len() as u32;
+        self.segments[segment].extend_from_slice(value);
+        ValuePlace { segment: segment as u32, bytes: start..start + value.len() as u32 }
+    }
+
+    pub(super) fn get(&self, place: &ValuePlace) -> &[u8] {
+        &self.segments[place.segment as usize][place.bytes.start as usize..place.bytes.end as usize]
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.segments.len() * SEGMENT
     }
 }
 
