@@ -20,6 +20,7 @@ use zkctl_proto::config::{DigestAlgorithm, Logins};
 use zkctl_proto::limits;
 use zkctl_proto::wire::acl::{AclBuf, AclEntry, AclList, perms};
 use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::wire::malformed_text::decode_as_java;
 use zkctl_proto::wire::quorum::AuthInfo;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,7 +86,7 @@ impl AuthRules {
         match scheme {
             "ip" => add(identities, "ip", ip::text(peer)),
             "digest" if self.digest => {
-                let id = digest::id(self.logins.digest_algorithm, &String::from_utf8_lossy(auth));
+                let id = digest::id(self.logins.digest_algorithm, &decode_as_java(auth));
                 if self.super_digest.as_ref() == Some(&id) {
                     add(identities, "super", String::new());
                 }
@@ -299,6 +300,14 @@ mod tests {
             buf.push(AclEntry { perms, scheme: scheme.as_bytes(), id: id.as_bytes() });
         }
         buf
+    }
+
+    /// Seed 542336542 of the comparison with Apache ZooKeeper.
+    #[test]
+    fn a_binary_password_is_decoded_as_java_does() {
+        let mut ids = Vec::new();
+        AuthRules::default().add_auth(&mut ids, PEER, "digest", b"u:\xed\xa0\x80-\xed\xa0").unwrap();
+        assert_eq!(ids[0].id, digest_id("u:\u{fffd}-\u{fffd}"));
     }
 
     #[test]

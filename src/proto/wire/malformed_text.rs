@@ -102,7 +102,7 @@ impl Repair<'_> {
 }
 
 /// Like `String::from_utf8_lossy`, except that an encoded surrogate is one malformed sequence.
-fn decode_as_java(mut bytes: &[u8]) -> String {
+pub fn decode_as_java(mut bytes: &[u8]) -> String {
     let mut text = String::new();
     while let Some(chunk) = bytes.utf8_chunks().next() {
         text.push_str(chunk.valid());
