@@ -186,6 +186,12 @@ impl Recorder {
             self.history.arrived(self.id, Arrival::Event { kind, path, zxid: header.zxid });
             return Ok(());
         }
+        // While its disk stalls, a server also sends ping responses that no ping has asked for.
+        let is_ping_due =
+            self.doing.front().is_some_and(|place| matches!(self.history.records[*place].op, Op::Ping));
+        if header.xid == xid::PING && !is_ping_due {
+            return Ok(());
+        }
         let place = self.doing.pop_front().expect("ClientFifo: a reply to a request");
         let record = &self.history.records[place];
         let due = codec::answered_xid(&record.op, record.xid);
