@@ -55,7 +55,8 @@ impl Lan {
     #[track_caller]
     pub(crate) fn begin(servers: usize) -> Lan {
         static COUNT: AtomicU32 = AtomicU32::new(0);
-        sweep();
+        static SWEEP: std::sync::Once = std::sync::Once::new();
+        SWEEP.call_once(sweep);
         let nth = COUNT.fetch_add(1, Ordering::Relaxed);
         let lan = Lan { name: format!("{PREFIX}{}-{nth}", std::process::id()), places: servers + 1 };
         let hub = lan.host(0);
