@@ -11,7 +11,9 @@ use super::protocol::{Answer, NO_ANSWER, NodeSpec};
 use super::relay::Relay;
 use super::state::{self, State};
 use super::{apache, read_config};
-use zkctl_client::{Client, ClientError, Options, ServerList, Tls, WordError, four_letter_word};
+use zkctl_client::{
+    Client, ClientError, Options, ServerList, Tls, WordError, connect_with_cause, four_letter_word,
+};
 use zkctl_proto::config::{ServerConfig, TlsSettings, TlsUse, escaped};
 use zkctl_proto::text::Kind;
 use zkctl_proto::wire::errcode::ErrorCode;
@@ -129,6 +131,19 @@ impl ClientPort {
         let took = begun.elapsed().as_millis() as u64;
         let _ = tokio::time::timeout(within, client.close()).await;
         Ok(took)
+    }
+
+    /// Whether the server closes the connection instead of opening a session.
+    pub(super) async fn refuses_sessions(&self, within: Duration) -> bool {
+        let Ok(options) = self.options() else { return false };
+        let options = Options { open: within, connect: within, retry: within, ..options };
+        match connect_with_cause(self.servers().servers, options, None).await {
+            Ok(client) => {
+                let _ = tokio::time::timeout(within, client.close()).await;
+                false
+            }
+            Err(failure) => failure.refuses_sessions,
+        }
     }
 }
 

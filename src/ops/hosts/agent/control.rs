@@ -318,21 +318,24 @@ pub(super) async fn wait(wanted: &AwaitRequest) -> Result<Awaited, String> {
 /// The reason of a wait that has ended early.
 pub(crate) const FULL_DISKS: &str = "too many voters' disks are full; make room on them";
 pub(crate) const FULL_DISK: &str = "its disk is full; it joins by itself when there is room";
+pub(crate) const NO_SESSIONS: &str =
+    "it refuses every new session; run `zkctl status` to see whether disks or memory are full";
 /// Time for a voter with room to join or to lead, while a server refuses writes.
 const FULL_DISKS_WAIT: Duration = Duration::from_secs(10);
+/// Time for the server to answer one question during a wait.
+const PROBE: Duration = Duration::from_millis(500);
 
 /// Waits until the server serves and, if it takes clients, a session opens on it.
 async fn wait_for_server(wanted: &AwaitRequest) -> Result<Awaited, String> {
     let node = &wanted.node;
     let begun = Instant::now();
     let limit = Duration::from_millis(wanted.timeout_ms);
-    let short = Duration::from_millis(500);
-    let mut full_since = None;
+    let mut blocked_since = None;
     loop {
         let state = state::running(node);
         let zoo_cfg = read_config(node.zoo_cfg()).ok();
         let server = ClientPort::of(node, state.as_ref(), zoo_cfg.as_deref());
-        let answer = server.ask(short).await;
+        let answer = server.ask(PROBE).await;
         let reason = match &answer {
             Answer::Serving(_) if !takes_clients(&answer, zoo_cfg.as_deref()) => {
                 return Ok(Awaited { answer, session_ms: None, reason: None, alive: true });
@@ -351,12 +354,11 @@ async fn wait_for_server(wanted: &AwaitRequest) -> Result<Awaited, String> {
             Answer::None => String::new(),
         };
         let alive = state.is_some();
-        let refuses = matches!(answer, Answer::Serving(_))
-            && server.word("mntr", short).await.is_ok_and(|mntr| mntr.contains("zk_writes_refused\t1"));
-        let stays_out = answer == Answer::NotServing && has_full_disk(node, zoo_cfg.as_deref());
-        full_since = if refuses || stays_out { full_since.or(Some(Instant::now())) } else { None };
-        if full_since.is_some_and(|since| since.elapsed() > FULL_DISKS_WAIT) {
-            let reason = if refuses { FULL_DISKS } else { FULL_DISK };
+        let obstacle = obstacle(node, zoo_cfg.as_deref(), &server, &answer).await;
+        blocked_since = obstacle.and(blocked_since.or(Some(Instant::now())));
+        if let Some(reason) = obstacle
+            && blocked_since.is_some_and(|since| since.elapsed() > FULL_DISKS_WAIT)
+        {
             return Ok(Awaited { answer, session_ms: None, reason: Some(reason.into()), alive });
         }
         if begun.elapsed() > limit || !alive {
@@ -364,6 +366,27 @@ async fn wait_for_server(wanted: &AwaitRequest) -> Result<Awaited, String> {
             return Ok(Awaited { answer, session_ms: None, reason: Some(reason), alive });
         }
         tokio::time::sleep(POLL * 2).await;
+    }
+}
+
+/// Why a server acknowledges no write, if more time is unlikely to help.
+async fn obstacle(
+    node: &NodeSpec,
+    zoo_cfg: Option<&str>,
+    server: &ClientPort,
+    answer: &Answer,
+) -> Option<&'static str> {
+    match answer {
+        Answer::NotServing => has_full_disk(node, zoo_cfg).then_some(FULL_DISK),
+        Answer::Serving(_) if !node.engine.profile().runs_on_jvm => {
+            if server.word("mntr", PROBE).await.is_ok_and(|mntr| mntr.contains("zk_writes_refused\t1")) {
+                return Some(FULL_DISKS);
+            }
+            // Only the leader knows why it refuses writes. Its learners just close the connection.
+            let reason = if has_full_disk(node, zoo_cfg) { FULL_DISKS } else { NO_SESSIONS };
+            server.refuses_sessions(PROBE).await.then_some(reason)
+        }
+        _ => None,
     }
 }
 

@@ -45,7 +45,7 @@ pub(crate) use client_port::ClientPort;
 pub(crate) use client_port::answer_to_srvr;
 pub use client_port::ask;
 pub use config_file::{read_config, read_draft};
-pub(crate) use control::{FULL_DISK, FULL_DISKS};
+pub(crate) use control::{FULL_DISK, FULL_DISKS, NO_SESSIONS};
 pub(crate) use dependants::list_name as dependants_list;
 pub use drop_in::{DropIn, client_address_of, drop_in};
 #[doc(hidden)]

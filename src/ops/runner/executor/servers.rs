@@ -11,7 +11,7 @@ use super::{CONTROL, ELECT, Executor, unexpected};
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::protocol::{Answer, AwaitRequest, Awaited, NodeSpec, Request, Response};
-use crate::hosts::agent::{FULL_DISK, FULL_DISKS};
+use crate::hosts::agent::{FULL_DISK, FULL_DISKS, NO_SESSIONS};
 use crate::hosts::facts::{self, ANSWER, NodeView};
 use crate::hosts::transport::FactsTimeout;
 use crate::inventory::Node;
@@ -160,7 +160,7 @@ impl Executor {
                 Awaited { reason: None, answer: Answer::Serving(srvr), .. } => {
                     Ok(format!("{}; only the other servers serve clients", srvr.mode.text()))
                 }
-                Awaited { reason: Some(reason), .. } if reason == FULL_DISKS => {
+                Awaited { reason: Some(reason), .. } if reason == FULL_DISKS || reason == NO_SESSIONS => {
                     Err(self.failure_on(node, "it refuses writes", reason))
                 }
                 Awaited { reason: Some(reason), .. } if reason == FULL_DISK => {

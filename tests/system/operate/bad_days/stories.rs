@@ -466,6 +466,20 @@ fn restart_with_a_full_disk(day: &mut Day<'_>) {
     assert_says(&day.expect("restart zk3", 1), &["its disk is full"]);
 }
 
+/// Seed 139474277. The command waited a minute for a write through a learner, which does not know why the leader refuses it.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn no_restart_of_a_learner_waits_for_full_disks() {
+    tell(&[|day| {
+        day.expect(&format!("add-observer zk4 --host {}", address(5)), 0);
+        day.expect("lead zk2", 0);
+        day.expect("stop zk3", 0);
+        day.tell(&[Happens(Fill(1, Both))]);
+        assert_says(&day.expect("restart zk4", 1), &["refuses every new session"]);
+        assert_says(&day.expect("restart zk1", 1), &["disks are full; make room"]);
+    }]);
+}
+
 /// Apache's server restarted its election without end, because the others' member list had a later version.
 #[test]
 #[ignore = "restarts servers many times: make soak-bad-days"]
