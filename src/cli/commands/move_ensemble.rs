@@ -2,6 +2,7 @@
 
 use super::prelude::*;
 use crate::cli::invocation::flags::SetAside;
+use zkctl_ops::planner::DatabaseChoices;
 
 /// Move a live ensemble to other machines
 #[derive(Parser)]
@@ -30,15 +31,19 @@ pub(super) struct Move {
     converge: Converge,
     #[command(flatten)]
     set_aside: SetAside,
+    /// With --gone: the node whose database is kept, if the databases of the surviving nodes have diverged
+    #[arg(long, value_name = "NODE", requires = "gone", add = complete::nodes())]
+    survivor: Option<String>,
 }
 
 impl Run for Move {
     fn run(self, cli: Invocation) -> u8 {
         let mut options = self.converge.options();
         options.allowed.keep_old = self.keep_old;
+        let choices = DatabaseChoices { survivor: self.survivor, ..self.set_aside.choices() };
         let cli = cli.on(Some(self.file)).allowing(&self.converge.older);
         cli.change(&self.converge.dry, async |context| {
-            features::move_ensemble_with(context, &options, &self.set_aside.choices(), &self.from).await
+            features::move_ensemble_with(context, &options, &choices, &self.from).await
         })
     }
 }

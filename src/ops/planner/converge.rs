@@ -237,9 +237,10 @@ impl<'a> Draft<'a> {
         self.plan.may_lose_writes = true;
         let (_, voters) = self.seen.change.voters_and_survivors();
         let would_vote = |sid| self.servers(&[sid]) & voters != 0;
-        let mut flags = choices.flags();
-        flags.extend(gone.iter().flat_map(|sid| ["--gone".to_owned(), sid.to_string()]));
-        let chosen = survivors::choose(histories, views, (choices.survivor.as_deref(), &flags), would_vote)?;
+        let flags = gone.iter().flat_map(|sid| ["--gone".to_owned(), sid.to_string()]);
+        let command = recovery.attempt().command().args(flags);
+        let named = choices.survivor.as_deref();
+        let chosen = survivors::choose(&self.goal.ensemble, histories, views, named, &command, would_vote)?;
         // An election among several voters need not hear the one with the newest data.
         let is_as_new = |server: usize| {
             histories.get(&self.seen.registry.sids[server]) == histories.get(&chosen.node.sid)

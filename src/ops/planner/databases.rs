@@ -17,7 +17,7 @@ pub(crate) struct Attempt {
 }
 
 impl Attempt {
-    fn command(&self) -> Advice {
+    pub(super) fn command(&self) -> Advice {
         match self.move_arguments.as_deref() {
             Some([new, _, old, rest @ ..]) => zkctl!("move", new, "--from", old).args(rest).args(&self.flags),
             _ => zkctl!("deploy").args(&self.flags),

@@ -245,12 +245,16 @@ fn all_data_disks_are_lost(day: &mut Day<'_>) {
 }
 
 /// The old leader has logged a write that the others lack, and these have gone on without it.
-fn diverged_survivors(day: &mut Day<'_>) {
+fn let_survivors_diverge(day: &mut Day<'_>) {
     day.expect(&format!("add-observer zk4 --host {}", address(5)), 0);
     day.expect("lead zk1", 0);
     day.expect("stop zk4", 0);
     day.world.log_alone(1, &[2, 3]);
     day.expect("start zk2 zk3 zk4", 0);
+}
+
+fn diverged_survivors(day: &mut Day<'_>) {
+    let_survivors_diverge(day);
     day.happen(Away(&[2, 3]));
     let line = day.give_up_hosts().unwrap();
     assert_says(&day.expect(&line, 5), &["the survivors have diverged", "--survivor NODE"]);
@@ -464,6 +468,48 @@ fn disks_are_lost_in_an_unfinished_move(day: &mut Day<'_>) {
 fn restart_with_a_full_disk(day: &mut Day<'_>) {
     day.happen(Fill(3, Data));
     assert_says(&day.expect("restart zk3", 1), &["its disk is full"]);
+}
+
+/// Seed 139474322. The `move --gone` that the error advised was refused, because the survivor was not in the new inventory.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_move_goes_on_with_the_database_of_an_old_node() {
+    const MOVE: &str = "move inventories/moved.yaml --from inventories/prod.yaml";
+    fn write_new_inventory(day: &Day<'_>) {
+        let text = inventory("prod", &[(6, 3), (7, 4), (8, 5)], PORTS[1]);
+        day.world.hosts.write("main/inventories/moved.yaml", &text);
+    }
+    tell(&[
+        |day| {
+            day.tell(&[Happens(Lose(&[1, 3], Data)), Runs(Main, Verb::Move { keep_old: false })]);
+            day.assert_whole();
+        },
+        |day| {
+            day.tell(&[Happens(Lose(&[1, 2], Log)), Runs(Main, Verb::Move { keep_old: true })]);
+            day.expect(MOVE, 0);
+            day.assert_whole();
+        },
+        |day| {
+            day.tell(&[Interrupts(Verb::Move { keep_old: false }, 2), Happens(Lose(&[2, 3], Both))]);
+            day.tell(&[Runs(Main, Verb::Deploy)]);
+            day.assert_whole();
+        },
+        |day| {
+            write_new_inventory(day);
+            day.happen(Away(&[1, 2]));
+            assert_says(&day.expect(&format!("{MOVE} --gone 1 --gone 2"), 0), &["the database of zk3"]);
+            day.assert_whole();
+        },
+        |day| {
+            write_new_inventory(day);
+            let_survivors_diverge(day);
+            day.happen(Lose(&[2, 3], Both));
+            let line = format!("{MOVE} --gone 2 --gone 3");
+            assert_says(&day.expect(&line, 5), &[&format!("{line} --survivor NODE")]);
+            assert_says(&day.expect(&format!("{line} --survivor zk4"), 0), &["the database of zk4"]);
+            day.assert_whole();
+        },
+    ]);
 }
 
 /// Seed 139474277. The command waited a minute for a write through a learner, which does not know why the leader refuses it.
