@@ -11,8 +11,10 @@ use zkctl_proto::config::Properties;
 const NOT_IN_FIRST: &[&str] = &[
     "admin.serverPort",
     "audit.",
+    "authProvider.",
     "client.portUnification",
     "enforce",
+    "ensembleAuthName",
     "java.security.auth.login.config",
     "metricsProvider.",
     "portUnification",

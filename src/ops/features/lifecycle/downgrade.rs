@@ -193,6 +193,13 @@ mod tests {
             ("0.4.0-a", SECOND, "enforce.auth.enabled=true", SILENT),
             ("0.4.0-a", FIRST, "enforce.auth.enabled=true", REFUSED),
             ("0.4.0-a", FIRST, "enforce.auth.enabled=false", SILENT),
+            ("0.4.0-a", FIRST, "ensembleAuthName=prod", REFUSED),
+            (
+                "0.4.0-a",
+                FIRST,
+                "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
+                REFUSED,
+            ),
             ("0.4.0-a", FIRST, "enforceQuota=true", WARNED),
             (SECOND, FIRST, "sessionRequireClientSASLAuth=true", REFUSED),
             (FIRST, FIRST, "sessionRequireClientSASLAuth=true", SILENT),

@@ -301,6 +301,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_version_of_each_release_is_recognized() {
+        let headings =
+            include_str!("../../../../docs/CHANGELOG.md").lines().filter_map(|line| line.strip_prefix("## "));
+        let versions: Vec<&str> = headings.filter_map(|heading| heading.split(',').next()).collect();
+        assert!(versions.contains(&"0.1.0"));
+        for version in versions.into_iter().filter(|version| version.starts_with(char::is_numeric)) {
+            let binary = format!("3.9.5-zkctl.{version}next string");
+            assert_eq!(embedded_version(binary.as_bytes()).as_deref(), Some(version));
+        }
+    }
+
+    #[test]
     fn two_uploads_to_one_host_do_not_disturb_each_other() {
         use std::process::Stdio;
         const EMPTY: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
