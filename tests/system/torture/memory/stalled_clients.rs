@@ -24,7 +24,10 @@ fn the_tree_gets_the_memory_of_watchers_that_were_cut_off() {
         let (mut writer, path) = (Client::of(load.leader.address()), format!("/m/{}", "n".repeat(4000)));
         writer.create(&path, b"");
         // Until the first watcher is cut off.
+        let mut unsent = 0;
         while metric(load.leader, "zk_watch_count") >= watchers as u64 {
+            unsent += 10 * path.len() * watchers;
+            assert!(unsent < 16 << 30, "no watcher was cut off");
             for _ in 0..10 {
                 assert!(writer.call(OpCode::SetData, set_body(&path, b"")).unwrap().err.is_ok());
             }
