@@ -237,15 +237,16 @@ impl<'a> Draft<'a> {
         self.plan.may_lose_writes = true;
         let (_, voters) = self.seen.change.voters_and_survivors();
         let would_vote = |sid| self.servers(&[sid]) & voters != 0;
-        let flags = gone.iter().flat_map(|sid| ["--gone".to_owned(), sid.to_string()]);
-        let command = recovery.attempt().command().args(flags);
         let named = choices.survivor.as_deref();
-        let chosen = survivors::choose(&self.goal.ensemble, histories, views, named, &command, would_vote)?;
+        let chosen = survivors::choose(histories, views, named, &recovery.attempt(), gone, would_vote)?;
         // An election among several voters need not hear the one with the newest data.
         let is_as_new = |server: usize| {
             histories.get(&self.seen.registry.sids[server]) == histories.get(&chosen.node.sid)
         };
-        let any_may_lead = self.seen.change.gives_up_a_majority() && each(voters).all(is_as_new);
+        // A node outside the inventory keeps its member list, so it cannot vote in a new one.
+        let outsiders = self.seen.set_of(views.iter().filter(|view| !view.in_inventory));
+        let any_may_lead =
+            self.seen.change.gives_up_a_majority() && voters & outsiders == 0 && each(voters).all(is_as_new);
         if !any_may_lead && let Some(survivor) = self.seen.registry.index(chosen.node.sid) {
             let restart = self.predicted.restart_under(survivor);
             self.plan.steps.push(self.seen.make(views, &mut self.predicted, &restart));

@@ -23,6 +23,18 @@ impl Attempt {
             _ => zkctl!("deploy").args(&self.flags),
         }
     }
+
+    /// For a `move`: the deploy that goes on with the database of an old node. The move itself cannot, because it does not rewrite
+    /// the member lists of old nodes.
+    pub(super) fn deploy_of_old_nodes(&self, views: &[NodeView]) -> Option<Advice> {
+        let [_, _, old, ..] = self.move_arguments.as_deref()? else { return None };
+        let may_have_begun = views.iter().any(|view| view.in_inventory && view.is_deployed());
+        Some(zkctl!("deploy", "-i", old).args(may_have_begun.then_some("--allow-older")))
+    }
+}
+
+pub(super) fn gone_flags(gone: impl IntoIterator<Item = Sid>) -> Vec<String> {
+    gone.into_iter().flat_map(|sid| ["--gone".to_owned(), sid.to_string()]).collect()
 }
 
 /// Whether the node's server would refuse to start, because its logs are there without their snapshots.
@@ -82,6 +94,7 @@ pub(crate) fn shortage(
     let what = format!("no leader can be elected, because too few voters have a complete database:{lines}\n");
     let mount = advice!("If disks are not mounted, mount them and run `{}`", zkctl!("restart"));
     let survivors = views.iter().filter(|view| view.has_data() && Lack::of(view).is_none());
+    let are_all_old = survivors.clone().all(|view| !view.in_inventory && view.is_deployed());
     let survivors = survivors.map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(", ");
     if survivors.is_empty() {
         return Some(Finding::error(what, advice!("{}. {}", mount, without_survivors(views, attempt))));
@@ -90,9 +103,13 @@ pub(crate) fn shortage(
         !views.iter().any(|view| view.node.sid == *sid && view.facts.is_ok() && Lack::of(view).is_none())
     };
     let lost = list.voters().map(|voter| voter.sid).filter(is_lost);
-    let deploy = attempt.command().args(lost.flat_map(|sid| ["--gone".to_owned(), sid.to_string()]));
+    let (command, then) = match attempt.deploy_of_old_nodes(views) {
+        Some(deploy) if are_all_old => (deploy, "; then run the move again"),
+        _ => (attempt.command(), ""),
+    };
+    let deploy = command.args(gone_flags(lost));
     let fix = advice!(
-        "{}. If those databases are permanently lost, `{}` continues with the database of {survivors}. \
+        "{}. If those databases are permanently lost, `{}` continues with the database of {survivors}{then}. \
          Writes that existed only in the lost databases are not recovered",
         mount,
         deploy

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::advice::{Advice, advice};
+use super::databases::{Attempt, gone_flags};
+use crate::base::advice::advice;
 use crate::base::finding::Finding;
 use crate::hosts::facts::{Lack, NodeView};
-use crate::inventory::Ensemble;
 use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Zxid;
 
@@ -37,45 +37,46 @@ pub(super) fn describe(histories: &Histories, views: &[NodeView]) -> Vec<String>
     survivors(views).filter_map(line).collect()
 }
 
-/// Whether the ensemble may go on with this node's database: the node is in the inventory, or is an old node of a `move` that has
-/// not left yet.
-fn is_eligible(ensemble: &Ensemble, view: &NodeView) -> bool {
-    let is_leaving = ensemble.leaving.iter().any(|node| node.sid == view.node.sid);
-    view.in_inventory || (is_leaving && view.facts.as_ref().is_ok_and(|facts| !facts.retired))
-}
-
 /// The survivor that the operator has `named`, or else the one whose history contains those of all others. Among equal ones, it is
-/// one that `is_preferred`. `command` is the one that the operator has run.
+/// one that `is_preferred`.
 pub(super) fn choose<'a>(
-    ensemble: &Ensemble,
     histories: &Histories,
     views: &'a [NodeView],
     named: Option<&str>,
-    command: &Advice,
+    attempt: &Attempt,
+    gone: &BTreeSet<Sid>,
     is_preferred: impl Fn(Sid) -> bool,
 ) -> Result<&'a NodeView, Box<Finding>> {
+    let gone = gone_flags(gone.iter().copied());
     let refuse = |cause: String| {
         let lines: String = describe(histories, views).iter().map(|line| format!("\n  {line}")).collect();
+        let deploy = attempt.command().args(&gone).args(["--survivor", "NODE"]);
         let fix = advice!(
             "Choose the database to keep: `{}`. Any writes that are missing from that database will be lost",
-            command.clone().args(["--survivor", "NODE"])
+            deploy
         );
         Box::new(Finding::error(format!("{cause}:{lines}\n"), fix))
     };
+    let of_old_node = |view: &NodeView| {
+        let deploy = attempt.deploy_of_old_nodes(views).filter(|_| view.is_deployed())?;
+        let deploy = deploy.args(&gone).args(named.into_iter().flat_map(|name| ["--survivor", name]));
+        let what = format!(
+            "the database to keep is on the old node {}, so the old ensemble must recover first",
+            view.node.name
+        );
+        Some(Box::new(Finding::error(what, advice!("run `{}`, and then the move without --gone", deploy))))
+    };
     if let Some(name) = named {
-        let chosen = survivors(views).find(|view| is_eligible(ensemble, view) && view.node.name == name);
-        return chosen
-            .ok_or_else(|| refuse(format!("--survivor {name} is not a surviving node in the inventory")));
+        return match survivors(views).find(|view| view.node.name == name) {
+            Some(chosen) if chosen.in_inventory => Ok(chosen),
+            other => Err(other.and_then(of_old_node).unwrap_or_else(|| {
+                refuse(format!("--survivor {name} is not a surviving node in the inventory"))
+            })),
+        };
     }
     let last = |view: &NodeView| histories.get(&view.node.sid)?.as_ref().ok();
-    let rank = |view: &&NodeView| {
-        (
-            last(view).map(|last| last.zxid),
-            view.in_inventory,
-            is_eligible(ensemble, view),
-            is_preferred(view.node.sid),
-        )
-    };
+    let rank =
+        |view: &&NodeView| (last(view).map(|last| last.zxid), view.in_inventory, is_preferred(view.node.sid));
     let newest =
         survivors(views).max_by_key(rank).ok_or_else(|| refuse("no database has survived".into()))?;
     if survivors(views).count() > 1 && survivors(views).any(|view| last(view).is_none()) {
@@ -84,12 +85,14 @@ pub(super) fn choose<'a>(
     if last(newest).is_some_and(|last| !last.lacks_that_of.is_empty()) {
         return Err(refuse("the survivors have diverged, so no single database contains all writes".into()));
     }
-    if !is_eligible(ensemble, newest) {
+    if !newest.in_inventory {
         let name = &newest.node.name;
-        return Err(refuse(format!(
-            "{name} has the newest data, but its database can be used only if \
+        return Err(of_old_node(newest).unwrap_or_else(|| {
+            refuse(format!(
+                "{name} has the newest data, but its database can be used only if \
              the node is added to the inventory"
-        )));
+            ))
+        }));
     }
     Ok(newest)
 }

@@ -429,7 +429,7 @@ impl<'a> Day<'a> {
         let (dir, file, cluster) = self.open(checkout);
         let verb = line[0].as_str();
         let mut arguments: Vec<&str> = line.iter().map(String::as_str).chain(["--yes"]).collect();
-        if verb != "move" {
+        if verb != "move" && !arguments.contains(&"-i") {
             arguments.extend(["-i", file]);
         }
         if ["destroy", "restore"].contains(&verb) {

@@ -470,46 +470,75 @@ fn restart_with_a_full_disk(day: &mut Day<'_>) {
     assert_says(&day.expect("restart zk3", 1), &["its disk is full"]);
 }
 
+const MOVE: &str = "move inventories/moved.yaml --from inventories/prod.yaml";
+
 /// Seed 139474322. The `move --gone` that the error advised was refused, because the survivor was not in the new inventory.
 #[test]
 #[ignore = "restarts servers many times: make soak-bad-days"]
-fn a_move_goes_on_with_the_database_of_an_old_node() {
-    const MOVE: &str = "move inventories/moved.yaml --from inventories/prod.yaml";
-    fn write_new_inventory(day: &Day<'_>) {
-        let text = inventory("prod", &[(6, 3), (7, 4), (8, 5)], PORTS[1]);
-        day.world.hosts.write("main/inventories/moved.yaml", &text);
-    }
+fn a_survivor_outside_the_inventory_recovers_before_the_move() {
     tell(&[
         |day| {
             day.tell(&[Happens(Lose(&[1, 3], Data)), Runs(Main, Verb::Move { keep_old: false })]);
             day.assert_whole();
-        },
-        |day| {
-            day.tell(&[Happens(Lose(&[1, 2], Log)), Runs(Main, Verb::Move { keep_old: true })]);
             day.expect(MOVE, 0);
             day.assert_whole();
         },
         |day| {
-            day.tell(&[Interrupts(Verb::Move { keep_old: false }, 2), Happens(Lose(&[2, 3], Both))]);
-            day.tell(&[Runs(Main, Verb::Deploy)]);
-            day.assert_whole();
-        },
-        |day| {
-            write_new_inventory(day);
-            day.happen(Away(&[1, 2]));
-            assert_says(&day.expect(&format!("{MOVE} --gone 1 --gone 2"), 0), &["the database of zk3"]);
-            day.assert_whole();
-        },
-        |day| {
-            write_new_inventory(day);
+            let moved = inventory("prod", &[(6, 3), (7, 4), (8, 5)], PORTS[1]);
+            day.world.hosts.write("main/inventories/moved.yaml", &moved);
             let_survivors_diverge(day);
             day.happen(Lose(&[2, 3], Both));
             let line = format!("{MOVE} --gone 2 --gone 3");
             assert_says(&day.expect(&line, 5), &[&format!("{line} --survivor NODE")]);
-            assert_says(&day.expect(&format!("{line} --survivor zk4"), 0), &["the database of zk4"]);
+            let deploy = "deploy -i inventories/prod.yaml --gone 2 --gone 3 --survivor zk4";
+            assert_says(&day.expect(&format!("{line} --survivor zk4"), 5), &[deploy]);
+            day.expect(deploy, 0);
             day.assert_whole();
         },
     ]);
+}
+
+/// The old survivor was restarted as the only voter, but kept its old member list.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_survivor_outside_the_inventory_leaves_the_vote_to_a_new_node() {
+    tell(&[|day| {
+        day.tell(&[Interrupts(Verb::Move { keep_old: false }, 3), Happens(Lose(&[1, 2], Both))]);
+        assert_says(
+            &day.expect(&format!("{MOVE} --gone 1 --gone 2"), 0),
+            &["continues with the database of"],
+        );
+        day.assert_whole();
+    }]);
+}
+
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_survivor_outside_the_inventory_can_be_chosen_in_an_unfinished_move() {
+    tell(&[|day| {
+        day.tell(&[Interrupts(Verb::Move { keep_old: false }, 3), Happens(Lose(&[1, 2], Both))]);
+        let deploy = "deploy -i inventories/prod.yaml --allow-older --gone 1 --gone 2 --survivor zk3";
+        assert_says(&day.expect(&format!("{MOVE} --gone 1 --gone 2 --survivor zk3"), 5), &[deploy]);
+        day.expect(deploy, 0);
+        day.assert_whole();
+        day.expect(MOVE, 0);
+        day.assert_whole();
+    }]);
+}
+
+/// After a reconfig, the list of the survivor that leaves has a later version than that of the recovery.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_survivor_outside_the_inventory_does_not_bring_back_the_lost_voters() {
+    tell(&[|day| {
+        day.expect(&format!("add-observer zk4 --host {}", address(5)), 0);
+        day.happen(Lose(&[2, 3], Both));
+        let text = day.world.hosts.read("main/inventories/prod.yaml").replace(", role: observer", "");
+        let kept: String = text.split_inclusive('\n').filter(|line| !line.contains("name: zk1")).collect();
+        day.world.hosts.write("main/inventories/prod.yaml", &kept);
+        day.expect("deploy --gone 2 --gone 3 --survivor zk4", 0);
+        day.assert_whole();
+    }]);
 }
 
 /// Seed 139474277. The command waited a minute for a write through a learner, which does not know why the leader refuses it.
