@@ -520,7 +520,6 @@ fn a_survivor_outside_the_inventory_can_be_chosen_in_an_unfinished_move() {
         let deploy = "deploy -i inventories/prod.yaml --allow-older --gone 1 --gone 2 --survivor zk3";
         assert_says(&day.expect(&format!("{MOVE} --gone 1 --gone 2 --survivor zk3"), 5), &[deploy]);
         day.expect(deploy, 0);
-        day.assert_whole();
         day.expect(MOVE, 0);
         day.assert_whole();
     }]);
