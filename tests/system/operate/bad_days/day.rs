@@ -277,6 +277,20 @@ impl<'a> Day<'a> {
         Some(words(&line))
     }
 
+    /// Leaves a move unfinished: the new servers have the database, but no vote.
+    pub(super) fn begin_move(&mut self) {
+        let line = self.line_for(Verb::Move { keep_old: false }).unwrap();
+        let arguments: Vec<&str> = line.iter().map(String::as_str).chain(["--yes"]).collect();
+        let ran = execute(self.world.command("main", &arguments), Some("waiting until a write".into()));
+        assert_eq!(ran.code, None, "{}", ran.said);
+        self.await_unlocked();
+        for host in 3..=5 {
+            let server = format!("{}:{}", address(host), PORTS[1]).parse().unwrap();
+            until("a new server serves", || Day::session(&[server]).is_some());
+        }
+        self.write();
+    }
+
     /// The second command of a verb that has two.
     fn sequel_of(&self, verb: Verb) -> Option<&'static str> {
         match verb {
@@ -446,7 +460,8 @@ impl<'a> Day<'a> {
         let with_survivors = self.stored_on(survivors);
 
         let begun = Instant::now();
-        let ran = self.beside_writer(|world| execute(world.command(dir, &arguments), last_step));
+        let last_words = last_step.map(|step| format!("[{step}/"));
+        let ran = self.beside_writer(|world| execute(world.command(dir, &arguments), last_words));
         let took = begun.elapsed();
         self.transcript += &format!(
             "{checkout:?}$ zkctl {}\n{}exit {:?} after {took:.1?}\n",
@@ -649,15 +664,15 @@ struct Forgiving {
     with_survivors: Writes,
 }
 
-/// Runs a command, and kills it when it announces `last_step`.
-fn execute(mut command: std::process::Command, last_step: Option<usize>) -> Ran {
+/// Runs a command, and kills it when it prints `last_words`.
+fn execute(mut command: std::process::Command, last_words: Option<String>) -> Ran {
     let (reader, writer) = std::io::pipe().unwrap();
     let mut child = command.stdout(writer.try_clone().unwrap()).stderr(writer).spawn().unwrap();
     drop(command);
     let mut said = String::new();
     for line in BufReader::new(reader).lines().map_while(Result::ok) {
         said += &format!("{line}\n");
-        if last_step.is_some_and(|step| line.starts_with(&format!("[{step}/"))) {
+        if last_words.as_ref().is_some_and(|words| line.contains(words)) {
             child.kill().unwrap();
             break;
         }

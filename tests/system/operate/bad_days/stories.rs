@@ -503,7 +503,8 @@ fn a_survivor_outside_the_inventory_recovers_before_the_move() {
 #[ignore = "restarts servers many times: make soak-bad-days"]
 fn a_survivor_outside_the_inventory_leaves_the_vote_to_a_new_node() {
     tell(&[|day| {
-        day.tell(&[Interrupts(Verb::Move { keep_old: false }, 3), Happens(Lose(&[1, 2], Both))]);
+        day.begin_move();
+        day.tell(&[Happens(Lose(&[1, 2], Both))]);
         assert_says(
             &day.expect(&format!("{MOVE} --gone 1 --gone 2"), 0),
             &["continues with the database of"],
@@ -516,7 +517,8 @@ fn a_survivor_outside_the_inventory_leaves_the_vote_to_a_new_node() {
 #[ignore = "restarts servers many times: make soak-bad-days"]
 fn a_survivor_outside_the_inventory_can_be_chosen_in_an_unfinished_move() {
     tell(&[|day| {
-        day.tell(&[Interrupts(Verb::Move { keep_old: false }, 3), Happens(Lose(&[1, 2], Both))]);
+        day.begin_move();
+        day.tell(&[Happens(Lose(&[1, 2], Both))]);
         let deploy = "deploy -i inventories/prod.yaml --allow-older --gone 1 --gone 2 --survivor zk3";
         assert_says(&day.expect(&format!("{MOVE} --gone 1 --gone 2 --survivor zk3"), 5), &[deploy]);
         day.expect(deploy, 0);
