@@ -346,7 +346,8 @@ fn an_installed_apache_ensemble_is_exchanged_and_back_across_reboots() {
     );
     world.zkctl("migrate --to apache --yes").expect(0).says("healthy");
     assert!(units(&world).iter().all(|state| state.starts_with("enabled\n")));
-    world.on("zk1", "! ls /var/lib/zookeeper/version-2 | grep zkctl");
+    // The directory belongs to this cluster under either engine.
+    world.on("zk1", "[ \"$(ls /var/lib/zookeeper/version-2 | grep zkctl)\" = zkctl-owner ]");
     world.on("zk1", "[ -L /var/lib/zookeeper/myid ] && grep -q '^# http' /etc/zookeeper/conf/zoo.cfg");
     world.reboot(&["zk3"]);
     until_serving(&world, &ALL);
