@@ -8,6 +8,7 @@ use x509_parser::oid_registry::{OID_X509_EXT_CERT_TYPE, OID_X509_EXT_CERTIFICATE
 use x509_parser::prelude::FromDer as _;
 use x509_parser::x509::X509Version;
 
+use super::der;
 use super::general_names;
 use super::refusal::{Refusal, printable};
 use super::x500::{self, Canonical};
@@ -82,9 +83,16 @@ impl<'a> Certificate<'a> {
         self.version() == X509Version::V3
     }
 
+    /// The parser does not tell an empty list from none.
+    fn has_extension_list(&self) -> bool {
+        const EXTENSIONS: u8 = 0xa3;
+        let fields = der::sequence(self.tbs_certificate.as_ref()).unwrap_or_default();
+        !self.extensions().is_empty() || fields.into_iter().any(|field| field.of(EXTENSIONS).is_some())
+    }
+
     /// Refuses what Java cannot parse. That ends a handshake wherever in the chain it is, even if the certificate is trusted.
     pub(super) fn check_encoding(&self) -> Result<(), Refusal> {
-        let is_old = self.version().0 < X509Version::V3.0 && self.extensions().is_empty();
+        let is_old = self.version().0 < X509Version::V3.0 && !self.has_extension_list();
         let has_ids = self.issuer_uid.is_some() || self.subject_uid.is_some();
         let fits = self.has_version_3() || (is_old && !(has_ids && self.version() == X509Version::V1));
         self.require(fits, "has extensions that its version does not allow")?;
@@ -138,5 +146,17 @@ impl<'a> Certificate<'a> {
 
     fn extension_flaw(&self, problem: &str, extension: &X509Extension<'_>) -> Refusal {
         self.flaw(&format!("has {problem} extension, {}", printable(&extension.oid.to_id_string())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Seed 77078912 of the generated chains.
+    #[test]
+    fn an_empty_list_of_extensions_needs_version_3() {
+        let der = include_bytes!("../../tests/fixtures/empty-extensions-in-version-2.der");
+        assert!(Certificate::issuer(der).unwrap().check_encoding().is_err());
     }
 }
