@@ -10,6 +10,7 @@
 
 use super::Tree;
 use super::arena::Node;
+use super::blocks::block_size;
 use crate::auth::SharedAcl;
 use std::collections::BTreeMap;
 use zkctl_proto::format::snapshot::{self, NodeRecord};
@@ -43,6 +44,12 @@ struct Cursor {
     saved: BTreeMap<u32, Option<Box<[u8]>>>,
     saved_bytes: usize,
     done: bool,
+}
+
+/// The memory of a before-image, with the allocator's rounding and an entry in a map whose nodes are half full.
+fn memory_of(record: &[u8]) -> usize {
+    const ENTRY_BYTES: usize = 40;
+    block_size(record.len()) + ENTRY_BYTES
 }
 
 impl Cursor {
@@ -128,7 +135,7 @@ impl Tree {
             steps -= 1;
             match cursor.saved.remove(&index) {
                 Some(Some(record)) => {
-                    cursor.saved_bytes -= record.len();
+                    cursor.saved_bytes -= memory_of(&record);
                     out.extend_from_slice(&record);
                 }
                 None if self.arena.is_live(index) => {
@@ -176,7 +183,7 @@ impl Tree {
         let mut record = Vec::new();
         self.put_record(self.arena.node(index), &path, &mut record);
         for cursor in self.cursors.open.values_mut().filter(|c| c.needs_before_image(index)) {
-            cursor.saved_bytes += record.len();
+            cursor.saved_bytes += memory_of(&record);
             cursor.saved.insert(index, Some(record.clone().into_boxed_slice()));
         }
     }

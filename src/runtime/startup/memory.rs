@@ -20,7 +20,7 @@ use zkctl_proto::memory::{Limits, capacity, number};
 /// How often the limits are read again. Nothing announces a change.
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
 /// They are read ten times as often while fewer bytes than this are left, which writes can use up in less than a second.
-const LITTLE_HEADROOM: u64 = 48 << 20;
+const LITTLE_HEADROOM: u64 = 96 << 20;
 
 fn read(file: &Path) -> Option<String> {
     fs::read_to_string(file).ok()

@@ -23,6 +23,8 @@ const ARRIVING_PART: u64 = 8;
 /// The process is out of memory when less than this part of the capacity, plus these bytes, is left below the kernel's limit.
 const HEADROOM_PART: u64 = 16;
 const HEADROOM_BYTES: u64 = 4 << 20;
+/// Passing needs give way while less than this multiple of that margin is left, so that they do so before writes are refused.
+const TIGHT_MARGINS: u64 = 2;
 /// A client can always have so many bytes of unsent answers, unless the room for all of them is tiny.
 const SHARE_MIN: usize = 16 << 10;
 
@@ -71,15 +73,19 @@ pub fn client_share(room: usize, unsent: usize) -> usize {
 }
 
 impl Budget {
-    /// What the budget does not count, such as connections, can still use up the memory. Then the tree stops growing, and
-    /// passing needs get the least.
+    /// What the budget does not count, such as connections and the gaps that deletes leave, can still use up the memory. Then
+    /// passing needs get the least. If that is not enough, the tree stops growing.
     pub(crate) fn set_limit(&mut self, limit: MemoryLimit) {
-        let is_out = limit
-            .headroom
-            .zip(limit.capacity)
-            .is_some_and(|(left, all)| left < all / HEADROOM_PART + HEADROOM_BYTES);
-        self.frozen_tree = self.frozen_tree.or(Some(self.used.tree)).filter(|_| is_out);
         self.limit = limit;
+        let is_out = self.has_less_headroom_than(1);
+        self.frozen_tree = self.frozen_tree.or(Some(self.used.tree)).filter(|_| is_out);
+    }
+
+    fn has_less_headroom_than(&self, margins: u64) -> bool {
+        let MemoryLimit { headroom, capacity, .. } = self.limit;
+        headroom
+            .zip(capacity)
+            .is_some_and(|(left, all)| left < margins * (all / HEADROOM_PART + HEADROOM_BYTES))
     }
 
     pub(crate) fn set_output(&mut self, bytes: usize) {
@@ -121,7 +127,7 @@ impl Budget {
 
     /// The room for a passing need, if those before it take `earlier` bytes.
     fn room(&self, capacity: u64, earlier: u64) -> u64 {
-        if self.is_out_of_memory() {
+        if self.has_less_headroom_than(TIGHT_MARGINS) {
             return capacity / LEAST_PART;
         }
         ((self.free(capacity) + capacity / RESERVE_PART).saturating_sub(self.used.unused_in_tree + earlier)
@@ -212,6 +218,20 @@ mod tests {
             Budget { used: Used { tree: tree_mb << 20, ..Used::default() }, ..Budget::default() };
         budget.set_limit(limit);
         budget
+    }
+
+    /// Seed 120283201 of the mixes: a snapshot and watchers took their room, although the gaps of deletes had used it up.
+    #[test]
+    fn passing_needs_give_way_before_the_tree_stops_growing() {
+        for (headroom_mb, room_mb, tree_mb) in [(28, 40, 160), (27, 10, 160), (14, 10, 160), (13, 10, 120)] {
+            let budget = budget(MemoryLimit { headroom: Some(headroom_mb << 20), ..LIMIT }, 120);
+            let rooms = [budget.learner_max(0), budget.snapshot_max(), budget.output_max()];
+            assert_eq!(
+                (rooms, budget.tree_max()),
+                ([room_mb << 20; 3], Some(tree_mb << 20)),
+                "{headroom_mb}"
+            );
+        }
     }
 
     #[test]

@@ -86,6 +86,12 @@ fn many_mixes_of_loads_fit() {
 }
 
 #[test]
+#[ignore = "writes gigabytes: make soak-memory"]
+fn a_snapshot_and_watchers_give_way_to_the_tree_after_deletes() {
+    mix(120_283_201, 2, 1000);
+}
+
+#[test]
 fn a_queue_that_fills_the_tree_can_be_listed_and_deleted() {
     let limited = Limited::start(1, Limit::Rlimit, 128, PATIENT);
     let mut load = Workload::new(&limited.ensemble, 1);
