@@ -46,9 +46,11 @@ struct Cursor {
     done: bool,
 }
 
-/// The memory of a before-image, with the allocator's rounding and an entry in a map whose nodes are half full.
+/// The memory of an entry in `Cursor::saved`, if the nodes of that map are half full.
+const ENTRY_BYTES: usize = 40;
+
+/// The memory of a before-image, with its entry and the allocator's rounding.
 fn memory_of(record: &[u8]) -> usize {
-    const ENTRY_BYTES: usize = 40;
     block_size(record.len()) + ENTRY_BYTES
 }
 
@@ -142,7 +144,8 @@ impl Tree {
                     let node = self.arena.node(index);
                     self.put_record(node, paths.of(self, index, node), out);
                 }
-                Some(None) | None => {}
+                Some(None) => cursor.saved_bytes -= ENTRY_BYTES,
+                None => {}
             }
             if out.len() - from >= budget {
                 break;
@@ -191,6 +194,7 @@ impl Tree {
     /// Marks a slot as empty for the cursors that have not read it yet. Must be called when a new znode has taken it.
     pub(super) fn mark_slot_empty(&mut self, index: u32) {
         for cursor in self.cursors.open.values_mut().filter(|c| c.needs_before_image(index)) {
+            cursor.saved_bytes += ENTRY_BYTES;
             cursor.saved.insert(index, None);
         }
     }

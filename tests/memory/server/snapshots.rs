@@ -5,7 +5,12 @@ use bytes::Bytes;
 use harness::memory::cluster::MemoryCluster;
 use zkctl_core::server::{PeerPort, Server, ServerParts};
 use zkctl_core::storage::{Dir, Disk};
+use zkctl_core::tree::{Tree, TreeOptions};
 use zkctl_core::zab::{Message, Service};
+use zkctl_proto::ids::SessionId;
+use zkctl_proto::wire::acl::AclList;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::txn::{CreateKind, CreateTxn, Txn, TxnHeader};
 use zkctl_proto::zxid::Zxid;
 
 /// A server that writes a snapshot after a few txns, in many small pieces.
@@ -48,4 +53,35 @@ fn a_strangers_snap_does_not_touch_the_disk() {
     });
     assert_eq!(disturbed, undisturbed);
     assert!(disturbed.0 > 0, "{disturbed:?}");
+}
+
+#[test]
+fn what_a_snapshot_keeps_counts_as_memory_until_it_is_written() {
+    let apply = |tree: &mut Tree, op, txn: Txn<'_>| {
+        let zxid = Zxid(tree.last_zxid().0 + 1);
+        tree.apply(&TxnHeader { session: SessionId(1), cxid: 1, zxid, time: 1, op }, &txn, None, &mut |_| {});
+    };
+    let add = |tree: &mut Tree, path| {
+        let kind = CreateKind::Plain { ephemeral: false };
+        let txn = CreateTxn { path, data: Some(&[7; 1000]), acl: AclList::OPEN, kind, parent_cversion: -1 };
+        apply(tree, OpCode::Create, Txn::Create(txn));
+    };
+    let mut tree = Tree::new(TreeOptions::default());
+    for path in ["/a", "/b", "/c"] {
+        add(&mut tree, path);
+    }
+    for path in ["/a", "/b"] {
+        apply(&mut tree, OpCode::Delete, Txn::Delete { path });
+    }
+    let cursor = tree.open_cursor(std::iter::empty());
+    add(&mut tree, "/d");
+    let with_the_parent = tree.saved_bytes(cursor);
+    add(&mut tree, "/e");
+    let with_two_slots = tree.saved_bytes(cursor);
+    assert!(with_two_slots > with_the_parent, "a slot that was empty has an entry too");
+    apply(&mut tree, OpCode::Delete, Txn::Delete { path: "/c" });
+    // The record alone has 1,078 bytes.
+    assert!(tree.saved_bytes(cursor) > with_two_slots + 1100);
+    while !tree.read_cursor(cursor, 100, &mut Vec::new()) {}
+    assert_eq!(tree.saved_bytes(cursor), 0);
 }
