@@ -26,14 +26,13 @@ impl Attempt {
 
     /// For a `move`: the deploy that goes on with the database of an old node. The move itself cannot, because it does not rewrite
     /// the member lists of old nodes.
-    pub(super) fn deploy_of_old_nodes(&self, views: &[NodeView]) -> Option<Advice> {
+    pub(super) fn deploy_of_old_nodes(&self) -> Option<Advice> {
         let [_, _, old, ..] = self.move_arguments.as_deref()? else { return None };
-        let may_have_begun = views.iter().any(|view| view.in_inventory && view.is_deployed());
-        Some(zkctl!("deploy", "-i", old).args(may_have_begun.then_some("--allow-older")))
+        Some(zkctl!("deploy", "-i", old))
     }
 }
 
-pub(super) fn gone_flags(gone: impl IntoIterator<Item = Sid>) -> Vec<String> {
+pub(crate) fn gone_flags(gone: impl IntoIterator<Item = Sid>) -> Vec<String> {
     gone.into_iter().flat_map(|sid| ["--gone".to_owned(), sid.to_string()]).collect()
 }
 
@@ -103,7 +102,7 @@ pub(crate) fn shortage(
         !views.iter().any(|view| view.node.sid == *sid && view.facts.is_ok() && Lack::of(view).is_none())
     };
     let lost = list.voters().map(|voter| voter.sid).filter(is_lost);
-    let (command, then) = match attempt.deploy_of_old_nodes(views) {
+    let (command, then) = match attempt.deploy_of_old_nodes() {
         Some(deploy) if are_all_old => (deploy, "; then run the move again"),
         _ => (attempt.command(), ""),
     };

@@ -25,8 +25,18 @@ pub(crate) fn survivors(views: &[NodeView]) -> impl Iterator<Item = &NodeView> {
     views.iter().filter(|view| view.has_data() && Lack::of(view).is_none())
 }
 
+/// Whether one of the `others` is known to have all txns of this survivor.
+pub(crate) fn is_contained_in_one_of(view: &NodeView, others: &[NodeView], histories: &Histories) -> bool {
+    let last = |view: &NodeView| histories.get(&view.node.sid)?.as_ref().ok();
+    let Some(own) = last(view) else { return false };
+    others
+        .iter()
+        .filter_map(last)
+        .any(|other| other.zxid >= own.zxid && !other.lacks_that_of.contains(&view.node.sid))
+}
+
 /// A line for each survivor, with its last zxid.
-pub(super) fn describe(histories: &Histories, views: &[NodeView]) -> Vec<String> {
+pub(crate) fn describe(histories: &Histories, views: &[NodeView]) -> Vec<String> {
     let line = |view: &NodeView| {
         let last = match histories.get(&view.node.sid)? {
             Ok(last) => format!("ends with zxid {}", last.zxid),
@@ -58,7 +68,7 @@ pub(super) fn choose<'a>(
         Box::new(Finding::error(format!("{cause}:{lines}\n"), fix))
     };
     let of_old_node = |view: &NodeView| {
-        let deploy = attempt.deploy_of_old_nodes(views).filter(|_| view.is_deployed())?;
+        let deploy = attempt.deploy_of_old_nodes().filter(|_| view.is_deployed())?;
         let deploy = deploy.args(&gone).args(named.into_iter().flat_map(|name| ["--survivor", name]));
         let what = format!(
             "the database to keep is on the old node {}, so the old ensemble must recover first",

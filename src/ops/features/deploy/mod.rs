@@ -2,6 +2,7 @@
 
 mod histories;
 pub(crate) mod liveness;
+mod new_servers;
 pub(crate) mod old_server;
 pub(crate) mod secret_file;
 
@@ -294,6 +295,11 @@ impl Operation for Converge<'_> {
         }
         let preflight = Preflight { job, inventory, origin, goal: &self.goal, is_check: false };
         let mut verdict = preflight.verdict(views).await;
+        let gone = &self.options.allowed.gone;
+        if !gone.is_empty() && self.deployment.choices.survivor.is_none() && self.plan(views).may_lose_writes
+        {
+            verdict.refuse(exit::QUORUM, new_servers::with_other_writes(job, &prepared, gone).await);
+        }
         verdict.warn(second_ensemble(job.context, &job.fleet, &job.ensemble, views).await);
         if let Some(old_server) = old_server {
             verdict.append(old_server.check(job).await);

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::base::advice::{Arguments, advice, zkctl};
+use crate::base::advice::{Advice, Arguments, advice, zkctl};
 use crate::base::durable;
 use crate::base::finding::Finding;
 use crate::inventory::{create_state_dir, state_dir};
@@ -22,16 +22,28 @@ pub(crate) fn end(directory: &Path, cluster: &str) {
     let _ = fs::remove_file(file(directory, cluster));
 }
 
-pub(crate) fn finding(directory: &Path, cluster: &str) -> Option<Finding> {
-    let file = file(directory, cluster);
-    let arguments = fs::read_to_string(&file).ok()?;
+pub(crate) struct UnfinishedMove {
+    pub(crate) new_inventory: PathBuf,
+    /// The command that completes it.
+    pub(crate) command: Advice,
+}
+
+pub(crate) fn find(directory: &Path, cluster: &str) -> Option<UnfinishedMove> {
+    let arguments = fs::read_to_string(file(directory, cluster)).ok()?;
     let arguments: Vec<&str> = arguments.lines().collect();
     let [new, "--from", old, flags @ ..] = arguments.as_slice() else { return None };
+    let command = zkctl!("move", new, "--from", old).args(flags);
+    Some(UnfinishedMove { new_inventory: directory.join(new), command })
+}
+
+pub(crate) fn finding(directory: &Path, cluster: &str) -> Option<Finding> {
+    let command = find(directory, cluster)?.command;
+    let file = file(directory, cluster);
     let file = file.display();
     let fix = advice!(
         "run `{}` to complete the move. If the move was already completed \
          from another directory, remove {file}",
-        zkctl!("move", new, "--from", old).args(flags)
+        command
     );
     Some(Finding::error(format!("a move of cluster `{cluster}` is unfinished"), fix))
 }

@@ -505,10 +505,8 @@ fn a_survivor_outside_the_inventory_leaves_the_vote_to_a_new_node() {
     tell(&[|day| {
         day.begin_move();
         day.tell(&[Happens(Lose(&[1, 2], Both))]);
-        assert_says(
-            &day.expect(&format!("{MOVE} --gone 1 --gone 2"), 0),
-            &["continues with the database of"],
-        );
+        let said = day.expect(&format!("{MOVE} --gone 1 --gone 2"), 0);
+        assert!((6..=8).any(|id| said.contains(&format!("continues with the database of zk{id}"))), "{said}");
         day.assert_whole();
     }]);
 }
@@ -519,12 +517,50 @@ fn a_survivor_outside_the_inventory_can_be_chosen_in_an_unfinished_move() {
     tell(&[|day| {
         day.begin_move();
         day.tell(&[Happens(Lose(&[1, 2], Both))]);
-        let deploy = "deploy -i inventories/prod.yaml --allow-older --gone 1 --gone 2 --survivor zk3";
+        let deploy = "deploy -i inventories/prod.yaml --gone 1 --gone 2 --survivor zk3";
         assert_says(&day.expect(&format!("{MOVE} --gone 1 --gone 2 --survivor zk3"), 5), &[deploy]);
         day.expect(deploy, 0);
         day.expect(MOVE, 0);
         day.assert_whole();
     }]);
+}
+
+/// `deploy --gone` went on with the old survivor, although the new servers had later writes.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_recovery_compares_the_new_servers_of_an_unfinished_move() {
+    const DEPLOY: &str = "deploy --gone 1 --gone 2";
+    fn leave_the_survivor_behind(day: &mut Day<'_>) {
+        day.expect("lead zk1", 0);
+        day.begin_move();
+        day.expect("stop zk3", 0);
+        day.happen(Lose(&[1, 2], Both));
+        assert_says(&day.expect(DEPLOY, 5), &[&format!("{MOVE} --gone 1 --gone 2")]);
+    }
+    tell(&[
+        |day| {
+            leave_the_survivor_behind(day);
+            day.expect(&format!("{MOVE} --gone 1 --gone 2"), 0);
+            day.assert_whole();
+        },
+        |day| {
+            leave_the_survivor_behind(day);
+            day.world.hosts.write("main/inventories/moved.yaml", "");
+            assert_says(&day.expect(DEPLOY, 5), &["their inventory cannot be read"]);
+            day.expect(&format!("{DEPLOY} --survivor zk3"), 0);
+            harness::wait::until("a new server keeps a copy of the later writes", || {
+                day.world.on(5, "ls /data/disk[12]/zk8/version-2").contains("zkctl.truncated.1")
+            });
+        },
+        |day| {
+            // No server can be ahead of the leader.
+            day.expect("lead zk3", 0);
+            day.begin_move();
+            day.happen(Lose(&[1, 2], Both));
+            day.expect(DEPLOY, 0);
+            day.assert_whole();
+        },
+    ]);
 }
 
 /// After a reconfig, the list of the survivor that leaves has a later version than that of the recovery.
