@@ -1,7 +1,7 @@
 //! `zkctl deploy`.
 
 use super::prelude::*;
-use crate::cli::invocation::flags::SetAside;
+use crate::cli::invocation::flags::{SetAside, Survivor};
 use zkctl_ops::planner::DatabaseChoices;
 
 /// Make the hosts match the inventory; a second run changes nothing
@@ -25,9 +25,8 @@ pub(super) struct Deploy {
     converge: Converge,
     #[command(flatten)]
     set_aside: SetAside,
-    /// With --gone: the node whose database is kept, if the databases of the surviving nodes have diverged
-    #[arg(long, value_name = "NODE", requires = "gone", add = complete::nodes())]
-    survivor: Option<String>,
+    #[command(flatten)]
+    survivor: Survivor,
     /// Use the existing databases when the disks were copied from another cluster. That cluster must be stopped
     #[arg(long)]
     adopt: bool,
@@ -41,8 +40,11 @@ pub(super) struct Deploy {
 impl Run for Deploy {
     fn run(self, mut cli: Invocation) -> u8 {
         cli.confirm = self.confirm;
-        let choices =
-            DatabaseChoices { adopt: self.adopt, survivor: self.survivor, ..self.set_aside.choices() };
+        let choices = DatabaseChoices {
+            adopt: self.adopt,
+            survivor: self.survivor.survivor,
+            ..self.set_aside.choices()
+        };
         let options = self.forget.allow(self.converge.options());
         let cli = cli.on(self.file).allowing(&self.converge.older);
         cli.change(&self.converge.dry, async |context| {

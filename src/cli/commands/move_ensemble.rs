@@ -1,7 +1,7 @@
 //! `zkctl move`.
 
 use super::prelude::*;
-use crate::cli::invocation::flags::SetAside;
+use crate::cli::invocation::flags::{SetAside, Survivor};
 use zkctl_ops::planner::DatabaseChoices;
 
 /// Move a live ensemble to other machines
@@ -31,16 +31,15 @@ pub(super) struct Move {
     converge: Converge,
     #[command(flatten)]
     set_aside: SetAside,
-    /// With --gone: the node whose database is kept, if the databases of the surviving nodes have diverged
-    #[arg(long, value_name = "NODE", requires = "gone", add = complete::nodes())]
-    survivor: Option<String>,
+    #[command(flatten)]
+    survivor: Survivor,
 }
 
 impl Run for Move {
     fn run(self, cli: Invocation) -> u8 {
         let mut options = self.converge.options();
         options.allowed.keep_old = self.keep_old;
-        let choices = DatabaseChoices { survivor: self.survivor, ..self.set_aside.choices() };
+        let choices = DatabaseChoices { survivor: self.survivor.survivor, ..self.set_aside.choices() };
         let cli = cli.on(Some(self.file)).allowing(&self.converge.older);
         cli.change(&self.converge.dry, async |context| {
             features::move_ensemble_with(context, &options, &choices, &self.from).await

@@ -132,6 +132,14 @@ impl SetAside {
     }
 }
 
+/// The flag of commands that can recover from a permanent loss of quorum.
+#[derive(Args)]
+pub(crate) struct Survivor {
+    /// With --gone: the node whose database is kept, if the databases of the surviving nodes have diverged
+    #[arg(long, value_name = "NODE", requires = "gone", add = complete::nodes())]
+    pub(crate) survivor: Option<String>,
+}
+
 /// The flags of commands that make the nodes match the inventory.
 #[derive(Args)]
 pub(crate) struct Converge {
