@@ -20,7 +20,7 @@ pub(super) async fn with_other_writes(
     gone: &BTreeSet<Sid>,
 ) -> Option<Finding> {
     let unfinished = unfinished_move::find(&job.context.directory, &job.ensemble.name)?;
-    let instead = "To keep the database of an old node regardless, add --survivor NODE to this command";
+    let instead = "To keep the database of an old node regardless, deploy the old inventory with --gone and --survivor NODE";
     let Ok(inventory) = read(&unfinished.new_inventory) else {
         let what = "a move is unfinished, and its new servers may have the newest data, but their inventory cannot be read";
         let fix = format!("restore or correct {}. {instead}", unfinished.new_inventory.display());
