@@ -558,6 +558,7 @@ fn a_recovery_compares_the_new_servers_of_an_unfinished_move() {
             day.begin_move();
             day.happen(Lose(&[1, 2], Both));
             day.expect(DEPLOY, 0);
+            day.expect(MOVE, 0);
             day.assert_whole();
         },
     ]);
