@@ -531,8 +531,9 @@ fn vanished_databases(recovery: &Recovery, views: &[NodeView]) -> Vec<Finding> {
     if views.iter().any(NodeView::has_data) {
         return Vec::new();
     }
+    let node = if views.iter().all(|view| view.facts.is_ok()) { "node" } else { "reachable node" };
     let fix = advice!(
-        "no node has data, so an empty ensemble would be created. If disks are not \
+        "no {node} has data, so an empty ensemble would be created. If disks are not \
          mounted, mount them and run `{}`. {}",
         zkctl!("restart"),
         databases::without_survivors(views, &recovery.attempt())

@@ -367,7 +367,11 @@ impl<'a> Day<'a> {
                 format!("`{}` fails as it did before", line.join(" "))
             })?;
             let Some(next) = self.follow(&line, &ran.said) else { return Ok(()) };
-            if self.world.unmounted.is_empty() && self.world.full.is_empty() {
+            if ran.said.contains("Otherwise bring back") && !self.world.away.is_empty() {
+                // The last alternative is no command.
+                self.happen(Event::Mend);
+                seen.clear();
+            } else if self.world.unmounted.is_empty() && self.world.full.is_empty() {
                 line = next;
             } else {
                 // The operator looks at the disks before anything else.

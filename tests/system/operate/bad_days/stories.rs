@@ -603,3 +603,15 @@ fn the_way_back_to_apache_is_open_after_a_membership_change() {
         day.assert_whole();
     }]);
 }
+
+/// Seed 738473206. The error said that no node had data, although two could not be asked.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn hosts_that_are_away_may_have_the_last_database() {
+    tell(&[|day| {
+        day.tell(&[Happens(Lose(&[1, 2, 3], Both)), Happens(Away(&[2, 3]))]);
+        assert_says(&day.expect("deploy", 1), &["no reachable node has data", "bring back zk2, zk3"]);
+        day.tell(&[Runs(Main, Verb::Deploy)]);
+        day.world.prepare("main", "status");
+    }]);
+}
