@@ -88,7 +88,7 @@ impl Control {
     }
 
     /// Whether the operation is still pending for a node.
-    fn is_due(&self, view: &NodeView) -> bool {
+    pub(crate) fn is_due(&self, view: &NodeView) -> bool {
         let process = view.process();
         let wanted = self.nodes.contains(&view.node.name) && view.facts.is_ok();
         wanted

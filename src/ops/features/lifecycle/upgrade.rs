@@ -214,6 +214,17 @@ struct Upgrade {
     before: BTreeMap<String, String>,
 }
 
+/// The servers at which the upgrade would fail halfway: with a full disk, a server joins only if the others need it for a quorum.
+fn full_disks(wanted: &Control, views: &[NodeView]) -> Vec<Finding> {
+    if !views.iter().any(NodeView::says_it_leads) {
+        return Vec::new();
+    }
+    let what = "its disk is full, so the server would not rejoin the ensemble with another release";
+    let fix = "free some space on the host, or name only the other nodes in the command";
+    let full = views.iter().filter(|view| wanted.is_due(view) && view.waits_for_room());
+    full.map(|view| Finding::error(what, fix).on(&view.node.name)).collect()
+}
+
 impl Operation for Upgrade {
     type Facts = Vec<NodeView>;
 
@@ -235,6 +246,7 @@ impl Operation for Upgrade {
             Some(unfit.prefixed(&format!("{} ", view.node.host)).on(&view.node.name))
         });
         let mut verdict = Verdict::refusing(exit::PREFLIGHT, unfit);
+        verdict.refuse(exit::PREFLIGHT, full_disks(&self.wanted, views));
         for view in views {
             if let Some(release) = self.wanted.releases.get(&view.node.name) {
                 let ensemble = &self.wanted.ensemble;

@@ -329,6 +329,11 @@ impl NodeView {
         self.srvr().is_some() && self.facts.as_ref().is_ok_and(|facts| facts.session.is_none())
     }
 
+    /// Whether the server stays out of the ensemble until its disk has room.
+    pub(crate) fn waits_for_room(&self) -> bool {
+        self.is_running() && self.service() == Service::No && self.extra.vitals.is_disk_full
+    }
+
     fn has_just_started(&self) -> bool {
         self.process().is_some_and(|process| Duration::from_millis(process.up_ms) < START)
     }
@@ -457,7 +462,8 @@ pub async fn gather_settled(
         let settled = !running().any(|view| is_silent(&view));
         let settled = settled && (acknowledges_writes(&views) || !views.iter().any(NodeView::is_running));
         let silence = leader_timeout(&views);
-        let starting = running().filter(|view| is_silent(view) && view.has_just_started());
+        let starting =
+            running().filter(|view| is_silent(view) && view.has_just_started() && !view.waits_for_room());
         let starting: Vec<&str> = starting.map(|view| view.node.name.as_str()).collect();
         let patience = (ELECTION + silence).max(if starting.is_empty() { ELECTION } else { START });
         if settled || begun.elapsed() > patience || interrupted() || !can_settle(&views) {

@@ -615,3 +615,22 @@ fn hosts_that_are_away_may_have_the_last_database() {
         day.world.prepare("main", "status");
     }]);
 }
+
+/// Seed 738473295. The command waited three times for the server with the full disk, and left the releases mixed.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn no_upgrade_begins_that_a_full_disk_would_stop() {
+    tell(&[|day| {
+        let upgrade = format!("upgrade --binary {}/next-release", day.world.hosts.dir.display());
+        day.expect("lead zk3", 0);
+        day.tell(&[Happens(Fill(2, Both))]);
+        harness::wait::until("zk2 has left the ensemble", || run_in(day, "main", "status").0 != 0);
+        let said = day.expect(&upgrade, 8);
+        assert_says(&said, &["zk2: its disk is full", "nothing was changed"]);
+        assert!(!said.contains("started a moment ago"), "{said}");
+        day.expect(&format!("{upgrade} zk1"), 0);
+        day.world.mend_disks();
+        day.expect(&upgrade, 0);
+        day.assert_whole();
+    }]);
+}
