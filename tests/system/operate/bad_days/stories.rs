@@ -630,6 +630,7 @@ fn no_upgrade_begins_that_a_full_disk_would_stop() {
         assert!(!said.contains("started a moment ago"), "{said}");
         day.expect(&format!("{upgrade} zk1"), 0);
         day.world.mend_disks();
+        day.assert_whole();
         day.expect(&upgrade, 0);
         day.assert_whole();
     }]);
