@@ -135,7 +135,7 @@ impl SetAside {
 /// The flag of commands that can recover from a permanent loss of quorum.
 #[derive(Args)]
 pub(crate) struct Survivor {
-    /// With --gone: the node whose database is kept, if the databases of the surviving nodes have diverged
+    /// With --gone: the node whose database is kept, even if other nodes have writes that it lacks
     #[arg(long, value_name = "NODE", requires = "gone", add = complete::nodes())]
     pub(crate) survivor: Option<String>,
 }

@@ -25,7 +25,7 @@ pub(crate) fn survivors(views: &[NodeView]) -> impl Iterator<Item = &NodeView> {
     views.iter().filter(|view| view.has_data() && Lack::of(view).is_none())
 }
 
-/// Whether one of the `others` is known to have all txns of this survivor.
+/// Whether one of the `others` is at least as new as this survivor, and its logs do not show that they have diverged.
 pub(crate) fn is_contained_in_one_of(view: &NodeView, others: &[NodeView], histories: &Histories) -> bool {
     let last = |view: &NodeView| histories.get(&view.node.sid)?.as_ref().ok();
     let Some(own) = last(view) else { return false };

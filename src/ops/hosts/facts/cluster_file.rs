@@ -37,15 +37,8 @@ pub struct Contact {
 impl ClusterFile {
     /// `leaving` are servers that the inventory does not name any more and that are not stopped yet.
     pub fn of<'a>(id: &str, ensemble: &'a Ensemble, leaving: impl Iterator<Item = &'a Node>) -> ClusterFile {
-        let contact = |node: &Node| Contact {
-            host: node.host.clone(),
-            user: node.ssh.user.clone(),
-            port: node.ssh.port,
-            jump: node.ssh.jump.clone(),
-            sudo: node.ssh.become_root == Become::Sudo,
-            spec: NodeSpec::of(ensemble, node),
-        };
-        let nodes = ensemble.nodes.iter().chain(leaving).map(|node| (node.sid.0, contact(node))).collect();
+        let nodes = ensemble.nodes.iter().chain(leaving);
+        let nodes = nodes.map(|node| (node.sid.0, Contact::of(ensemble, node))).collect();
         ClusterFile { id: id.to_owned(), name: ensemble.name.clone(), nodes, secrets: BTreeSet::new() }
     }
 
@@ -65,6 +58,17 @@ impl ClusterFile {
 }
 
 impl Contact {
+    pub(crate) fn of(ensemble: &Ensemble, node: &Node) -> Contact {
+        Contact {
+            host: node.host.clone(),
+            user: node.ssh.user.clone(),
+            port: node.ssh.port,
+            jump: node.ssh.jump.clone(),
+            sudo: node.ssh.become_root == Become::Sudo,
+            spec: NodeSpec::of(ensemble, node),
+        }
+    }
+
     pub(crate) fn node(&self, sid: Sid, ensemble: &Ensemble) -> Option<Node> {
         let spec = &self.spec;
         let like = ensemble.nodes.first()?.clone();

@@ -1,5 +1,7 @@
-//! The member lists that were deployed to a cluster, and the servers that it has given up. Each node keeps them in its cluster
-//! file, under `deployed` and `lost`.
+//! The member lists that were deployed to a cluster, the servers that it has given up, and those that have begun to join it.
+//! Each node keeps them in its cluster file, under `deployed`, `lost` and `joining`.
+
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
@@ -55,6 +57,9 @@ pub(crate) struct MemberHistory {
     deployed: Vec<DeployedList>,
     #[serde(default)]
     pub(crate) lost: Vec<LostServer>,
+    /// By id: the servers that an unfinished membership change has started. They receive every write before they are members.
+    #[serde(default)]
+    pub(crate) joining: BTreeMap<i64, Contact>,
 }
 
 impl MemberHistory {
@@ -65,7 +70,7 @@ impl MemberHistory {
         let files = own.filter_map(|view| view.facts.as_ref().ok()?.cluster_file.as_deref());
         let records = files.filter_map(|text| serde_json::from_str::<MemberHistory>(text).ok());
         let age = |record: &MemberHistory| record.current().map(|list| (list.number, list.at.clone()));
-        records.max_by_key(age).unwrap_or_default()
+        records.max_by_key(|record| (age(record), record.joining.len())).unwrap_or_default()
     }
 
     pub(crate) fn current(&self) -> Option<&DeployedList> {
@@ -91,6 +96,10 @@ impl MemberHistory {
             history.push(&live, &name, String::new(), String::new());
         }
         history.push(&ensemble.members(), &name, by, at);
+        // From here on, the file's list of nodes has these servers for as long as they may run.
+        for node in ensemble.nodes.iter().chain(&ensemble.leaving).chain(&ensemble.removed) {
+            history.joining.remove(&node.sid.0);
+        }
         history
     }
 
@@ -139,9 +148,12 @@ impl MemberHistory {
             deployed: &'a [DeployedList],
             #[serde(skip_serializing_if = "<[_]>::is_empty")]
             lost: &'a [LostServer],
+            #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+            joining: &'a BTreeMap<i64, Contact>,
         }
+        let MemberHistory { deployed, lost, joining } = self;
         // Serializing strings, numbers and lists cannot fail.
-        let text = serde_json::to_string_pretty(&Both { file, deployed: &self.deployed, lost: &self.lost });
+        let text = serde_json::to_string_pretty(&Both { file, deployed, lost, joining });
         text.map(|text| text + "\n").unwrap_or_default()
     }
 }

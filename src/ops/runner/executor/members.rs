@@ -1,6 +1,7 @@
 //! The steps that change the leader or the members of a running ensemble.
 
 use std::collections::BTreeMap;
+use std::slice;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -8,7 +9,8 @@ use tokio::time::Instant;
 use super::{AGAIN, CONTROL, ELECT, Executor, rewrites_zoo_cfg, unexpected};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::protocol::{NodeSpec, Request, Response};
-use crate::hosts::facts::{self, ANSWER, NodeView};
+use crate::hosts::facts::member_history::MemberHistory;
+use crate::hosts::facts::{self, ANSWER, Contact, NodeView};
 use crate::hosts::transport::Command;
 use crate::hosts::transport::FactsTimeout;
 use crate::inventory::Node;
@@ -20,22 +22,42 @@ use zkctl_proto::ids::Sid;
 use zkctl_proto::wire::order::{self, Order};
 
 impl Executor {
-    /// Tells the running servers which addresses are about to join. With TLS they refuse unknown peers.
+    /// Tells the ensemble which of these nodes are about to join. With TLS, its servers refuse unknown peers.
     pub(super) async fn announce(&self, nodes: &[NodeView], views: &[NodeView]) {
         let members = facts::live_members(views);
         let is_member = |view: &&NodeView| {
             let known = members.as_ref().and_then(|list| list.get(view.node.sid));
             known.is_some_and(|known| known.addresses.iter().any(|at| at.host == view.node.address))
         };
-        let new: Vec<String> =
-            nodes.iter().filter(|view| !is_member(view)).map(|view| view.node.address.clone()).collect();
+        let new: Vec<&Node> = nodes.iter().filter(|view| !is_member(view)).map(|view| &view.node).collect();
         if new.is_empty() {
             return;
         }
-        let order = Order::Expect(new).to_string();
+        if members.is_some() && self.goal.is_some() {
+            self.record_joining(&new, views).await;
+        }
+        let order = Order::Expect(new.iter().map(|node| node.address.clone()).collect()).to_string();
         for view in views.iter().filter(|view| view.runs(|engine| engine.takes_admin_commands)) {
             // Servers of earlier releases reject the command, but accept unknown peers anyway.
             let _ = self.order(&view.node, order.clone(), "").await;
+        }
+    }
+
+    /// Adds the new servers to the other nodes' cluster files, so that a recovery with an older inventory finds their databases.
+    /// A failure is only a warning, because a full or broken disk may be the reason for the new servers.
+    async fn record_joining(&self, new: &[&Node], views: &[NodeView]) {
+        let ensemble = &*self.ensemble;
+        for view in views.iter().filter(|view| new.iter().all(|node| node.sid != view.node.sid)) {
+            let Some(file) = view.cluster_file() else { continue };
+            let mut history = MemberHistory::of(&ensemble.name, slice::from_ref(view));
+            history.joining.extend(new.iter().map(|node| (node.sid.0, Contact::of(ensemble, node))));
+            let node = NodeSpec::of(ensemble, &view.node);
+            let request = Request::Note { node, cluster_file: history.in_file(&file) };
+            if let Err(why) = self.fleet.ask(ensemble, &view.node, &request, CONTROL).await {
+                let text =
+                    format!("{}: the new servers could not be recorded on its host: {why}", view.node.name);
+                self.reporter.report(&Event::Warning(text));
+            }
         }
     }
 

@@ -279,13 +279,18 @@ impl<'a> Day<'a> {
 
     /// Leaves a move unfinished: the new servers have the database, but no vote.
     pub(super) fn begin_move(&mut self) {
-        let line = self.line_for(Verb::Move { keep_old: false }).unwrap();
+        self.begin_change(Verb::Move { keep_old: false }, &[3, 4, 5], PORTS[1]);
+    }
+
+    /// Interrupts a command when it has started its new servers on these hosts, and waits until they serve on this port.
+    pub(super) fn begin_change(&mut self, verb: Verb, hosts: &[usize], port: u16) {
+        let line = self.line_for(verb).unwrap();
         let arguments: Vec<&str> = line.iter().map(String::as_str).chain(["--yes"]).collect();
         let ran = execute(self.world.command("main", &arguments), Some("waiting until a write".into()));
         assert_eq!(ran.code, None, "{}", ran.said);
         self.await_unlocked();
-        for host in 3..=5 {
-            let server = format!("{}:{}", address(host), PORTS[1]).parse().unwrap();
+        for host in hosts {
+            let server = format!("{}:{port}", address(*host)).parse().unwrap();
             until("a new server serves", || Day::session(&[server]).is_some());
         }
         self.write();

@@ -564,6 +564,45 @@ fn a_recovery_compares_the_new_servers_of_an_unfinished_move() {
     ]);
 }
 
+/// Only the directory in which a move had begun knew of its new servers, and none knew of those of an `add`.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_recovery_from_another_directory_finds_the_new_servers() {
+    const DEPLOY: &str = "deploy --gone 1 --gone 2";
+    tell(&[
+        |day| {
+            day.expect("lead zk1", 0);
+            day.begin_move();
+            day.expect("stop zk3", 0);
+            day.happen(Lose(&[1, 2], Both));
+            assert_says(&day.expect_in(Stale, DEPLOY, 5), &["its new servers (zk6 on", "--survivor NODE"]);
+            day.expect(&format!("{MOVE} --gone 1 --gone 2"), 0);
+            day.assert_whole();
+        },
+        |day| {
+            day.expect("lead zk1", 0);
+            day.begin_change(Verb::Add(5), &[5], PORTS[0]);
+            day.expect("stop zk3", 0);
+            day.happen(Lose(&[1, 2], Both));
+            assert_says(&day.expect_in(Stale, DEPLOY, 5), &["may have writes that the old nodes lack"]);
+            day.expect(DEPLOY, 0);
+            day.assert_whole();
+            let file = day.world.on(3, "cat /data/server/zk3/conf/zkctl-cluster.json");
+            assert!(!file.contains("joining"), "{file}");
+        },
+        |day| {
+            day.expect("lead zk3", 0);
+            day.begin_move();
+            day.happen(Lose(&[1, 2], Both));
+            day.happen(Away(&[5]));
+            for checkout in [Main, Stale] {
+                assert_says(&day.expect_in(checkout, DEPLOY, 5), &["zk8: its host cannot be reached"]);
+            }
+            day.expect(&format!("{DEPLOY} --survivor zk3"), 0);
+        },
+    ]);
+}
+
 /// After a reconfig, the list of the survivor that leaves has a later version than that of the recovery.
 #[test]
 #[ignore = "restarts servers many times: make soak-bad-days"]
