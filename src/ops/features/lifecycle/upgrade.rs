@@ -246,7 +246,8 @@ impl Operation for Upgrade {
             Some(unfit.prefixed(&format!("{} ", view.node.host)).on(&view.node.name))
         });
         let mut verdict = Verdict::refusing(exit::PREFLIGHT, unfit);
-        verdict.refuse(exit::PREFLIGHT, full_disks(&self.wanted, views));
+        // Scripts know this case by the exit code of the step that would fail.
+        verdict.refuse(exit::FAILED, full_disks(&self.wanted, views));
         for view in views {
             if let Some(release) = self.wanted.releases.get(&view.node.name) {
                 let ensemble = &self.wanted.ensemble;

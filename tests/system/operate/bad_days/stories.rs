@@ -664,7 +664,7 @@ fn no_upgrade_begins_that_a_full_disk_would_stop() {
         day.expect("lead zk3", 0);
         day.tell(&[Happens(Fill(2, Both))]);
         harness::wait::until("zk2 has left the ensemble", || run_in(day, "main", "status").0 != 0);
-        let said = day.expect(&upgrade, 8);
+        let said = day.expect(&upgrade, 1);
         assert_says(&said, &["zk2: its disk is full", "nothing was changed"]);
         assert!(!said.contains("started a moment ago"), "{said}");
         day.expect(&format!("{upgrade} zk1"), 0);
