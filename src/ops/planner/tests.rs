@@ -10,7 +10,8 @@ use super::goal::{AllowedChanges, Goal};
 use super::*;
 use crate::hosts::agent::protocol::{Answer, HostFacts, NodeFacts, ProcessFacts, TakenPort};
 use crate::hosts::agent::{Mode, Srvr, sha256};
-use crate::hosts::facts::Unreachable;
+use crate::hosts::facts::member_history::MemberHistory;
+use crate::hosts::facts::{Contact, Unreachable};
 use crate::hosts::transport::Program;
 use crate::inventory::{Node, parse};
 use crate::planner::render::Renderer;
@@ -610,4 +611,28 @@ fn a_voter_that_does_not_find_the_leader_is_not_counted() {
     assert!(control(&wanted(Verb::Stop, &goal, &["zk2"]), &views).refusals.is_empty());
     facts_mut(&mut views, "zk1").answer = Answer::NotServing;
     assert_eq!(control(&wanted(Verb::Stop, &goal, &["zk2"]), &views).refusals[0].exit, 5);
+}
+
+#[test]
+fn a_joining_server_is_remembered_until_a_deployment_names_it_or_another_successor() {
+    let goal = goal(PROD);
+    let with_second_node_on = |host: &str| {
+        let mut ensemble = goal.ensemble.clone();
+        ensemble.nodes[1].host = host.into();
+        ensemble
+    };
+    let replaced = with_second_node_on("new");
+    let mut views = running(&goal, "zk1");
+    // Each of two hosts has missed one of the new servers.
+    for (view, id) in views.iter_mut().zip([2, 9]) {
+        let mut history = MemberHistory::default();
+        history.joining.insert(id, Contact::of(&replaced, &replaced.nodes[1]));
+        view.facts.as_mut().unwrap().cluster_file = Some(history.in_file(&goal.cluster_file_for(&[])));
+    }
+    let joining_after = |ensemble| -> Vec<i64> {
+        MemberHistory::after(&ensemble, &views, String::new(), String::new()).joining.into_keys().collect()
+    };
+    assert_eq!(joining_after(goal.ensemble.clone()), [2, 9]);
+    assert_eq!(joining_after(replaced), [9]);
+    assert_eq!(joining_after(with_second_node_on("another")), [9]);
 }

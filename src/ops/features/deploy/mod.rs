@@ -298,7 +298,7 @@ impl Operation for Converge<'_> {
         let gone = &self.options.allowed.gone;
         if !gone.is_empty() && self.deployment.choices.survivor.is_none() && self.plan(views).may_lose_writes
         {
-            verdict.refuse(exit::QUORUM, new_servers::with_other_writes(job, &prepared, gone).await);
+            verdict.refuse(exit::QUORUM, new_servers::with_other_writes(job, &prepared, gone).await?);
         }
         verdict.warn(second_ensemble(job.context, &job.fleet, &job.ensemble, views).await);
         if let Some(old_server) = old_server {

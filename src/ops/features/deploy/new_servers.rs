@@ -1,10 +1,12 @@
 //! Checks a recovery against the new servers of an unfinished `add`, `replace` or `move`. They receive every write before they
 //! are members, while neither the member list nor an older inventory names them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::histories;
+use super::liveness::refuse_if_alive;
 use crate::base::advice::advice;
+use crate::base::failure::Failure;
 use crate::base::finding::Finding;
 use crate::hosts::facts::member_history::MemberHistory;
 use crate::hosts::facts::{self, ANSWER, NodeView};
@@ -12,30 +14,48 @@ use crate::hosts::transport::FactsTimeout;
 use crate::inventory::Node;
 use crate::planner::databases::gone_flags;
 use crate::planner::survivors::{describe, is_contained_in_one_of, survivors};
-use crate::runner::job::{Job, read, unfinished_move};
+use crate::runner::job::unfinished_move::{self, UnfinishedMove};
+use crate::runner::job::{Job, read};
 use zkctl_proto::ids::Sid;
 
 const REGARDLESS: &str = "To keep the database of an old node regardless, deploy the old inventory with --gone and --survivor NODE";
 
-/// The finding if a new server may have writes that none of the nodes in `views` has.
+/// The finding if a new server may have writes that none of the nodes in `views` has. Fails if one is given up, but still runs.
 pub(super) async fn with_other_writes(
     job: &Job<'_>,
     views: &[NodeView],
     gone: &BTreeSet<Sid>,
-) -> Option<Finding> {
-    let new = match unseen_nodes(job, views) {
+) -> Result<Option<Finding>, Failure> {
+    let unfinished = unfinished_move::find(&job.context.directory, &job.ensemble.name);
+    let new = match unseen_nodes(job, views, unfinished.as_ref()) {
         Ok(nodes) => facts_of(job, &nodes, views).await,
-        Err(finding) => return Some(*finding),
+        Err(finding) => return Ok(Some(*finding)),
     };
-    let ahead = if survivors(&new).next().is_some() { compare(job, views, &new, gone).await } else { None };
-    ahead.or_else(|| unreachable(&new, gone))
+    let (given_up, new): (Vec<NodeView>, Vec<NodeView>) = new.into_iter().partition(|view| {
+        view.facts.is_err() && gone.contains(&view.node.sid) && has_own_id(view.node.sid, views)
+    });
+    for view in &given_up {
+        refuse_if_alive(job, views, &view.node).await?;
+    }
+    let has_data = survivors(&new).next().is_some();
+    let ahead = if has_data { compare(job, views, &new, gone, unfinished).await } else { None };
+    Ok(ahead.or_else(|| unreachable(views, &new)))
+}
+
+/// Whether `--gone` can name this new server. The id of a replacement means its predecessor.
+fn has_own_id(new: Sid, views: &[NodeView]) -> bool {
+    views.iter().all(|view| view.node.sid != new)
 }
 
 /// The new servers that `views` lack. The hosts have a record of them, unless those hosts were away when the servers started.
 /// So the project's record of an unfinished move counts too.
-fn unseen_nodes(job: &Job<'_>, views: &[NodeView]) -> Result<Vec<Node>, Box<Finding>> {
+fn unseen_nodes(
+    job: &Job<'_>,
+    views: &[NodeView],
+    unfinished: Option<&UnfinishedMove>,
+) -> Result<Vec<Node>, Box<Finding>> {
     let mut nodes = Vec::new();
-    if let Some(unfinished) = unfinished_move::find(&job.context.directory, &job.ensemble.name) {
+    if let Some(unfinished) = unfinished {
         let inventory = read(&unfinished.new_inventory).map_err(|why| {
             let what = format!(
                 "a move is unfinished, and its new servers may have the newest data, but their inventory cannot be read: {}",
@@ -71,6 +91,7 @@ async fn compare(
     views: &[NodeView],
     new: &[NodeView],
     gone: &BTreeSet<Sid>,
+    unfinished: Option<UnfinishedMove>,
 ) -> Option<Finding> {
     // A replacement has the id of its predecessor.
     let is_replaced = |view: &NodeView| new.iter().any(|it| it.node.sid == view.node.sid);
@@ -86,7 +107,7 @@ async fn compare(
     let what = format!(
         "a membership change is unfinished, and its new servers ({ahead}) may have writes that the old nodes lack{lines}\n"
     );
-    let fix = match unfinished_move::find(&job.context.directory, &job.ensemble.name) {
+    let fix = match unfinished {
         Some(unfinished) if job.ensemble.leaving.is_empty() => {
             let command = unfinished.command.args(gone_flags(gone.iter().copied()));
             advice!("Run `{}` to continue with the newest database. {REGARDLESS}", command)
@@ -100,11 +121,20 @@ async fn compare(
     Some(Finding::error(what, fix))
 }
 
-/// The finding if a new server cannot be asked, and the operator has not declared it lost.
-fn unreachable(new: &[NodeView], gone: &BTreeSet<Sid>) -> Option<Finding> {
-    let unknown = new.iter().filter(|view| !gone.contains(&view.node.sid)).filter_map(NodeView::why_unknown);
-    let lines: String = unknown.map(|line| format!("\n  {line}")).collect();
+/// The finding if a new server cannot be asked.
+fn unreachable(views: &[NodeView], new: &[NodeView]) -> Option<Finding> {
+    let unknown: BTreeMap<Sid, String> =
+        new.iter().filter_map(|view| Some((view.node.sid, view.why_unknown()?))).collect();
+    if unknown.is_empty() {
+        return None;
+    }
+    let lines: String = unknown.values().map(|line| format!("\n  {line}")).collect();
     let what =
         format!("a membership change is unfinished, and its new servers may have the newest data:{lines}\n");
-    (!lines.is_empty()).then(|| Finding::error(what, format!("Bring these hosts back first. {REGARDLESS}")))
+    let otherwise = if unknown.keys().all(|sid| has_own_id(*sid, views)) {
+        format!("If they are permanently lost, add {}", gone_flags(unknown.into_keys()).join(" "))
+    } else {
+        REGARDLESS.to_owned()
+    };
+    Some(Finding::error(what, format!("Bring these hosts back first. {otherwise}")))
 }

@@ -64,13 +64,16 @@ pub(crate) struct MemberHistory {
 
 impl MemberHistory {
     /// The newest record that a reachable node of this cluster has. A host that missed a change has an older one.
+    /// The joining servers are those of all records, because each host may have missed others.
     pub(crate) fn of(cluster: &str, views: &[NodeView]) -> MemberHistory {
         let id = cluster_id(cluster, views);
         let own = views.iter().filter(|view| view.cluster_file().is_some_and(|file| Some(file.id) == id));
         let files = own.filter_map(|view| view.facts.as_ref().ok()?.cluster_file.as_deref());
-        let records = files.filter_map(|text| serde_json::from_str::<MemberHistory>(text).ok());
-        let age = |record: &MemberHistory| record.current().map(|list| (list.number, list.at.clone()));
-        records.max_by_key(|record| (age(record), record.joining.len())).unwrap_or_default()
+        let mut records: Vec<MemberHistory> =
+            files.filter_map(|text| serde_json::from_str(text).ok()).collect();
+        records.sort_by_key(|record| record.current().map(|list| (list.number, list.at.clone())));
+        let joining = records.iter().flat_map(|record| record.joining.clone()).collect();
+        MemberHistory { joining, ..records.pop().unwrap_or_default() }
     }
 
     pub(crate) fn current(&self) -> Option<&DeployedList> {
@@ -96,11 +99,23 @@ impl MemberHistory {
             history.push(&live, &name, String::new(), String::new());
         }
         history.push(&ensemble.members(), &name, by, at);
-        // From here on, the file's list of nodes has these servers for as long as they may run.
-        for node in ensemble.nodes.iter().chain(&ensemble.leaving).chain(&ensemble.removed) {
-            history.joining.remove(&node.sid.0);
-        }
+        history.forget_joining(ensemble, views);
         history
+    }
+
+    /// Forgets the joining servers that the file's list of nodes has from now on, and those whose id goes to another new server.
+    /// A replacement stays while the ensemble names its predecessor.
+    fn forget_joining(&mut self, ensemble: &Ensemble, views: &[NodeView]) {
+        let files = super::cluster_files(ensemble, views);
+        for node in ensemble.nodes.iter().chain(&ensemble.leaving).chain(&ensemble.removed) {
+            let is_in = |contacts: &BTreeMap<i64, Contact>| {
+                contacts.get(&node.sid.0).is_some_and(|contact| contact.host == node.host)
+            };
+            let is_new = !files.iter().any(|file| is_in(&file.nodes));
+            if is_new || is_in(&self.joining) {
+                self.joining.remove(&node.sid.0);
+            }
+        }
     }
 
     /// Records the servers that `is_lost` names by their ids and their former hosts. Forgets those whose place a node has taken.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::slice;
 use std::time::Duration;
 
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::{AGAIN, CONTROL, ELECT, Executor, rewrites_zoo_cfg, unexpected};
@@ -46,19 +47,37 @@ impl Executor {
     /// Adds the new servers to the other nodes' cluster files, so that a recovery with an older inventory finds their databases.
     /// A failure is only a warning, because a full or broken disk may be the reason for the new servers.
     async fn record_joining(&self, new: &[&Node], views: &[NodeView]) {
-        let ensemble = &*self.ensemble;
-        for view in views.iter().filter(|view| new.iter().all(|node| node.sid != view.node.sid)) {
-            let Some(file) = view.cluster_file() else { continue };
-            let mut history = MemberHistory::of(&ensemble.name, slice::from_ref(view));
-            history.joining.extend(new.iter().map(|node| (node.sid.0, Contact::of(ensemble, node))));
-            let node = NodeSpec::of(ensemble, &view.node);
-            let request = Request::Note { node, cluster_file: history.in_file(&file) };
-            if let Err(why) = self.fleet.ask(ensemble, &view.node, &request, CONTROL).await {
-                let text =
-                    format!("{}: the new servers could not be recorded on its host: {why}", view.node.name);
-                self.reporter.report(&Event::Warning(text));
-            }
+        let joining: BTreeMap<i64, Contact> =
+            new.iter().map(|node| (node.sid.0, Contact::of(&self.ensemble, node))).collect();
+        let mut tasks = JoinSet::new();
+        for view in views.iter().filter(|view| view.is_deployed() && !joining.contains_key(&view.node.sid.0))
+        {
+            let (executor, view, joining) = (self.clone(), view.clone(), joining.clone());
+            tasks.spawn(async move {
+                if let Err(why) = executor.record_joining_on(&view, joining).await {
+                    let text = format!(
+                        "{}: the new servers could not be recorded on its host: {why}",
+                        view.node.name
+                    );
+                    executor.reporter.report(&Event::Warning(text));
+                }
+            });
         }
+        tasks.join_all().await;
+    }
+
+    async fn record_joining_on(
+        &self,
+        view: &NodeView,
+        joining: BTreeMap<i64, Contact>,
+    ) -> Result<(), String> {
+        let ensemble = &*self.ensemble;
+        let file = view.cluster_file().ok_or("the node has no zkctl-cluster.json")?;
+        let mut history = MemberHistory::of(&ensemble.name, slice::from_ref(view));
+        history.joining.extend(joining);
+        let node = NodeSpec::of(ensemble, &view.node);
+        let request = Request::Note { node, cluster_file: history.in_file(&file) };
+        self.fleet.ask(ensemble, &view.node, &request, CONTROL).await.map(drop)
     }
 
     pub(super) async fn transfer_leadership(

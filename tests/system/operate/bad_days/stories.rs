@@ -9,7 +9,7 @@ use super::story::Disks::{Both, Data, Log};
 use super::story::Event::{Away, Clone, Fill, Leftovers, Lose, Mend, Unmount};
 use super::story::Move::{Happens, Interrupts, Runs};
 use super::story::Verb;
-use super::world::{PORTS, address, inventory, morning_inventory};
+use super::world::{BLOCK_SSH, PORTS, address, inventory, morning_inventory};
 
 /// The days share a world, which takes longer to build than a day lasts.
 fn tell(days: &[fn(&mut Day<'_>)]) {
@@ -599,6 +599,33 @@ fn a_recovery_from_another_directory_finds_the_new_servers() {
                 assert_says(&day.expect_in(checkout, DEPLOY, 5), &["zk8: its host cannot be reached"]);
             }
             day.expect(&format!("{DEPLOY} --survivor zk3"), 0);
+        },
+    ]);
+}
+
+/// `--gone` for a server also gave up its replacement.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_recovery_gives_up_only_the_new_servers_that_it_names() {
+    const DEPLOY: &str = "deploy --gone 1 --gone 2";
+    tell(&[
+        |day| {
+            day.expect("lead zk3", 0);
+            day.begin_change(Verb::Replace { node: 1, host: 5 }, &[5], PORTS[0]);
+            day.happen(Lose(&[1, 2], Both));
+            day.happen(Away(&[5]));
+            assert_says(&day.expect_in(Stale, DEPLOY, 5), &["zk2: its host cannot be reached"]);
+        },
+        |day| {
+            day.expect("lead zk3", 0);
+            day.begin_change(Verb::Add(5), &[5], PORTS[0]);
+            day.happen(Lose(&[1, 2], Both));
+            day.world.on(5, BLOCK_SSH);
+            assert_says(&day.expect_in(Stale, DEPLOY, 5), &["permanently lost, add --gone 4"]);
+            let give_up = format!("{DEPLOY} --gone 4");
+            assert_says(&day.expect_in(Stale, &give_up, 4), &["zk4 cannot be treated as permanently lost"]);
+            day.happen(Away(&[5]));
+            day.expect_in(Stale, &give_up, 0);
         },
     ]);
 }

@@ -17,6 +17,9 @@ use harness::run_dir::{freeze, signal};
 use harness::wait::until;
 use rustix::process::Signal;
 
+pub(super) const BLOCK_SSH: &str = "nft 'add table inet off; add chain inet off input { type filter hook input priority 0; }; \
+                                    add rule inet off input tcp dport 22 reject with tcp reset'";
+
 pub(super) const HOSTS: [usize; 5] = [1, 2, 3, 4, 5];
 /// The client port of the target's nodes, and of those to which it is moved.
 pub(super) const PORTS: [u16; 2] = [2181, 2281];
@@ -385,8 +388,7 @@ impl World {
                 for &host in hosts {
                     let servers = self.switch_off(host);
                     self.away.entry(host).or_default().extend(servers);
-                    self.on(host, "nft 'add table inet off; add chain inet off input { type filter hook input priority 0; }; \
-                                   add rule inet off input tcp dport 22 reject with tcp reset'");
+                    self.on(host, BLOCK_SSH);
                 }
             }
             Event::Mend => {
