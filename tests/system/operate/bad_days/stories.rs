@@ -612,9 +612,9 @@ fn a_recovery_gives_up_only_the_new_servers_that_it_names() {
         |day| {
             day.expect("lead zk3", 0);
             day.begin_change(Verb::Replace { node: 1, host: 5 }, &[5], PORTS[0]);
-            day.happen(Lose(&[1, 2], Both));
-            day.happen(Away(&[5]));
-            assert_says(&day.expect_in(Stale, DEPLOY, 5), &["zk2: its host cannot be reached"]);
+            day.happen(Away(&[1, 2, 5]));
+            day.world.hosts.write("main/inventories/prod.yaml", &inventory("prod", &[(3, 3)], PORTS[0]));
+            assert_says(&day.expect(DEPLOY, 5), &["its new servers may have the newest data", &address(5)]);
         },
         |day| {
             day.expect("lead zk3", 0);
