@@ -1,7 +1,7 @@
 //! The same lines through Apache's shell and ours, each with a fresh server of the same kind: what a
 //! script reads must be the same, on both streams.
 //!
-//! Apache ZooKeeper prints events in a thread of its own, anywhere between answers. So answers and events are compared
+//! Apache ZooKeeper prints events in a thread of its own, even inside an answer. So answers and events are compared
 //! apart, and blank lines, which both have, not at all.
 
 use harness::engine::Engine;
@@ -78,14 +78,30 @@ fn said(mut shell: Command, server: &Server, arguments: &[&str], lines: &str) ->
         _ if line.starts_with("Connecting to ") => "Connecting".into(),
         _ => line.to_owned(),
     };
-    let text = |bytes: &[u8]| -> Vec<String> {
-        String::from_utf8_lossy(bytes).lines().filter(|line| !line.is_empty()).map(stable).collect()
-    };
-    let (events, answers) =
-        text(&output.stdout).into_iter().partition(|line: &String| line.starts_with("WatchedEvent"));
-    let answers: Vec<String> = answers;
-    let answers = answers.into_iter().filter(|line| line != "WATCHER::").collect();
-    Streams { answers, events, errors: text(&output.stderr), code: output.status.code().unwrap() }
+    let lines = |text: &str| text.lines().filter(|line| !line.is_empty()).map(stable).collect();
+    let (answers, events) = split_off_events(&String::from_utf8_lossy(&output.stdout));
+    let errors = lines(&String::from_utf8_lossy(&output.stderr));
+    Streams { answers: lines(&answers), events, errors, code: output.status.code().unwrap() }
+}
+
+/// The text without events, and the events. Each line of an event is printed in one piece, with a line break on both sides.
+fn split_off_events(text: &str) -> (String, Vec<String>) {
+    let text = text.replace("\nWATCHER::\n", "");
+    let mut pieces = text.split("\nWatchedEvent");
+    let (mut answers, mut events) = (pieces.next().unwrap().to_owned(), Vec::new());
+    for piece in pieces {
+        let (event, rest) = piece.split_once('\n').unwrap_or((piece, ""));
+        events.push(format!("WatchedEvent{event}"));
+        answers += rest;
+    }
+    (answers, events)
+}
+
+#[test]
+fn an_event_inside_an_answer_does_not_split_it() {
+    let (answers, events) = split_off_events("data\n[a\nWATCHER::\n, b\nWatchedEvent path:/a\n]\n");
+    assert_eq!(answers, "data\n[a, b]\n");
+    assert_eq!(events, ["WatchedEvent path:/a"]);
 }
 
 #[track_caller]
