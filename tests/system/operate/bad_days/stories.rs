@@ -624,10 +624,30 @@ fn a_recovery_gives_up_only_the_new_servers_that_it_names() {
             assert_says(&day.expect_in(Stale, DEPLOY, 5), &["permanently lost, add --gone 4"]);
             let give_up = format!("{DEPLOY} --gone 4");
             assert_says(&day.expect_in(Stale, &give_up, 4), &["zk4 cannot be treated as permanently lost"]);
+            let choose = format!("{DEPLOY} --survivor zk3");
+            assert_says(&day.expect_in(Stale, &choose, 4), &["zk4 cannot be treated as permanently lost"]);
             day.happen(Away(&[5]));
             day.expect_in(Stale, &give_up, 0);
         },
     ]);
+}
+
+/// With `--survivor`, an old node that had missed the end of a move became a second ensemble.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_recovery_is_refused_once_the_new_servers_have_a_quorum() {
+    tell(&[|day| {
+        day.expect("lead zk2", 0);
+        day.begin_move();
+        day.happen(Away(&[1]));
+        day.expect(&format!("{MOVE} --gone 1"), 0);
+        day.happen(Lose(&[2, 3], Both));
+        day.happen(Mend);
+        let deploy = "deploy --gone 2 --gone 3 --survivor zk1";
+        assert_says(&day.expect_in(Stale, deploy, 5), &["a second ensemble", "zk7 on", "zk8 on"]);
+        day.expect("stop zk7 zk8", 0);
+        assert_says(&day.expect_in(Stale, deploy, 5), &["a second ensemble"]);
+    }]);
 }
 
 /// After a reconfig, the list of the survivor that leaves has a later version than that of the recovery.
