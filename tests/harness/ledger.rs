@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::LazyLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Writes a run down: its kind (`simulation`, `mutant`, `kills` ...), what it was a run of (a mutant, a workload,
@@ -17,21 +17,26 @@ pub fn record<'a>(kind: &str, of: &str, counts: impl IntoIterator<Item = (&'a st
     let Some(path) = std::env::var_os("PROOF_LEDGER") else { return };
     let counts: Map<String, Value> = counts.into_iter().map(|(k, n)| (k.to_owned(), json!(n))).collect();
     let at = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
-    let line = json!({ "at": at, "kind": kind, "of": of, "src": src_hash(SIMULATED.contains(&kind)), "counts": counts });
+    let line = json!({ "at": at, "kind": kind, "of": of, "src": src_hash(kind), "counts": counts });
     let mut file = fs::OpenOptions::new().create(true).append(true).open(path).unwrap();
     // One write: runs beside each other do not mix their lines.
     file.write_all(format!("{line}\n").as_bytes()).unwrap();
 }
 
-/// The kinds of runs in which the simulator takes the runtime's place.
-const SIMULATED: [&str; 2] = ["simulation", "mutant"];
-
-/// The first twelve digits of a SHA-256 over the names and contents of the files that the server is built from, as they
-/// were at the first call. A `simulated` server has only the crates without I/O.
-pub fn src_hash(simulated: bool) -> &'static str {
-    static HASHES: OnceLock<[String; 2]> = OnceLock::new();
-    let served = ["proto", "core", "security", "reports", "runtime", "web/assets"];
-    &HASHES.get_or_init(|| [hash_sources(&served), hash_sources(&served[..2])])[usize::from(simulated)]
+/// The first twelve digits of a SHA-256 over the names and contents of the files that a run of this kind tests, as they
+/// were at the first call. The simulator has only the crates without I/O.
+pub fn src_hash(kind: &str) -> &'static str {
+    const SIMULATED: &[&str] = &["proto", "core"];
+    const RUNTIME: &[&str] = &["security", "reports", "runtime", "web/assets"];
+    static CORE: LazyLock<String> = LazyLock::new(|| hash_sources(SIMULATED));
+    static SERVER: LazyLock<String> = LazyLock::new(|| hash_sources(&[SIMULATED, RUNTIME].concat()));
+    static OPERATED: LazyLock<String> =
+        LazyLock::new(|| hash_sources(&[SIMULATED, RUNTIME, &["ops"]].concat()));
+    match kind {
+        "simulation" | "mutant" => &CORE,
+        "bad days" | "migrations" => &OPERATED,
+        _ => &SERVER,
+    }
 }
 
 fn hash_sources(crates: &[&str]) -> String {

@@ -87,5 +87,5 @@ fn corpus() {
             fs::write(dir.join(format!("sample{n}")), bytes).unwrap();
         }
     }
-    fs::write(Path::new(&root).join("src"), harness::ledger::src_hash(false)).unwrap();
+    fs::write(Path::new(&root).join("src"), harness::ledger::src_hash("libfuzzer")).unwrap();
 }

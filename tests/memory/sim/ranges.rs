@@ -65,7 +65,7 @@ const VIOLATIONS_MAX: usize = 20;
 /// Runs the seeds; panics with the story of the smallest that failed, at the end.
 pub(crate) fn range(from: u64, to: u64) {
     // Now, while the sources are what this program was built of.
-    let src = ledger::src_hash(true);
+    let src = ledger::src_hash("simulation");
     let next = AtomicU64::new(from);
     let totals = Mutex::new(Totals::default());
     let worker = || loop {

@@ -123,7 +123,7 @@ fn report(seed: u64, error: &str, world: &World) -> String {
          replay: {cut}SIM_SEED={seed} cargo test --test sim one_seed -- --ignored --nocapture\n\
          fewer faults: SIM_SEED={seed} cargo test --profile dist --test sim minimise -- --ignored --nocapture",
         log.join("\n"),
-        ledger::src_hash(true),
+        ledger::src_hash("simulation"),
         world.events,
         world.chances.drawn,
         world.options
