@@ -34,21 +34,8 @@ pub(crate) async fn refuse_if_alive(job: &Job<'_>, views: &[NodeView], gone: &No
         let next = "run the command without --gone, which is only for a host that cannot be reached";
         return Err(Failure::new(exit::FAILED, what).state("nothing was changed").next(next));
     }
-    let others = views.iter().filter(|view| view.facts.is_ok() && view.node.sid != gone.sid);
-    let others: Vec<Node> = others.map(|view| view.node.clone()).collect();
-    let (dials, troubles) = dials(job, &others, gone).await;
-    if let Some((witness, port)) =
-        dials.iter().find(|(_, dial)| dial.reach == Reach::Open).map(|(w, d)| (w, d.port))
-    {
-        let (name, host, address) = (&gone.name, &gone.host, &gone.address);
-        let what = format!(
-            "{name} cannot be treated as permanently lost: {witness} can connect to port {port} of {address}, though \
-             ssh cannot reach {host}"
-        );
-        let next =
-            format!("power {host} off, or stop the server there and disable its unit; then run this again");
-        return Err(Failure::new(exit::PARTIAL, what).state("nothing was changed").next(next));
-    }
+    let (dials, troubles) = dials(job, views, gone).await;
+    refuse_if_open(&dials, gone)?;
     let has_tried = |dial: &Dial| match &dial.reach {
         Reach::Failed(why) => why.contains("No route to host"),
         _ => true,
@@ -65,16 +52,44 @@ pub(crate) async fn refuse_if_alive(job: &Job<'_>, views: &[NodeView], gone: &No
     Err(failure.advise(advice!("`{}` shows why the other hosts cannot probe the ports", zkctl!("check"))))
 }
 
+/// Fails if another host can connect to the server. Unlike `refuse_if_alive`, it passes if no host can try.
+pub(super) async fn refuse_if_listening(
+    job: &Job<'_>,
+    views: &[NodeView],
+    gone: &Node,
+) -> Result<(), Failure> {
+    let (dials, _) = dials(job, views, gone).await;
+    refuse_if_open(&dials, gone)
+}
+
+fn refuse_if_open(dials: &[(String, Dial)], gone: &Node) -> Result<(), Failure> {
+    if let Some((witness, port)) =
+        dials.iter().find(|(_, dial)| dial.reach == Reach::Open).map(|(w, d)| (w, d.port))
+    {
+        let (name, host, address) = (&gone.name, &gone.host, &gone.address);
+        let what = format!(
+            "{name} cannot be treated as permanently lost: {witness} can connect to port {port} of {address}, though \
+             ssh cannot reach {host}"
+        );
+        let next =
+            format!("power {host} off, or stop the server there and disable its unit; then run this again");
+        return Err(Failure::new(exit::PARTIAL, what).state("nothing was changed").next(next));
+    }
+    Ok(())
+}
+
 fn has_lost_its_database(job: &Job<'_>, view: &NodeView) -> bool {
     let is_named = view.in_inventory || job.ensemble.leaving.iter().any(|node| node.sid == view.node.sid);
     is_named && !matches!(view.service(), Service::As(_)) && Lack::of(view).is_some()
 }
 
-/// Probes the ports of `to` from the hosts of these nodes. Returns the results by source node, and why other hosts could not
+/// Probes the ports of `to` from the hosts of the other nodes. Returns the results by source node, and why other hosts could not
 /// probe.
-async fn dials(job: &Job<'_>, from: &[Node], to: &Node) -> (Vec<(String, Dial)>, Vec<String>) {
+async fn dials(job: &Job<'_>, views: &[NodeView], to: &Node) -> (Vec<(String, Dial)>, Vec<String>) {
+    let others = views.iter().filter(|view| view.facts.is_ok() && view.node.sid != to.sid);
+    let others: Vec<Node> = others.map(|view| view.node.clone()).collect();
     let mut tasks = JoinSet::new();
-    for (_, here) in by_host(&job.ensemble, from) {
+    for (_, here) in by_host(&job.ensemble, &others) {
         let (fleet, ensemble, node) = (Arc::clone(&job.fleet), Arc::clone(&job.ensemble), here[0].clone());
         let command = dial(to);
         tasks.spawn(async move { (fleet.run(&ensemble, &node, command).await, node.name) });

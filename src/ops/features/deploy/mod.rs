@@ -296,9 +296,12 @@ impl Operation for Converge<'_> {
         let preflight = Preflight { job, inventory, origin, goal: &self.goal, is_check: false };
         let mut verdict = preflight.verdict(views).await;
         let gone = &self.options.allowed.gone;
-        if !gone.is_empty() && self.deployment.choices.survivor.is_none() && self.plan(views).may_lose_writes
-        {
-            verdict.refuse(exit::QUORUM, new_servers::with_other_writes(job, &prepared, gone).await?);
+        if !gone.is_empty() && self.plan(views).may_lose_writes {
+            let finding = match self.deployment.choices.survivor {
+                Some(_) => new_servers::with_own_quorum(job, &prepared).await?,
+                None => new_servers::with_other_writes(job, &prepared, gone).await?,
+            };
+            verdict.refuse(exit::QUORUM, finding);
         }
         verdict.warn(second_ensemble(job.context, &job.fleet, &job.ensemble, views).await);
         if let Some(old_server) = old_server {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::histories;
-use super::liveness::refuse_if_alive;
+use super::liveness::{refuse_if_alive, refuse_if_listening};
 use crate::base::advice::advice;
 use crate::base::failure::Failure;
 use crate::base::finding::Finding;
@@ -27,10 +27,13 @@ pub(super) async fn with_other_writes(
     gone: &BTreeSet<Sid>,
 ) -> Result<Option<Finding>, Failure> {
     let unfinished = unfinished_move::find(&job.context.directory, &job.ensemble.name);
-    let new = match unseen_nodes(job, views, unfinished.as_ref()) {
-        Ok(nodes) => facts_of(job, &nodes, views).await,
+    let new = match nodes_of_move(unfinished.as_ref()) {
+        Ok(nodes) => facts_of(job, &unseen_nodes(job, views, nodes), views).await,
         Err(finding) => return Ok(Some(*finding)),
     };
+    if let Some(finding) = own_quorum(&new) {
+        return Ok(Some(finding));
+    }
     let (given_up, new): (Vec<NodeView>, Vec<NodeView>) = new.into_iter().partition(|view| {
         view.facts.is_err() && gone.contains(&view.node.sid) && has_own_id(view.node.sid, views)
     });
@@ -42,36 +45,65 @@ pub(super) async fn with_other_writes(
     Ok(ahead.or_else(|| unreachable(views, &new)))
 }
 
+/// The check for `--survivor`, which gives up the writes of all new servers: they must not continue as a second ensemble.
+/// Fails if one that ssh cannot reach still runs.
+pub(super) async fn with_own_quorum(job: &Job<'_>, views: &[NodeView]) -> Result<Option<Finding>, Failure> {
+    let unfinished = unfinished_move::find(&job.context.directory, &job.ensemble.name);
+    // Without a readable inventory of the move, the hosts' record remains.
+    let of_move = nodes_of_move(unfinished.as_ref()).unwrap_or_default();
+    let new = facts_of(job, &unseen_nodes(job, views, of_move), views).await;
+    if let Some(finding) = own_quorum(&new) {
+        return Ok(Some(finding));
+    }
+    for view in new.iter().filter(|view| view.facts.is_err()) {
+        refuse_if_listening(job, views, &view.node).await?;
+    }
+    Ok(None)
+}
+
+/// The finding if the `new` servers can elect a leader among themselves, whether or not they run now.
+fn own_quorum(new: &[NodeView]) -> Option<Finding> {
+    let can_vote = |sid: Sid| survivors(new).any(|view| view.node.sid == sid);
+    survivors(new).filter_map(NodeView::members).find(|list| list.is_quorum(can_vote))?;
+    let places = survivors(new).map(NodeView::place).collect::<Vec<_>>().join(", ");
+    let what = format!(
+        "the new servers of a membership change ({places}) already have a quorum of their own, so this recovery would \
+         create a second ensemble"
+    );
+    let fix =
+        "use the inventory that lists the new servers. If a move is unfinished, repeat that move with --gone";
+    Some(Finding::error(what, fix))
+}
+
 /// Whether `--gone` can name this new server. The id of a replacement means its predecessor.
 fn has_own_id(new: Sid, views: &[NodeView]) -> bool {
     views.iter().all(|view| view.node.sid != new)
 }
 
+/// The nodes in the new inventory of the project's unfinished move.
+fn nodes_of_move(unfinished: Option<&UnfinishedMove>) -> Result<Vec<Node>, Box<Finding>> {
+    let Some(unfinished) = unfinished else { return Ok(Vec::new()) };
+    let inventory = read(&unfinished.new_inventory).map_err(|why| {
+        let what = format!(
+            "a move is unfinished, and its new servers may have the newest data, but their inventory cannot be read: {}",
+            why.what
+        );
+        Finding::error(what, format!("restore or correct {}. {REGARDLESS}", unfinished.new_inventory.display()))
+    })?;
+    Ok(inventory.ensemble.nodes)
+}
+
 /// The new servers that `views` lack. The hosts have a record of them, unless those hosts were away when the servers started.
-/// So the project's record of an unfinished move counts too.
-fn unseen_nodes(
-    job: &Job<'_>,
-    views: &[NodeView],
-    unfinished: Option<&UnfinishedMove>,
-) -> Result<Vec<Node>, Box<Finding>> {
-    let mut nodes = Vec::new();
-    if let Some(unfinished) = unfinished {
-        let inventory = read(&unfinished.new_inventory).map_err(|why| {
-            let what = format!(
-                "a move is unfinished, and its new servers may have the newest data, but their inventory cannot be read: {}",
-                why.what
-            );
-            Finding::error(what, format!("restore or correct {}. {REGARDLESS}", unfinished.new_inventory.display()))
-        })?;
-        nodes = inventory.ensemble.nodes;
-    }
+/// So the nodes of an unfinished move count too.
+fn unseen_nodes(job: &Job<'_>, views: &[NodeView], of_move: Vec<Node>) -> Vec<Node> {
+    let mut nodes = of_move;
     for (id, contact) in MemberHistory::of(&job.ensemble.name, views).joining {
         if nodes.iter().all(|node| node.sid != Sid(id)) {
             nodes.extend(contact.node(Sid(id), &job.ensemble));
         }
     }
     nodes.retain(|node| !views.iter().any(|view| view.node.sid == node.sid && view.node.host == node.host));
-    Ok(nodes)
+    nodes
 }
 
 /// The facts of those `nodes` that are, or may be, deployed in the cluster of `views`.
