@@ -10,8 +10,8 @@ use super::goal::{AllowedChanges, Goal};
 use super::*;
 use crate::hosts::agent::protocol::{Answer, HostFacts, NodeFacts, ProcessFacts, TakenPort};
 use crate::hosts::agent::{Mode, Srvr, sha256};
-use crate::hosts::facts::member_history::MemberHistory;
-use crate::hosts::facts::{Contact, Unreachable};
+use crate::hosts::facts::Unreachable;
+use crate::hosts::facts::member_history::{MemberHistory, RecordedServer};
 use crate::hosts::transport::Program;
 use crate::inventory::{Node, parse};
 use crate::planner::render::Renderer;
@@ -626,7 +626,7 @@ fn a_joining_server_is_remembered_until_a_deployment_names_it_or_another_success
     // Each of two hosts has missed one of the new servers.
     for (view, id) in views.iter_mut().zip([2, 9]) {
         let mut history = MemberHistory::default();
-        history.joining.insert(id, Contact::of(&replaced, &replaced.nodes[1]));
+        history.joining.insert(id, RecordedServer::of(&replaced, &replaced.nodes[1]));
         view.facts.as_mut().unwrap().cluster_file = Some(history.in_file(&goal.cluster_file_for(&[])));
     }
     let joining_after = |ensemble| -> Vec<i64> {
@@ -635,4 +635,17 @@ fn a_joining_server_is_remembered_until_a_deployment_names_it_or_another_success
     assert_eq!(joining_after(goal.ensemble.clone()), [2, 9]);
     assert_eq!(joining_after(replaced), [9]);
     assert_eq!(joining_after(with_second_node_on("another")), [9]);
+}
+
+#[test]
+fn a_joining_server_is_remembered_with_its_ssh_name_and_its_address() {
+    let goal = goal(PROD);
+    let mut new = goal.ensemble.nodes[1].clone();
+    new.host = "ssh-alias".into();
+    let mut history = MemberHistory::default();
+    history.joining.insert(2, RecordedServer::of(&goal.ensemble, &new));
+    let mut views = running(&goal, "zk1");
+    facts_mut(&mut views, "zk1").cluster_file = Some(history.in_file(&goal.cluster_file_for(&[])));
+    let read = MemberHistory::of(&goal.ensemble.name, &views).joining[&2].node(&goal.ensemble).unwrap();
+    assert_eq!((read.host, read.address), (new.host, new.address));
 }

@@ -34,7 +34,17 @@ pub(crate) async fn refuse_if_alive(job: &Job<'_>, views: &[NodeView], gone: &No
         let next = "run the command without --gone, which is only for a host that cannot be reached";
         return Err(Failure::new(exit::FAILED, what).state("nothing was changed").next(next));
     }
-    let (dials, troubles) = dials(job, views, gone).await;
+    let others: Vec<NodeView> = views.iter().filter(|view| view.node.sid != gone.sid).cloned().collect();
+    refuse_unless_silent(job, &others, gone).await
+}
+
+/// Fails if the host of one of the `witnesses` can connect to the server, or if none of them can try.
+pub(super) async fn refuse_unless_silent(
+    job: &Job<'_>,
+    witnesses: &[NodeView],
+    gone: &Node,
+) -> Result<(), Failure> {
+    let (dials, troubles) = dials(job, witnesses, gone).await;
     refuse_if_open(&dials, gone)?;
     let has_tried = |dial: &Dial| match &dial.reach {
         Reach::Failed(why) => why.contains("No route to host"),
@@ -49,17 +59,10 @@ pub(crate) async fn refuse_if_alive(job: &Job<'_>, views: &[NodeView], gone: &No
     );
     let mut failure = Failure::new(exit::PARTIAL, what).state("nothing was changed");
     failure.answer = (!troubles.is_empty()).then(|| troubles.join("\n"));
-    Err(failure.advise(advice!("`{}` shows why the other hosts cannot probe the ports", zkctl!("check"))))
-}
-
-/// Fails if another host can connect to the server. Unlike `refuse_if_alive`, it passes if no host can try.
-pub(super) async fn refuse_if_listening(
-    job: &Job<'_>,
-    views: &[NodeView],
-    gone: &Node,
-) -> Result<(), Failure> {
-    let (dials, _) = dials(job, views, gone).await;
-    refuse_if_open(&dials, gone)
+    Err(failure.advise(advice!(
+        "`{}` shows whether the other hosts lack a program for the probe. If the server's name no longer resolves, add it \
+         with its last IP address to /etc/hosts on one of them",
+        zkctl!("check"))))
 }
 
 fn refuse_if_open(dials: &[(String, Dial)], gone: &Node) -> Result<(), Failure> {
@@ -83,10 +86,10 @@ fn has_lost_its_database(job: &Job<'_>, view: &NodeView) -> bool {
     is_named && !matches!(view.service(), Service::As(_)) && Lack::of(view).is_some()
 }
 
-/// Probes the ports of `to` from the hosts of the other nodes. Returns the results by source node, and why other hosts could not
+/// Probes the ports of `to` from the hosts of the `witnesses`. Returns the results by source node, and why other hosts could not
 /// probe.
-async fn dials(job: &Job<'_>, views: &[NodeView], to: &Node) -> (Vec<(String, Dial)>, Vec<String>) {
-    let others = views.iter().filter(|view| view.facts.is_ok() && view.node.sid != to.sid);
+async fn dials(job: &Job<'_>, witnesses: &[NodeView], to: &Node) -> (Vec<(String, Dial)>, Vec<String>) {
+    let others = witnesses.iter().filter(|view| view.facts.is_ok());
     let others: Vec<Node> = others.map(|view| view.node.clone()).collect();
     let mut tasks = JoinSet::new();
     for (_, here) in by_host(&job.ensemble, &others) {

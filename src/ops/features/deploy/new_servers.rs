@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::histories;
-use super::liveness::{refuse_if_alive, refuse_if_listening};
+use super::liveness::refuse_unless_silent;
 use crate::base::advice::advice;
 use crate::base::failure::Failure;
 use crate::base::finding::Finding;
@@ -38,7 +38,7 @@ pub(super) async fn with_other_writes(
         view.facts.is_err() && gone.contains(&view.node.sid) && has_own_id(view.node.sid, views)
     });
     for view in &given_up {
-        refuse_if_alive(job, views, &view.node).await?;
+        refuse_unless_silent(job, views, &view.node).await?;
     }
     let has_data = survivors(&new).next().is_some();
     let ahead = if has_data { compare(job, views, &new, gone, unfinished).await } else { None };
@@ -46,7 +46,7 @@ pub(super) async fn with_other_writes(
 }
 
 /// The check for `--survivor`, which gives up the writes of all new servers: they must not continue as a second ensemble.
-/// Fails if one that ssh cannot reach still runs.
+/// Fails if one that ssh cannot reach may still run.
 pub(super) async fn with_own_quorum(job: &Job<'_>, views: &[NodeView]) -> Result<Option<Finding>, Failure> {
     let unfinished = unfinished_move::find(&job.context.directory, &job.ensemble.name);
     // Without a readable inventory of the move, the hosts' record remains.
@@ -56,7 +56,7 @@ pub(super) async fn with_own_quorum(job: &Job<'_>, views: &[NodeView]) -> Result
         return Ok(Some(finding));
     }
     for view in new.iter().filter(|view| view.facts.is_err()) {
-        refuse_if_listening(job, views, &view.node).await?;
+        refuse_unless_silent(job, views, &view.node).await?;
     }
     Ok(None)
 }
@@ -97,9 +97,9 @@ fn nodes_of_move(unfinished: Option<&UnfinishedMove>) -> Result<Vec<Node>, Box<F
 /// So the nodes of an unfinished move count too.
 fn unseen_nodes(job: &Job<'_>, views: &[NodeView], of_move: Vec<Node>) -> Vec<Node> {
     let mut nodes = of_move;
-    for (id, contact) in MemberHistory::of(&job.ensemble.name, views).joining {
+    for (id, server) in MemberHistory::of(&job.ensemble.name, views).joining {
         if nodes.iter().all(|node| node.sid != Sid(id)) {
-            nodes.extend(contact.node(Sid(id), &job.ensemble));
+            nodes.extend(server.node(&job.ensemble));
         }
     }
     nodes.retain(|node| !views.iter().any(|view| view.node.sid == node.sid && view.node.host == node.host));

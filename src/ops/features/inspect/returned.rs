@@ -1,4 +1,5 @@
-//! Looks for servers that were declared lost, and have come back as an ensemble of their own.
+//! Looks for servers that were given up, and have come back as an ensemble of their own: those that were declared lost, and the new
+//! servers of a membership change that a recovery has left behind.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,12 +9,11 @@ use tokio::task::JoinSet;
 use crate::base::finding::Finding;
 use crate::hosts::agent::Mode;
 use crate::hosts::agent::protocol::Answer;
-use crate::hosts::facts::member_history::{LostServer, MemberHistory};
-use crate::hosts::facts::{self, ANSWER, NodeView};
+use crate::hosts::facts::member_history::{MemberHistory, RecordedServer};
+use crate::hosts::facts::{self, ANSWER, NodeView, Service};
 use crate::hosts::transport::{Command, FactsTimeout, Fleet, Output, by_host};
 use crate::inventory::{Ensemble, Node};
 use crate::runner::job::Context;
-use zkctl_proto::ids::Sid;
 
 /// How many of the members' hosts try the lost servers' ports.
 const WITNESSES_MAX: usize = 3;
@@ -30,7 +30,9 @@ pub(crate) async fn second_ensemble(
     ensemble: &Ensemble,
     views: &[NodeView],
 ) -> Option<Finding> {
-    let lost = MemberHistory::of(&ensemble.name, views).lost;
+    let history = MemberHistory::of(&ensemble.name, views);
+    let left_behind = new_servers_left_behind(&history, views);
+    let lost = [history.lost.as_slice(), &left_behind].concat();
     if lost.is_empty() {
         return None;
     }
@@ -42,7 +44,11 @@ pub(crate) async fn second_ensemble(
         let is_open = reports.iter().flat_map(|report| report.lines()).any(|line| line == open);
         let leads = leaders.contains(server) && !is_members_client_port(server, ensemble);
         if (is_open || leads) && !is_another_service(fleet, ensemble, server, &id).await {
-            return Some(has_returned(server));
+            return Some(if left_behind.contains(server) {
+                leads_new_servers(server)
+            } else {
+                has_returned(server)
+            });
         }
     }
     reports.is_empty().then(|| {
@@ -53,13 +59,26 @@ pub(crate) async fn second_ensemble(
     })
 }
 
+/// The joining servers that `views` lack. Unless a node of `views` leads, one of them may be this ensemble's own leader.
+fn new_servers_left_behind(history: &MemberHistory, views: &[NodeView]) -> Vec<RecordedServer> {
+    if !views.iter().any(|view| matches!(view.service(), Service::As(Mode::Leader | Mode::Standalone))) {
+        return Vec::new();
+    }
+    let is_seen = |server: &RecordedServer| {
+        views.iter().map(|view| &view.node).any(|node| {
+            server.has_place_of(node) || (node.sid.0 == server.id && node.host == server.contact.host)
+        })
+    };
+    history.joining.values().filter(|server| !is_seen(server)).cloned().collect()
+}
+
 /// A member may have taken the lost server's place with another quorum port.
-fn is_members_client_port(server: &LostServer, ensemble: &Ensemble) -> bool {
+fn is_members_client_port(server: &RecordedServer, ensemble: &Ensemble) -> bool {
     let [client_port, ..] = server.contact.spec.ports;
     ensemble.nodes.iter().any(|node| node.address == server.address && node.client_port == client_port)
 }
 
-fn has_returned(server: &LostServer) -> Finding {
+fn has_returned(server: &RecordedServer) -> Finding {
     let (spec, host) = (&server.contact.spec, &server.contact.host);
     let what = format!(
         "{} on {host} was declared lost, but has come back and leads a second ensemble. Clients that still use this \
@@ -73,12 +92,27 @@ fn has_returned(server: &LostServer) -> Finding {
     Finding::error(what, fix)
 }
 
+fn leads_new_servers(server: &RecordedServer) -> Finding {
+    let (spec, host) = (&server.contact.spec, &server.contact.host);
+    let what = format!(
+        "{} on {host}, a new server of an earlier membership change, leads a second ensemble. Clients that use the new \
+         servers' addresses write to that second ensemble",
+        spec.name
+    );
+    let fix = format!(
+        "decide which ensemble to keep, because each may have writes that the other lacks. Stop the other one's servers, \
+         and keep them from starting again (on {host}, the server is in {})",
+        spec.dir
+    );
+    Finding::error(what, fix)
+}
+
 /// The output of `returned.sh` on each host that could try the ports.
 async fn try_quorum_ports(
     fleet: &Arc<Fleet>,
     ensemble: &Ensemble,
     views: &[NodeView],
-    lost: &[LostServer],
+    lost: &[RecordedServer],
 ) -> Vec<String> {
     let reachable: Vec<Node> =
         views.iter().filter(|view| view.facts.is_ok()).map(|view| view.node.clone()).collect();
@@ -94,7 +128,7 @@ async fn try_quorum_ports(
 }
 
 /// The lost servers whose client ports say that they lead. The network may still be cut between them and the members.
-async fn leaders_seen_from_here(context: &Context, lost: &[LostServer]) -> Vec<LostServer> {
+async fn leaders_seen_from_here(context: &Context, lost: &[RecordedServer]) -> Vec<RecordedServer> {
     let mut tasks = JoinSet::new();
     for server in lost {
         let (transport, server) = (Arc::clone(&context.transport), server.clone());
@@ -108,7 +142,7 @@ async fn leaders_seen_from_here(context: &Context, lost: &[LostServer]) -> Vec<L
     tasks.join_all().await.into_iter().flatten().collect()
 }
 
-fn quorum_port(server: &LostServer) -> String {
+fn quorum_port(server: &RecordedServer) -> String {
     let [_, port, _] = server.contact.spec.ports;
     port.to_string()
 }
@@ -117,10 +151,10 @@ fn quorum_port(server: &LostServer) -> String {
 async fn is_another_service(
     fleet: &Arc<Fleet>,
     ensemble: &Ensemble,
-    server: &LostServer,
+    server: &RecordedServer,
     id: &Option<String>,
 ) -> bool {
-    let nodes = Vec::from_iter(server.contact.node(Sid(server.id), ensemble));
+    let nodes = Vec::from_iter(server.node(ensemble));
     let found = fleet.survey(ensemble, &nodes, false, FactsTimeout::InAll(ANSWER)).await;
     facts::views(ensemble, &nodes, &found, false).iter().any(|view| {
         let is_own = view.is_running() && view.cluster_file().map(|file| file.id) == *id;

@@ -6,20 +6,37 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterFile, Contact, NodeView, cluster_id, live_members};
-use crate::inventory::Ensemble;
+use crate::inventory::{Ensemble, Node};
 use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
 
 /// Number of lists that are kept. An inventory from before the oldest is not recognised as older.
 const KEPT: usize = 100;
 
-/// A server whose host was declared lost, so that it could not be stopped.
+/// A server that may run although it is not a member: it has yet to join, or it was declared lost and could not be stopped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LostServer {
+pub(crate) struct RecordedServer {
     pub(crate) id: i64,
     /// Its address for the other servers.
     pub(crate) address: String,
     pub(crate) contact: Contact,
+}
+
+impl RecordedServer {
+    pub(crate) fn of(ensemble: &Ensemble, node: &Node) -> RecordedServer {
+        RecordedServer { id: node.sid.0, address: node.address.clone(), contact: Contact::of(ensemble, node) }
+    }
+
+    pub(crate) fn node(&self, ensemble: &Ensemble) -> Option<Node> {
+        let node = self.contact.node(Sid(self.id), ensemble)?;
+        Some(Node { address: self.address.clone(), ..node })
+    }
+
+    /// Whether `node` has this server's address and quorum port.
+    pub(crate) fn has_place_of(&self, node: &Node) -> bool {
+        let [_, quorum_port, _] = self.contact.spec.ports;
+        node.address == self.address && node.quorum_port == quorum_port
+    }
 }
 
 /// A member list that was deployed.
@@ -56,10 +73,10 @@ pub(crate) struct MemberHistory {
     /// Oldest first.
     deployed: Vec<DeployedList>,
     #[serde(default)]
-    pub(crate) lost: Vec<LostServer>,
+    pub(crate) lost: Vec<RecordedServer>,
     /// By id: the servers that an unfinished membership change has started. They receive every write before they are members.
     #[serde(default)]
-    pub(crate) joining: BTreeMap<i64, Contact>,
+    pub(crate) joining: BTreeMap<i64, RecordedServer>,
 }
 
 impl MemberHistory {
@@ -108,11 +125,9 @@ impl MemberHistory {
     fn forget_joining(&mut self, ensemble: &Ensemble, views: &[NodeView]) {
         let files = super::cluster_files(ensemble, views);
         for node in ensemble.nodes.iter().chain(&ensemble.leaving).chain(&ensemble.removed) {
-            let is_in = |contacts: &BTreeMap<i64, Contact>| {
-                contacts.get(&node.sid.0).is_some_and(|contact| contact.host == node.host)
-            };
-            let is_new = !files.iter().any(|file| is_in(&file.nodes));
-            if is_new || is_in(&self.joining) {
+            let is_its_host = |contact: &Contact| contact.host == node.host;
+            let is_new = !files.iter().any(|file| file.nodes.get(&node.sid.0).is_some_and(is_its_host));
+            if is_new || self.joining.get(&node.sid.0).is_some_and(|server| is_its_host(&server.contact)) {
                 self.joining.remove(&node.sid.0);
             }
         }
@@ -132,14 +147,10 @@ impl MemberHistory {
             let member = members.iter().find(|member| member.sid == Sid(id));
             let address = member.map_or(&contact.host, |member| &member.address().host).clone();
             if !self.lost.iter().any(|known| known.id == id && known.contact.host == contact.host) {
-                self.lost.push(LostServer { id, address, contact });
+                self.lost.push(RecordedServer { id, address, contact });
             }
         }
-        let is_member = |lost: &LostServer| {
-            let [_, quorum_port, _] = lost.contact.spec.ports;
-            ensemble.nodes.iter().any(|node| node.address == lost.address && node.quorum_port == quorum_port)
-        };
-        self.lost.retain(|lost| !is_member(lost));
+        self.lost.retain(|lost| !ensemble.nodes.iter().any(|node| lost.has_place_of(node)));
         self.lost.drain(..self.lost.len().saturating_sub(KEPT));
     }
 
@@ -162,9 +173,9 @@ impl MemberHistory {
             file: &'a ClusterFile,
             deployed: &'a [DeployedList],
             #[serde(skip_serializing_if = "<[_]>::is_empty")]
-            lost: &'a [LostServer],
+            lost: &'a [RecordedServer],
             #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-            joining: &'a BTreeMap<i64, Contact>,
+            joining: &'a BTreeMap<i64, RecordedServer>,
         }
         let MemberHistory { deployed, lost, joining } = self;
         // Serializing strings, numbers and lists cannot fail.

@@ -10,8 +10,8 @@ use tokio::time::Instant;
 use super::{AGAIN, CONTROL, ELECT, Executor, rewrites_zoo_cfg, unexpected};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::protocol::{NodeSpec, Request, Response};
-use crate::hosts::facts::member_history::MemberHistory;
-use crate::hosts::facts::{self, ANSWER, Contact, NodeView};
+use crate::hosts::facts::member_history::{MemberHistory, RecordedServer};
+use crate::hosts::facts::{self, ANSWER, NodeView};
 use crate::hosts::transport::Command;
 use crate::hosts::transport::FactsTimeout;
 use crate::inventory::Node;
@@ -47,8 +47,8 @@ impl Executor {
     /// Adds the new servers to the other nodes' cluster files, so that a recovery with an older inventory finds their databases.
     /// A failure is only a warning, because a full or broken disk may be the reason for the new servers.
     async fn record_joining(&self, new: &[&Node], views: &[NodeView]) {
-        let joining: BTreeMap<i64, Contact> =
-            new.iter().map(|node| (node.sid.0, Contact::of(&self.ensemble, node))).collect();
+        let joining: BTreeMap<i64, RecordedServer> =
+            new.iter().map(|node| (node.sid.0, RecordedServer::of(&self.ensemble, node))).collect();
         let mut tasks = JoinSet::new();
         for view in views.iter().filter(|view| view.is_deployed() && !joining.contains_key(&view.node.sid.0))
         {
@@ -69,7 +69,7 @@ impl Executor {
     async fn record_joining_on(
         &self,
         view: &NodeView,
-        joining: BTreeMap<i64, Contact>,
+        joining: BTreeMap<i64, RecordedServer>,
     ) -> Result<(), String> {
         let ensemble = &*self.ensemble;
         let file = view.cluster_file().ok_or("the node has no zkctl-cluster.json")?;

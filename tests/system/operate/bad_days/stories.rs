@@ -11,6 +11,9 @@ use super::story::Move::{Happens, Interrupts, Runs};
 use super::story::Verb;
 use super::world::{BLOCK_SSH, PORTS, address, inventory, morning_inventory};
 
+const BREAK_PROBES: &str =
+    "mount -t tmpfs tools /usr/local/bin; echo 'exit 127' >/usr/local/bin/bash; chmod +x /usr/local/bin/bash";
+
 /// The days share a world, which takes longer to build than a day lasts.
 fn tell(days: &[fn(&mut Day<'_>)]) {
     in_world(|world| days.iter().for_each(|day| day(&mut Day::begin(world))));
@@ -157,10 +160,7 @@ fn stale_voter_and_current_observer(day: &mut Day<'_>) {
     day.assert_whole();
 
     let on_survivors = |day: &Day<'_>, script: &str| [1, 5].map(|host| day.world.on(host, script));
-    on_survivors(
-        day,
-        "mount -t tmpfs tools /usr/local/bin; echo 'exit 127' >/usr/local/bin/bash; chmod +x /usr/local/bin/bash",
-    );
+    on_survivors(day, BREAK_PROBES);
     assert_says(&day.expect("status", 0), &["no host could check whether"]);
     day.happen(Mend);
     harness::wait::until("the lost servers lead again", || {
@@ -647,6 +647,51 @@ fn a_recovery_is_refused_once_the_new_servers_have_a_quorum() {
         assert_says(&day.expect_in(Stale, deploy, 5), &["a second ensemble", "zk7 on", "zk8 on"]);
         day.expect("stop zk7 zk8", 0);
         assert_says(&day.expect_in(Stale, deploy, 5), &["a second ensemble"]);
+    }]);
+}
+
+/// With `--survivor`, a new server that no host could probe counted as stopped.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_recovery_is_refused_if_no_host_can_probe_a_new_server() {
+    tell(&[|day| {
+        day.expect("lead zk3", 0);
+        day.begin_change(Verb::Add(5), &[5], PORTS[0]);
+        day.happen(Lose(&[1, 2], Both));
+        day.world.on(5, BLOCK_SSH);
+        for host in 1..=3 {
+            day.world.on(host, BREAK_PROBES);
+        }
+        day.world.hosts.write("stale/inventories/prod.yaml", &morning_inventory());
+        let (code, said) = run_in(day, "stale", "deploy --gone 1 --gone 2 --survivor zk3 --confirm prod");
+        assert_eq!(code, 4, "{said}");
+        assert_says(&said, &["zk4 may still be running"]);
+    }]);
+}
+
+/// `status` looked only for former members, and called the recovered ensemble healthy.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn new_servers_that_return_with_a_quorum_are_reported() {
+    tell(&[|day| {
+        day.expect("lead zk2", 0);
+        day.begin_move();
+        day.happen(Away(&[1]));
+        day.expect(&format!("{MOVE} --gone 1"), 0);
+        day.happen(Away(&[2, 3, 4, 5]));
+        day.world.bring_back(1);
+        day.world.hosts.write("stale/inventories/prod.yaml", &inventory("prod", &[(1, 1)], PORTS[0]));
+        let (code, said) = run_in(day, "stale", "deploy --gone 2 --gone 3 --survivor zk1 --confirm prod");
+        assert_eq!(code, 0, "{said}");
+        assert_eq!(run_in(day, "stale", "status").0, 0);
+        day.world.bring_back(4);
+        day.world.bring_back(5);
+        harness::wait::until("status reports the second ensemble", || {
+            let status = day.world.command("stale", &["status"]).output().unwrap();
+            let said = String::from_utf8([status.stdout, status.stderr].concat()).unwrap();
+            status.status.code() == Some(10)
+                && said.contains("an earlier membership change, leads a second ensemble")
+        });
     }]);
 }
 

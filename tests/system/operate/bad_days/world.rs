@@ -393,10 +393,7 @@ impl World {
             }
             Event::Mend => {
                 self.mend_disks();
-                for (host, servers) in std::mem::take(&mut self.away) {
-                    self.on(host, "nft flush ruleset");
-                    self.boot(host, servers);
-                }
+                HOSTS.into_iter().for_each(|host| self.bring_back(host));
             }
             Event::Reinstall(host) => self.reinstall(host),
             Event::Clone(host) => {
@@ -419,6 +416,14 @@ impl World {
                 );
                 self.on(host, &script);
             }
+        }
+    }
+
+    /// Switches a host on, if it is away.
+    pub(super) fn bring_back(&mut self, host: usize) {
+        if let Some(servers) = self.away.remove(&host) {
+            self.on(host, "nft flush ruleset");
+            self.boot(host, servers);
         }
     }
 
