@@ -8,6 +8,7 @@ use similar::TextDiff;
 use super::goal::Goal;
 use crate::hosts::agent::protocol::{NodeFacts, NodeSpec};
 use crate::hosts::agent::{settings_sha256, sha256};
+use crate::hosts::facts::member_history::MemberHistory;
 use crate::hosts::facts::{ClusterFile, NodeView};
 use crate::inventory::{Manager, Node, Scope};
 use crate::planner::render::{Rendered, settings};
@@ -267,9 +268,10 @@ fn file_changes(
     }
     // zkctl's own two files are listed without a diff, which would not help the operator.
     let node_file = spec.to_node_file(view.under_systemd());
+    let is_cluster_file_current = has_cluster_file(facts, cluster_file) && !expects_removed_node(goal, view);
     for (path, old, is_same) in [
         (spec.node_file(), &facts.node_file, facts.node_file.as_ref() == Some(&node_file)),
-        (spec.cluster_file(), &facts.cluster_file, has_cluster_file(facts, cluster_file)),
+        (spec.cluster_file(), &facts.cluster_file, is_cluster_file_current),
     ] {
         if !is_same {
             out.push(FileChange { path, new: old.is_none(), diff: String::new() });
@@ -281,6 +283,12 @@ fn file_changes(
 /// Whether the node has this cluster file. The record of member lists in it is no reason for a change.
 fn has_cluster_file(facts: &NodeFacts, text: &str) -> bool {
     facts.cluster_file.as_deref().and_then(ClusterFile::read) == ClusterFile::read(text)
+}
+
+/// Whether the node's cluster file says that a server is joining which the command removes.
+fn expects_removed_node(goal: &Goal, view: &NodeView) -> bool {
+    let history = || MemberHistory::of(&goal.ensemble.name, std::slice::from_ref(view));
+    goal.ensemble.removed.iter().any(|node| history().is_joining(node))
 }
 
 fn change(goal: &Goal, facts: &NodeFacts, path: &str, old: Option<&str>, new: &str) -> Option<FileChange> {

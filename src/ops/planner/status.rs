@@ -7,6 +7,7 @@ use crate::base::advice::{Advice, Arguments, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::{Answer, NodeFacts, NodeSpec};
 use crate::hosts::agent::{Mode, Srvr, static_settings};
+use crate::hosts::facts::member_history::MemberHistory;
 use crate::hosts::facts::{NodeView, Service, live_members};
 use crate::inventory::{Ensemble, Node};
 use zkctl_proto::config::{MemberList, Role};
@@ -64,7 +65,7 @@ fn diagnose_with(ensemble: &Ensemble, views: &[NodeView], is_useful: impl Fn(&Ad
             of_node.extend(several_leaders(views).map(|what| Finding::warning(what, "")));
         }
         if leader == Some(at) {
-            of_node.extend(unknown_learners(view, views));
+            of_node.extend(unknown_learners(ensemble, view, views));
         }
         let mut row = row(view);
         for mut finding in of_node {
@@ -213,7 +214,7 @@ fn tls_states(views: &[NodeView]) -> Option<TlsStates> {
 }
 
 /// The finding if the leader has learners beyond the known servers.
-fn unknown_learners(leader: &NodeView, views: &[NodeView]) -> Option<Finding> {
+fn unknown_learners(ensemble: &Ensemble, leader: &NodeView, views: &[NodeView]) -> Option<Finding> {
     let learners = leader.facts.as_ref().ok()?.learners;
     // Unreachable servers count as known learners: the leader may not have dropped them yet.
     let may_follow = |view: &&NodeView| {
@@ -222,11 +223,19 @@ fn unknown_learners(leader: &NodeView, views: &[NodeView]) -> Option<Finding> {
     let known = views.iter().filter(may_follow).count() as u64;
     let count = learners.checked_sub(known).filter(|count| *count > 0)?;
     let servers_follow = if count == 1 { "server follows" } else { "servers follow" };
-    let what = format!(
-        "{count} {servers_follow} this leader but cannot be found in the inventory or in the hosts' \
-         records; a server that was removed with --gone may have come back"
-    );
-    Some(Finding::warning(what, advice!("`{}` names them", zkctl!("logs", leader.node.name))))
+    let what = format!("{count} {servers_follow} this leader but cannot be found in the inventory");
+    let joining = MemberHistory::of(&ensemble.name, views).joining_beyond(views);
+    if joining.is_empty() {
+        let what = format!("{what}; a server that was removed with --gone may have come back");
+        return Some(Finding::warning(what, advice!("`{}` names them", zkctl!("logs", leader.node.name))));
+    }
+    let places: Vec<String> = joining
+        .iter()
+        .map(|server| format!("{} on {}", server.contact.spec.name, server.contact.host))
+        .collect();
+    let what = format!("{what}; an unfinished membership change has started {}", places.join(", "));
+    let fix = "repeat that change to complete it. Afterwards you can remove the nodes that you do not want";
+    Some(Finding::warning(what, fix))
 }
 
 /// A row with only the inventory's values.

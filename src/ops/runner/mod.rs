@@ -87,10 +87,12 @@ async fn stages<O: Operation>(
         let _locks = lock::take(job, operation.nodes_to_lock(&facts), command, &plan).await?;
         run_locked(executor, &mut operation, &plan, question.as_ref()).await?
     };
+    let mut status = status(&job.ensemble, &completion.views);
+    operation.amend_status(&mut status, &completion.views).await;
     Ok(Outcome {
         done: !plan.is_empty(),
         plan: Plan { later: completion.postponed, ..plan }.view(),
-        status: Some(status(&job.ensemble, &completion.views)),
+        status: Some(status),
         refused: None,
     })
 }

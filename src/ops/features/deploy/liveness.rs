@@ -7,6 +7,7 @@ use tokio::task::JoinSet;
 
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
+use crate::base::finding::Finding;
 use crate::features::check::{Dial, HostReport, Reach, dial, read};
 use crate::hosts::facts::{Lack, NodeView, Service};
 use crate::hosts::transport::{Output, by_host};
@@ -65,6 +66,17 @@ pub(super) async fn refuse_unless_silent(
         zkctl!("check"))))
 }
 
+/// The finding against a recovery if a server has just acknowledged a write. A firewall may hide its quorum from every probe.
+pub(super) fn working_quorum(views: &[NodeView]) -> Option<Finding> {
+    let name = &views.iter().find(|view| view.acknowledges_writes())?.node.name;
+    let what = format!(
+        "{name} has just acknowledged a write, so a quorum is still running, and this recovery would create a second ensemble"
+    );
+    let fix =
+        "restore ssh access to the other hosts. To give them up instead, power them off and run this again";
+    Some(Finding::error(what, fix))
+}
+
 fn refuse_if_open(dials: &[(String, Dial)], gone: &Node) -> Result<(), Failure> {
     if let Some((witness, port)) =
         dials.iter().find(|(_, dial)| dial.reach == Reach::Open).map(|(w, d)| (w, d.port))
@@ -104,7 +116,9 @@ async fn dials(job: &Job<'_>, witnesses: &[NodeView], to: &Node) -> (Vec<(String
             Ok(text) => read(&mut report, &text),
             Err(why) => troubles.push(format!("{name}: {why}")),
         }
+        let is_unresolved = report.names.get(&to.name).is_some_and(Vec::is_empty);
         let failed = report.dials.iter().filter_map(|dial| match &dial.reach {
+            Reach::Failed(_) if is_unresolved => Some(format!("{name}: cannot resolve {}", to.address)),
             Reach::Failed(why) => Some(format!("{name}: {why}")),
             _ => None,
         });

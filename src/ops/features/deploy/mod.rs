@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use self::liveness::refuse_if_alive;
+use self::liveness::{refuse_if_alive, working_quorum};
 use self::old_server::OldServer;
 use self::secret_file::SecretFile;
 use crate::base::advice::Arguments;
@@ -19,7 +19,7 @@ use crate::base::finding::Verdict;
 use crate::features::certificates;
 use crate::features::check::Preflight;
 use crate::features::deploy_goal::{DeployGoal, GoalInputs};
-use crate::features::inspect::returned::second_ensemble;
+use crate::features::inspect::returned::{add_to_status, second_ensemble};
 use crate::hosts::agent::Mode;
 use crate::hosts::facts::{NodeView, Service};
 use crate::hosts::transport::unoptimized;
@@ -27,6 +27,7 @@ use crate::inventory::session_key::{KEY_FROM, KEY_OPTIONAL, Passwords};
 use crate::inventory::{Engine, Ensemble, Inventory, Node, remember, remember_nodes, replace_file};
 use crate::planner::goal::AllowedChanges;
 use crate::planner::preparation::prepare;
+use crate::planner::status::Status;
 use crate::planner::step::PasswordSwitch;
 use crate::planner::{Action, DatabaseChoices, Plan, Step};
 use crate::runner::event::Question;
@@ -301,7 +302,7 @@ impl Operation for Converge<'_> {
                 Some(_) => new_servers::with_own_quorum(job, &prepared).await?,
                 None => new_servers::with_other_writes(job, &prepared, gone).await?,
             };
-            verdict.refuse(exit::QUORUM, finding);
+            verdict.refuse(exit::QUORUM, finding.or_else(|| working_quorum(&prepared)));
         }
         verdict.warn(second_ensemble(job.context, &job.fleet, &job.ensemble, views).await);
         if let Some(old_server) = old_server {
@@ -384,6 +385,13 @@ impl Operation for Converge<'_> {
             self.job.context.warning(format!("the inventory still names the new engine: {}", why.what));
         }
         failure
+    }
+
+    async fn amend_status(&self, status: &mut Status, views: &[NodeView]) {
+        let Job { context, fleet, ensemble, .. } = self.job;
+        if let Some(finding) = second_ensemble(context, fleet, ensemble, views).await {
+            add_to_status(status, &finding);
+        }
     }
 
     /// The nodes serve in their roles. If there was nothing to do for a whole ensemble, its status is the result.

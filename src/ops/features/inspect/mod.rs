@@ -15,14 +15,12 @@ use tokio::task::JoinSet;
 
 use crate::base::durable::{self, Access};
 use crate::base::failure::{Failure, exit};
-use crate::base::finding::Severity;
 use crate::hosts::agent::earlier_wording::Silence;
 use crate::hosts::agent::protocol::{Answer, NodeFacts};
 use crate::hosts::agent::{Srvr, has_systemd};
 use crate::hosts::facts::{self, NodeView};
 use crate::hosts::transport::{FactsTimeout, Fleet};
 use crate::inventory::{self, Connection, Ensemble, InventoryError, Manager};
-use crate::planner::causes::degrade;
 use crate::planner::render::Renderer;
 use crate::planner::status::{Health, Status, status, status_without_deploy};
 use crate::runner::event::Event;
@@ -101,13 +99,8 @@ async fn survey(context: &Context, fleet: &Arc<Fleet>, names: &[String]) -> Resu
             None => status(ensemble, &views),
         },
     };
-    match returned::second_ensemble(context, fleet, ensemble, &views).await {
-        Some(finding) if finding.severity == Severity::Error => {
-            degrade(&mut status);
-            status.summary += &format!("\nDANGER: {finding}");
-        }
-        Some(finding) => status.summary += &format!("\n{finding}"),
-        None => {}
+    if let Some(finding) = returned::second_ensemble(context, fleet, ensemble, &views).await {
+        returned::add_to_status(&mut status, &finding);
     }
     let notes = causes::explain(&mut status, fleet, ensemble, &views).await;
     status.nodes.retain(|row| names.is_empty() || named.iter().any(|node| node.name == row.node));

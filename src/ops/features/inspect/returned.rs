@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, Severity};
 use crate::hosts::agent::Mode;
 use crate::hosts::agent::protocol::Answer;
 use crate::hosts::facts::member_history::{MemberHistory, RecordedServer};
 use crate::hosts::facts::{self, ANSWER, NodeView, Service};
 use crate::hosts::transport::{Command, FactsTimeout, Fleet, Output, by_host};
 use crate::inventory::{Ensemble, Node};
+use crate::planner::causes::degrade;
+use crate::planner::status::Status;
 use crate::runner::job::Context;
 
 /// How many of the members' hosts try the lost servers' ports.
@@ -31,7 +33,10 @@ pub(crate) async fn second_ensemble(
     views: &[NodeView],
 ) -> Option<Finding> {
     let history = MemberHistory::of(&ensemble.name, views);
-    let left_behind = new_servers_left_behind(&history, views);
+    // Without a leader in sight, a new server may be this ensemble's own leader.
+    let has_leader =
+        views.iter().any(|view| matches!(view.service(), Service::As(Mode::Leader | Mode::Standalone)));
+    let left_behind = if has_leader { history.joining_beyond(views) } else { Vec::new() };
     let lost = [history.lost.as_slice(), &left_behind].concat();
     if lost.is_empty() {
         return None;
@@ -59,17 +64,14 @@ pub(crate) async fn second_ensemble(
     })
 }
 
-/// The joining servers that `views` lack. Unless a node of `views` leads, one of them may be this ensemble's own leader.
-fn new_servers_left_behind(history: &MemberHistory, views: &[NodeView]) -> Vec<RecordedServer> {
-    if !views.iter().any(|view| matches!(view.service(), Service::As(Mode::Leader | Mode::Standalone))) {
-        return Vec::new();
+/// Adds a finding of `second_ensemble` to the summary.
+pub(crate) fn add_to_status(status: &mut Status, finding: &Finding) {
+    if finding.severity == Severity::Error {
+        degrade(status);
+        status.summary += &format!("\nDANGER: {finding}");
+    } else {
+        status.summary += &format!("\n{finding}");
     }
-    let is_seen = |server: &RecordedServer| {
-        views.iter().map(|view| &view.node).any(|node| {
-            server.has_place_of(node) || (node.sid.0 == server.id && node.host == server.contact.host)
-        })
-    };
-    history.joining.values().filter(|server| !is_seen(server)).cloned().collect()
 }
 
 /// A member may have taken the lost server's place with another quorum port.

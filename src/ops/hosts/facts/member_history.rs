@@ -32,8 +32,12 @@ impl RecordedServer {
         Some(Node { address: self.address.clone(), ..node })
     }
 
+    fn is(&self, node: &Node) -> bool {
+        node.sid.0 == self.id && node.host == self.contact.host
+    }
+
     /// Whether `node` has this server's address and quorum port.
-    pub(crate) fn has_place_of(&self, node: &Node) -> bool {
+    fn has_place_of(&self, node: &Node) -> bool {
         let [_, quorum_port, _] = self.contact.spec.ports;
         node.address == self.address && node.quorum_port == quorum_port
     }
@@ -97,6 +101,18 @@ impl MemberHistory {
         self.deployed.last()
     }
 
+    pub(crate) fn is_joining(&self, node: &Node) -> bool {
+        self.joining.values().any(|server| server.is(node))
+    }
+
+    /// The joining servers that `views` lack.
+    pub(crate) fn joining_beyond(&self, views: &[NodeView]) -> Vec<RecordedServer> {
+        let is_seen = |server: &RecordedServer| {
+            views.iter().any(|view| server.is(&view.node) || server.has_place_of(&view.node))
+        };
+        self.joining.values().filter(|server| !is_seen(server)).cloned().collect()
+    }
+
     /// The lists that were deployed since `list` was last current. Empty if it is current, or never was.
     pub(crate) fn since(&self, list: &MemberList) -> &[DeployedList] {
         match self.deployed.iter().rposition(|known| known.is(list)) {
@@ -127,7 +143,7 @@ impl MemberHistory {
         for node in ensemble.nodes.iter().chain(&ensemble.leaving).chain(&ensemble.removed) {
             let is_its_host = |contact: &Contact| contact.host == node.host;
             let is_new = !files.iter().any(|file| file.nodes.get(&node.sid.0).is_some_and(is_its_host));
-            if is_new || self.joining.get(&node.sid.0).is_some_and(|server| is_its_host(&server.contact)) {
+            if is_new || self.is_joining(node) {
                 self.joining.remove(&node.sid.0);
             }
         }

@@ -531,7 +531,18 @@ fn outside(ensemble: &Ensemble, views: &[NodeView]) -> Vec<Node> {
     files.retain(|file| Some(&file.id) == id.as_ref());
     let sids: BTreeSet<i64> = files.iter().flat_map(|file| file.nodes.keys().copied()).collect();
     let sids = sids.into_iter().map(Sid).filter(|sid| ensemble.node_of(*sid).is_none());
-    sids.filter_map(|sid| files.iter().find_map(|file| file.node(sid, ensemble))).collect()
+    let nodes = sids.filter_map(|sid| files.iter().find_map(|file| file.node(sid, ensemble)));
+    // A cluster file has only the name for ssh, which may be an alias or belong to another network.
+    nodes
+        .map(|node| Node { address: listed_address(views, node.sid).unwrap_or(node.address), ..node })
+        .collect()
+}
+
+/// A server's address in the newest member list that has it.
+fn listed_address(views: &[NodeView], sid: Sid) -> Option<String> {
+    let lists = views.iter().filter_map(NodeView::members).filter(|list| list.get(sid).is_some());
+    let newest = lists.max_by_key(|list| list.version)?;
+    Some(newest.get(sid)?.address().host.clone())
 }
 
 /// Pairs each node with its host's facts.

@@ -663,7 +663,7 @@ fn a_recovery_is_refused_if_no_host_can_probe_a_new_server() {
             day.world.on(host, BREAK_PROBES);
         }
         day.world.hosts.write("stale/inventories/prod.yaml", &morning_inventory());
-        let (code, said) = run_in(day, "stale", "deploy --gone 1 --gone 2 --survivor zk3 --confirm prod");
+        let (code, said) = run_in(day, "stale", "deploy --gone 1 --gone 2 --survivor zk3 --yes");
         assert_eq!(code, 4, "{said}");
         assert_says(&said, &["zk4 may still be running"]);
     }]);
@@ -681,7 +681,7 @@ fn new_servers_that_return_with_a_quorum_are_reported() {
         day.happen(Away(&[2, 3, 4, 5]));
         day.world.bring_back(1);
         day.world.hosts.write("stale/inventories/prod.yaml", &inventory("prod", &[(1, 1)], PORTS[0]));
-        let (code, said) = run_in(day, "stale", "deploy --gone 2 --gone 3 --survivor zk1 --confirm prod");
+        let (code, said) = run_in(day, "stale", "deploy --gone 2 --gone 3 --survivor zk1 --yes");
         assert_eq!(code, 0, "{said}");
         assert_eq!(run_in(day, "stale", "status").0, 0);
         day.world.bring_back(4);
@@ -692,6 +692,56 @@ fn new_servers_that_return_with_a_quorum_are_reported() {
             status.status.code() == Some(10)
                 && said.contains("an earlier membership change, leads a second ensemble")
         });
+        assert_eq!(run_in(day, "stale", "deploy --yes").0, 10);
+    }]);
+}
+
+/// A node that had left the inventory was probed under its ssh name, so a broken management network let a recovery split the ensemble.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_recovery_probes_the_addresses_of_the_member_list() {
+    tell(&[|day| {
+        day.expect("stop zk1", 0);
+        let use_dead_names =
+            r#"sed -i '/"host"/s/10\.1\([23]\)/10.9\1/' /data/server/zk1/conf/zkctl-cluster.json"#;
+        day.world.on(1, use_dead_names);
+        let (code, said) = give_up_all_but_zk1(day);
+        assert_eq!(code, 4, "{said}");
+        assert_says(&said, &[&format!("of {}, though ssh cannot reach 192.168.10.92", address(2))]);
+    }]);
+}
+
+/// A new firewall rule turns the probes away, but leaves the servers' connections open.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_recovery_is_refused_while_writes_are_acknowledged() {
+    tell(&[|day| {
+        day.expect("lead zk3", 0);
+        for host in [2, 3] {
+            day.world.on(host, BLOCK_SSH);
+            day.world.on(host, "nft 'add rule inet off input tcp flags == syn reject with tcp reset'");
+        }
+        let (code, said) = give_up_all_but_zk1(day);
+        assert_eq!(code, 5, "{said}");
+        assert_says(&said, &["zk1 has just acknowledged a write"]);
+    }]);
+}
+
+fn give_up_all_but_zk1(day: &Day<'_>) -> (i32, String) {
+    day.world.hosts.write("main/inventories/prod.yaml", &inventory("prod", &[(1, 1)], PORTS[0]));
+    run_in(day, "main", "deploy --gone 2 --gone 3 --yes")
+}
+
+/// The record outlived `remove`, and made a later recovery wait for the removed node's host.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn the_server_of_an_interrupted_add_is_named_until_it_is_removed() {
+    tell(&[|day| {
+        day.begin_change(Verb::Add(5), &[5], PORTS[0]);
+        assert_says(&day.expect_in(Stale, "status", 10), &["membership change has started zk4 on"]);
+        day.expect("remove zk4", 0);
+        let file = day.world.on(3, "cat /data/server/zk3/conf/zkctl-cluster.json");
+        assert!(!file.contains("joining"), "{file}");
     }]);
 }
 
