@@ -15,11 +15,14 @@ use zkctl_proto::config::MemberList;
 pub(crate) fn destroy(cluster: &str, data: bool, older: Option<&str>, views: &[NodeView]) -> Plan {
     let named = || views.iter().filter(|view| view.in_inventory);
     let ownership = Ownership::new(cluster, views);
-    let mut refused = ownership.refusals(named(), |obstacle| obstacle != Obstacle::ForeignDatabase);
+    let mut refused = ownership
+        .refusals(named(), |obstacle| matches!(obstacle, Obstacle::OtherCluster | Obstacle::SharedDirectory));
     if refused.is_empty() && data {
         let fix = "leave out --data, or correct the inventory; before you delete those files by hand, check \
          whether a stopped ensemble still needs them";
-        let foreign = named().filter_map(|view| Some(ownership.conflict(view)?.finding(fix)));
+        let conflicts = named().filter_map(|view| ownership.conflict(view));
+        let foreign =
+            conflicts.filter(|it| it.obstacle == Obstacle::ForeignDatabase).map(|it| it.finding(fix));
         refused = refusals(foreign.chain(named().filter_map(unreadable)), exit::PREFLIGHT);
     }
     if refused.is_empty() {

@@ -287,8 +287,9 @@ fn has_cluster_file(facts: &NodeFacts, text: &str) -> bool {
 
 /// Whether the node's cluster file says that a server is joining which the command removes.
 fn expects_removed_node(goal: &Goal, view: &NodeView) -> bool {
-    let history = || MemberHistory::of(&goal.ensemble.name, std::slice::from_ref(view));
-    goal.ensemble.removed.iter().any(|node| history().is_joining(node))
+    let history = MemberHistory::of(&goal.ensemble.name, std::slice::from_ref(view));
+    goal.ensemble.removed.iter().any(|node| history.is_joining(node))
+        || !history.joining_among(&goal.allowed.gone, &goal.ensemble).is_empty()
 }
 
 fn change(goal: &Goal, facts: &NodeFacts, path: &str, old: Option<&str>, new: &str) -> Option<FileChange> {

@@ -225,6 +225,10 @@ fn unlisted(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: 
             );
             return refuse(Finding::error(what, fix).on(name));
         }
+        // `remove` needs a node that is still in the inventory's file.
+        Some((Err(gone), _)) if goal.ensemble.removed.iter().all(|node| node.sid != sid) => {
+            (gone.reason.clone(), format!("unless its host is permanently lost, {by_hand}").into())
+        }
         Some((Err(gone), name)) => (
             gone.reason.clone(),
             advice!(
@@ -291,7 +295,8 @@ pub(super) fn id_of_a_successor(goal: &Goal, views: &[NodeView]) -> Option<Findi
             "an earlier `add` or `replace` gave id {id} to another server, so the leader would reject this node"
         );
         let fix = format!(
-            "check that your inventory is current. To give the id to this host, set `joined: {}` for the node",
+            "check that your inventory is current. To give the id to this host, stop the other server by hand and keep it \
+             from starting again; then set `joined: {}` for the node",
             time + 1
         );
         (joined < Some(time)).then(|| Finding::error(what, fix).on(name))

@@ -3,14 +3,16 @@
 //! A mark (`zkctl-owner`) says so. A directory without one is the node's if the node is deployed and nothing contradicts that, or
 //! if it lies in the node's own directory and there is no ensemble yet that a foreign database could take over.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Refusal};
 use crate::hosts::agent::{Directory, DirectoryUser, Owner, Storage};
-use crate::hosts::facts::{Lack, NodeView, cluster_id};
+use crate::hosts::facts::{Lack, NodeView, cluster_id, given_up};
 use zkctl_proto::config::Role;
+use zkctl_proto::ids::Sid;
 
 /// Why a node's directories are not the cluster's to use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +23,8 @@ pub(crate) enum Obstacle {
     SharedDirectory,
     /// The database is another cluster's, or nothing shows whose it is. No server on this host needs it.
     ForeignDatabase,
+    /// The node is this cluster's, but a recovery has gone on without it.
+    GivenUp,
 }
 
 pub(crate) struct Conflict {
@@ -47,6 +51,7 @@ impl Conflict {
                     .into()
             }
             Obstacle::SharedDirectory => Advice::from(OWN_PATHS),
+            Obstacle::GivenUp => "use the inventory with which the ensemble was recovered".into(),
             Obstacle::ForeignDatabase => advice!(
                 "mount the right disk, or correct the inventory; or run `{}` to set \
                  aside that database under another name",
@@ -63,12 +68,13 @@ pub(crate) struct Ownership<'a> {
     name: &'a str,
     /// `None` for a cluster that has never been deployed.
     id: Option<String>,
+    given_up: BTreeSet<Sid>,
     views: &'a [NodeView],
 }
 
 impl<'a> Ownership<'a> {
     pub(crate) fn new(name: &'a str, views: &'a [NodeView]) -> Ownership<'a> {
-        Ownership { name, id: cluster_id(name, views), views }
+        Ownership { name, id: cluster_id(name, views), given_up: given_up(name, views), views }
     }
 
     pub(crate) fn id(&self) -> Option<&str> {
@@ -88,9 +94,18 @@ impl<'a> Ownership<'a> {
         {
             return Some(conflict(Obstacle::SharedDirectory, what));
         }
-        let what =
-            directories.iter().find_map(|(path, directory)| self.foreign(view, storage, path, directory))?;
-        Some(conflict(Obstacle::ForeignDatabase, what))
+        if let Some(what) =
+            directories.iter().find_map(|(path, directory)| self.foreign(view, storage, path, directory))
+        {
+            return Some(conflict(Obstacle::ForeignDatabase, what));
+        }
+        let what = "the ensemble was recovered without this node, which could form a second ensemble with its old \
+                    database and member list";
+        self.is_given_up(view).then(|| conflict(Obstacle::GivenUp, what.to_owned()))
+    }
+
+    pub(crate) fn is_given_up(&self, view: &NodeView) -> bool {
+        self.given_up.contains(&view.node.sid)
     }
 
     /// Refuses these nodes if they have a conflict of a kind for which `matters` holds.

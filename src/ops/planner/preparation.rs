@@ -47,13 +47,14 @@ pub(crate) fn prepare(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]
     let (mut stopped, mut set_aside, mut adopted) = (Vec::new(), Vec::new(), Vec::new());
     // A copied zoo.cfg may name a port on which the original answers.
     let is_idle = |view: &NodeView| !view.is_running() || view.service() == Service::No;
-    for view in preparation.views.iter_mut().filter(|view| view.in_inventory && is_idle(view)) {
+    let may_stop = |view: &NodeView| is_idle(view) || ownership.is_given_up(view);
+    for view in preparation.views.iter_mut().filter(|view| view.in_inventory && may_stop(view)) {
         let owner = Owner::new(&goal.ensemble.name, &goal.cluster_id, &view.node);
         let is_named = choices.set_aside.iter().flatten().any(|name| *name == view.node.name);
         let is_gone = goal.allowed.gone.contains(&view.node.sid);
         let obstacle = ownership.conflict(view).map(|conflict| conflict.obstacle);
         let is_set_aside = match obstacle {
-            Some(obstacle) => obstacle == Obstacle::ForeignDatabase && is_named,
+            Some(obstacle) => matches!(obstacle, Obstacle::ForeignDatabase | Obstacle::GivenUp) && is_named,
             None if is_named && Lack::of(view).is_some_and(Lack::is_loss) => true,
             None => (is_gone && has_stray_logs(view)) || can_rejoin(view, &goal.ensemble.members(), views),
         };
@@ -62,6 +63,9 @@ pub(crate) fn prepare(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]
             stopped.extend(view.is_running().then(|| view.node.name.clone()));
             set_aside.push(view.node.name.clone());
             as_if_set_aside(view, owner);
+            if ownership.is_given_up(view) {
+                as_if_unconfigured(view);
+            }
         } else if adopts && is_adoptable(obstacle) {
             preparation.notes.push(format!(
                 "{} takes over the database in {}",
@@ -123,17 +127,30 @@ pub(super) fn conflicts(goal: &Goal, choices: &DatabaseChoices, views: &[NodeVie
         Some(why) if choices.adopt => format!("; --adopt cannot be used for these databases, because {why}"),
         Some(_) => String::new(),
     };
-    let named = || views.iter().filter(|view| view.in_inventory);
+    // The planner would start a node outside the inventory too, if its member list were the newest.
+    let matters =
+        |view: &&NodeView| view.in_inventory || (ownership.is_given_up(view) && Lack::of(view).is_none());
     let conflicts: Vec<(&NodeView, Conflict)> =
-        named().filter_map(|view| Some((view, ownership.conflict(view)?))).collect();
+        views.iter().filter(matters).filter_map(|view| Some((view, ownership.conflict(view)?))).collect();
     let foreign = conflicts.iter().filter(|(_, conflict)| conflict.obstacle == Obstacle::ForeignDatabase);
     let foreign: Vec<&NodeView> = foreign.map(|(view, _)| *view).collect();
-    let finding = |(_, conflict): &(&NodeView, Conflict)| {
+    let given_up: Vec<&NodeView> =
+        views.iter().filter(|view| view.in_inventory && ownership.is_given_up(view)).collect();
+    let finding = |(view, conflict): &(&NodeView, Conflict)| {
         conflict.finding(match conflict.obstacle {
             Obstacle::OtherCluster => {
                 format!("give the node another directory, or correct the inventory{adoption}").into()
             }
             Obstacle::SharedDirectory => OWN_PATHS.into(),
+            Obstacle::GivenUp if view.in_inventory => advice!(
+                "that database may have writes that the recovered ensemble lacks. To rename it and let the node join as a \
+                 new server, {}",
+                again_with_set_aside(choices, &given_up)
+            ),
+            Obstacle::GivenUp => format!(
+                "power its host off, and add --gone {}. To use the host again, list the node in the inventory",
+                view.node.sid
+            ).into(),
             Obstacle::ForeignDatabase => advice!(
                 "mount the right disk. If a stopped ensemble uses that directory, correct the inventory. \
                  To rename that database and start without it, {}{adoption}",
@@ -152,13 +169,18 @@ pub(super) fn stray_logs(choices: &DatabaseChoices, views: &[NodeView]) -> Vec<F
 }
 
 /// The advice to set the databases of these nodes aside.
-fn with_set_aside(choices: &DatabaseChoices, nodes: &[&NodeView]) -> Advice {
+fn again_with_set_aside(choices: &DatabaseChoices, nodes: &[&NodeView]) -> Advice {
     let names = nodes.iter().map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(",");
     let deploy = zkctl!("deploy", "--set-aside", names);
-    let again = match choices.set_aside {
+    match choices.set_aside {
         Some(_) => deploy.worded(format!("run the command again with --set-aside {names}")),
         None => advice!("run `{}`", deploy),
-    };
+    }
+}
+
+/// Like `again_with_set_aside`, but the servers that serve must be stopped first.
+fn with_set_aside(choices: &DatabaseChoices, nodes: &[&NodeView]) -> Advice {
+    let again = again_with_set_aside(choices, nodes);
     let running: Vec<&str> = nodes
         .iter()
         .filter(|view| view.service() != Service::No)
@@ -182,6 +204,10 @@ fn as_if_adopted(view: &mut NodeView, owner: Owner) {
         data.owner = Some(owner.clone());
         txlog.owner = Some(owner);
     }
+    as_if_unconfigured(view);
+}
+
+fn as_if_unconfigured(view: &mut NodeView) {
     if let Ok(facts) = &mut view.facts {
         *facts = NodeFacts {
             zoo_cfg: None,

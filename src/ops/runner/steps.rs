@@ -97,6 +97,10 @@ impl<'a> Run<'a> {
     fn new(executor: Executor, agreed: &'a Plan, views: &[NodeView]) -> Run<'a> {
         let mut history = MemberHistory::after(&executor.ensemble, views, operator_here(), utc_now());
         if let Some(goal) = &executor.goal {
+            if agreed.may_lose_writes {
+                history.recoveries = history.recoveries.saturating_add(1);
+            }
+            history.give_up_joining(&goal.allowed.gone, &executor.ensemble);
             history.note_losses(&executor.ensemble, views, |sid, contact| {
                 is_given_up(goal, agreed, sid, contact)
             });

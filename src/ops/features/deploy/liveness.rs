@@ -32,7 +32,8 @@ pub(crate) async fn refuse_if_alive(job: &Job<'_>, views: &[NodeView], gone: &No
             "{} cannot be treated as permanently lost: {} answers, and {state}",
             gone.name, gone.host
         );
-        let next = "run the command without --gone, which is only for a host that cannot be reached";
+        let next =
+            "run the command without --gone, which is only for a server whose host or database is lost";
         return Err(Failure::new(exit::FAILED, what).state("nothing was changed").next(next));
     }
     let others: Vec<NodeView> = views.iter().filter(|view| view.node.sid != gone.sid).cloned().collect();

@@ -1,7 +1,8 @@
 //! The member lists that were deployed to a cluster, the servers that it has given up, and those that have begun to join it.
-//! Each node keeps them in its cluster file, under `deployed`, `lost` and `joining`.
+//! Each node keeps them in its cluster file, under `deployed`, `lost` and `joining`, with the number of `recoveries`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU64;
 
 use serde::{Deserialize, Serialize};
 
@@ -81,20 +82,54 @@ pub(crate) struct MemberHistory {
     /// By id: the servers that an unfinished membership change has started. They receive every write before they are members.
     #[serde(default)]
     pub(crate) joining: BTreeMap<i64, RecordedServer>,
+    /// How often the cluster has gone on without a majority of its voters.
+    #[serde(default)]
+    pub(crate) recoveries: u64,
 }
 
 impl MemberHistory {
     /// The newest record that a reachable node of this cluster has. A host that missed a change has an older one.
     /// The joining servers are those of all records, because each host may have missed others.
     pub(crate) fn of(cluster: &str, views: &[NodeView]) -> MemberHistory {
-        let id = cluster_id(cluster, views);
-        let own = views.iter().filter(|view| view.cluster_file().is_some_and(|file| Some(file.id) == id));
-        let files = own.filter_map(|view| view.facts.as_ref().ok()?.cluster_file.as_deref());
         let mut records: Vec<MemberHistory> =
-            files.filter_map(|text| serde_json::from_str(text).ok()).collect();
-        records.sort_by_key(|record| record.current().map(|list| (list.number, list.at.clone())));
+            MemberHistory::of_each(cluster, views).into_iter().map(|(_, record)| record).collect();
+        records.sort_by_key(|record| {
+            (record.recoveries, record.current().map(|list| (list.number, list.at.clone())))
+        });
         let joining = records.iter().flat_map(|record| record.joining.clone()).collect();
         MemberHistory { joining, ..records.pop().unwrap_or_default() }
+    }
+
+    /// The reachable nodes of this cluster, each with its own record. That of an earlier release is empty.
+    pub(super) fn of_each<'a>(cluster: &str, views: &'a [NodeView]) -> Vec<(&'a NodeView, MemberHistory)> {
+        let id = cluster_id(cluster, views);
+        let own = views.iter().filter(|view| view.cluster_file().is_some_and(|file| Some(file.id) == id));
+        let read =
+            |view: &NodeView| serde_json::from_str(view.facts.as_ref().ok()?.cluster_file.as_deref()?).ok();
+        own.map(|view| (view, read(view).unwrap_or_default())).collect()
+    }
+
+    /// A server's address in the last deployed list that has it.
+    pub(super) fn last_address(&self, sid: Sid) -> Option<String> {
+        self.deployed.iter().rev().find_map(|list| Some(list.members()?.get(sid)?.address().host.clone()))
+    }
+
+    pub(super) fn is_lost(&self, node: &Node) -> bool {
+        self.lost.iter().any(|server| server.is(node))
+    }
+
+    /// The ids of the joining servers that `--gone` gives up.
+    pub(crate) fn joining_among(&self, gone: &BTreeSet<Sid>, ensemble: &Ensemble) -> Vec<i64> {
+        let has_left = |sid: Sid| gone.contains(&sid) && ensemble.node_of(sid).is_none();
+        self.joining.keys().copied().filter(|id| has_left(Sid(*id))).collect()
+    }
+
+    /// Records the joining servers that `--gone` gives up as lost.
+    pub(crate) fn give_up_joining(&mut self, gone: &BTreeSet<Sid>, ensemble: &Ensemble) {
+        for id in self.joining_among(gone, ensemble) {
+            let server = self.joining.remove(&id).filter(|server| !self.lost.contains(server));
+            self.lost.extend(server);
+        }
     }
 
     pub(crate) fn current(&self) -> Option<&DeployedList> {
@@ -161,7 +196,9 @@ impl MemberHistory {
         let contacts = super::cluster_files(ensemble, views).into_iter().flat_map(|file| file.nodes);
         for (id, contact) in contacts.filter(|(id, contact)| is_lost(Sid(*id), contact)) {
             let member = members.iter().find(|member| member.sid == Sid(id));
-            let address = member.map_or(&contact.host, |member| &member.address().host).clone();
+            let address =
+                member.map(|member| member.address().host.clone()).or_else(|| self.last_address(Sid(id)));
+            let address = address.unwrap_or_else(|| contact.host.clone());
             if !self.lost.iter().any(|known| known.id == id && known.contact.host == contact.host) {
                 self.lost.push(RecordedServer { id, address, contact });
             }
@@ -192,10 +229,13 @@ impl MemberHistory {
             lost: &'a [RecordedServer],
             #[serde(skip_serializing_if = "BTreeMap::is_empty")]
             joining: &'a BTreeMap<i64, RecordedServer>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            recoveries: Option<NonZeroU64>,
         }
-        let MemberHistory { deployed, lost, joining } = self;
+        let MemberHistory { deployed, lost, joining, recoveries } = self;
+        let recoveries = NonZeroU64::new(*recoveries);
         // Serializing strings, numbers and lists cannot fail.
-        let text = serde_json::to_string_pretty(&Both { file, deployed, lost, joining });
+        let text = serde_json::to_string_pretty(&Both { file, deployed, lost, joining, recoveries });
         text.map(|text| text + "\n").unwrap_or_default()
     }
 }

@@ -3,6 +3,7 @@
 //! A fact is known, or unknown with a reason. Nothing is concluded from an unknown fact.
 
 mod cluster_file;
+mod given_up;
 mod lack;
 pub(crate) mod launcher;
 pub(crate) mod member_history;
@@ -17,7 +18,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 pub use cluster_file::{ClusterFile, Contact, new_id};
+pub(crate) use given_up::given_up;
 pub(crate) use lack::Lack;
+use member_history::MemberHistory;
 
 use super::agent::earlier_wording::Silence;
 use super::agent::protocol::{Answer, HostFacts, NodeFacts, NodeSpec, ProcessFacts};
@@ -527,15 +530,18 @@ pub fn known_elsewhere(ensemble: &Ensemble, views: &[NodeView], name: &str) -> O
 /// Servers that the cluster files list and the inventory does not.
 fn outside(ensemble: &Ensemble, views: &[NodeView]) -> Vec<Node> {
     let id = cluster_id(&ensemble.name, views);
-    let mut files = cluster_files(ensemble, views);
-    files.retain(|file| Some(&file.id) == id.as_ref());
+    let given_up = given_up(&ensemble.name, views);
+    let informed = views.iter().filter(|view| !given_up.contains(&view.node.sid));
+    let mut files: Vec<ClusterFile> = informed.filter_map(NodeView::cluster_file).collect();
+    files.retain(|file| file.name == ensemble.name && Some(&file.id) == id.as_ref());
     let sids: BTreeSet<i64> = files.iter().flat_map(|file| file.nodes.keys().copied()).collect();
     let sids = sids.into_iter().map(Sid).filter(|sid| ensemble.node_of(*sid).is_none());
     let nodes = sids.filter_map(|sid| files.iter().find_map(|file| file.node(sid, ensemble)));
     // A cluster file has only the name for ssh, which may be an alias or belong to another network.
-    nodes
-        .map(|node| Node { address: listed_address(views, node.sid).unwrap_or(node.address), ..node })
-        .collect()
+    let address = |sid| {
+        listed_address(views, sid).or_else(|| MemberHistory::of(&ensemble.name, views).last_address(sid))
+    };
+    nodes.map(|node| Node { address: address(node.sid).unwrap_or(node.address), ..node }).collect()
 }
 
 /// A server's address in the newest member list that has it.

@@ -6,7 +6,7 @@ use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::Owner;
 use crate::hosts::agent::protocol::{FileSpec, NodeSpec, Request};
 use crate::hosts::database;
-use crate::hosts::facts::{NodeView, cluster_id};
+use crate::hosts::facts::{NodeView, cluster_id, given_up};
 use crate::hosts::transport::{Command, Output};
 use crate::planner::ownership::{Ownership, unmarked};
 use crate::runner::event::Event;
@@ -49,10 +49,18 @@ impl Executor {
         views: &[NodeView],
     ) -> Result<(), Failure> {
         let aside = format!("version-2.set-aside-{}", utc_now().replace([':', '-'], ""));
+        let given_up = given_up(&self.ensemble.name, views);
         for view in nodes {
             let command = database::set_aside(&view.node, &aside, &self.owner_of(view, views)?);
             let done = self.run_script(view, command).await;
             done.map_err(|why| self.failure_on(&view.node, "its database could not be set aside", why))?;
+            // This comes last, because only its configuration shows that the node was given up.
+            if given_up.contains(&view.node.sid) {
+                let done = self.retire_configuration(view).await;
+                done.map_err(|why| {
+                    self.failure_on(&view.node, "its configuration could not be set aside", why)
+                })?;
+            }
             let text = format!("the old database is kept next to the new one, as {aside}");
             self.reporter.report(&Event::Done { node: view.node.name.clone(), text });
         }
@@ -67,7 +75,7 @@ impl Executor {
         for view in nodes {
             let failed = |why| self.failure_on(&view.node, "its database could not be adopted", why);
             if view.is_deployed() {
-                self.retire_copied_node(view).await.map_err(failed)?;
+                self.retire_configuration(view).await.map_err(failed)?;
             }
             self.run_script(view, database::adopt(&view.node, &self.owner_of(view, views)?))
                 .await
@@ -77,8 +85,8 @@ impl Executor {
         Ok(())
     }
 
-    /// A cloned host has the configuration and the unit of the node from which it was cloned.
-    async fn retire_copied_node(&self, view: &NodeView) -> Result<(), String> {
+    /// Renames the configuration and removes the unit. On a cloned host, they are those of the node from which it was cloned.
+    async fn retire_configuration(&self, view: &NodeView) -> Result<(), String> {
         let mut node = NodeSpec::of(&self.ensemble, &view.node);
         let node_file = view.facts.as_ref().ok().and_then(|facts| facts.node_file.as_deref());
         if let Some(copied) = node_file.and_then(NodeSpec::from_node_file) {

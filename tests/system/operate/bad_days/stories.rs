@@ -1,5 +1,7 @@
 //! Bad days that were reported or found. The explorer's rules are asserted after each of their commands too.
 
+mod second_ensembles;
+
 use std::fs;
 
 use super::day::Day;
@@ -630,119 +632,6 @@ fn a_recovery_gives_up_only_the_new_servers_that_it_names() {
             day.expect_in(Stale, &give_up, 0);
         },
     ]);
-}
-
-/// With `--survivor`, an old node that had missed the end of a move became a second ensemble.
-#[test]
-#[ignore = "restarts servers many times: make soak-bad-days"]
-fn a_recovery_is_refused_once_the_new_servers_have_a_quorum() {
-    tell(&[|day| {
-        day.expect("lead zk2", 0);
-        day.begin_move();
-        day.happen(Away(&[1]));
-        day.expect(&format!("{MOVE} --gone 1"), 0);
-        day.happen(Lose(&[2, 3], Both));
-        day.happen(Mend);
-        let deploy = "deploy --gone 2 --gone 3 --survivor zk1";
-        assert_says(&day.expect_in(Stale, deploy, 5), &["a second ensemble", "zk7 on", "zk8 on"]);
-        day.expect("stop zk7 zk8", 0);
-        assert_says(&day.expect_in(Stale, deploy, 5), &["a second ensemble"]);
-    }]);
-}
-
-/// With `--survivor`, a new server that no host could probe counted as stopped.
-#[test]
-#[ignore = "restarts servers many times: make soak-bad-days"]
-fn a_recovery_is_refused_if_no_host_can_probe_a_new_server() {
-    tell(&[|day| {
-        day.expect("lead zk3", 0);
-        day.begin_change(Verb::Add(5), &[5], PORTS[0]);
-        day.happen(Lose(&[1, 2], Both));
-        day.world.on(5, BLOCK_SSH);
-        for host in 1..=3 {
-            day.world.on(host, BREAK_PROBES);
-        }
-        day.world.hosts.write("stale/inventories/prod.yaml", &morning_inventory());
-        let (code, said) = run_in(day, "stale", "deploy --gone 1 --gone 2 --survivor zk3 --yes");
-        assert_eq!(code, 4, "{said}");
-        assert_says(&said, &["zk4 may still be running"]);
-    }]);
-}
-
-/// `status` looked only for former members, and called the recovered ensemble healthy.
-#[test]
-#[ignore = "restarts servers many times: make soak-bad-days"]
-fn new_servers_that_return_with_a_quorum_are_reported() {
-    tell(&[|day| {
-        day.expect("lead zk2", 0);
-        day.begin_move();
-        day.happen(Away(&[1]));
-        day.expect(&format!("{MOVE} --gone 1"), 0);
-        day.happen(Away(&[2, 3, 4, 5]));
-        day.world.bring_back(1);
-        day.world.hosts.write("stale/inventories/prod.yaml", &inventory("prod", &[(1, 1)], PORTS[0]));
-        let (code, said) = run_in(day, "stale", "deploy --gone 2 --gone 3 --survivor zk1 --yes");
-        assert_eq!(code, 0, "{said}");
-        assert_eq!(run_in(day, "stale", "status").0, 0);
-        day.world.bring_back(4);
-        day.world.bring_back(5);
-        harness::wait::until("status reports the second ensemble", || {
-            let status = day.world.command("stale", &["status"]).output().unwrap();
-            let said = String::from_utf8([status.stdout, status.stderr].concat()).unwrap();
-            status.status.code() == Some(10)
-                && said.contains("an earlier membership change, leads a second ensemble")
-        });
-        assert_eq!(run_in(day, "stale", "deploy --yes").0, 10);
-    }]);
-}
-
-/// A node that had left the inventory was probed under its ssh name, so a broken management network let a recovery split the ensemble.
-#[test]
-#[ignore = "restarts servers many times: make soak-bad-days"]
-fn a_recovery_probes_the_addresses_of_the_member_list() {
-    tell(&[|day| {
-        day.expect("stop zk1", 0);
-        let use_dead_names =
-            r#"sed -i '/"host"/s/10\.1\([23]\)/10.9\1/' /data/server/zk1/conf/zkctl-cluster.json"#;
-        day.world.on(1, use_dead_names);
-        let (code, said) = give_up_all_but_zk1(day);
-        assert_eq!(code, 4, "{said}");
-        assert_says(&said, &[&format!("of {}, though ssh cannot reach 192.168.10.92", address(2))]);
-    }]);
-}
-
-/// A new firewall rule turns the probes away, but leaves the servers' connections open.
-#[test]
-#[ignore = "restarts servers many times: make soak-bad-days"]
-fn a_recovery_is_refused_while_writes_are_acknowledged() {
-    tell(&[|day| {
-        day.expect("lead zk3", 0);
-        for host in [2, 3] {
-            day.world.on(host, BLOCK_SSH);
-            day.world.on(host, "nft 'add rule inet off input tcp flags == syn reject with tcp reset'");
-        }
-        let (code, said) = give_up_all_but_zk1(day);
-        assert_eq!(code, 5, "{said}");
-        assert_says(&said, &["zk1 has just acknowledged a write"]);
-    }]);
-}
-
-fn give_up_all_but_zk1(day: &Day<'_>) -> (i32, String) {
-    day.world.hosts.write("main/inventories/prod.yaml", &inventory("prod", &[(1, 1)], PORTS[0]));
-    run_in(day, "main", "deploy --gone 2 --gone 3 --yes")
-}
-
-/// The record outlived `remove`, and made a later recovery wait for the removed node's host.
-#[test]
-#[ignore = "restarts servers many times: make soak-bad-days"]
-fn the_server_of_an_interrupted_add_is_named_until_it_is_removed() {
-    tell(&[|day| {
-        day.begin_change(Verb::Add(5), &[5], PORTS[0]);
-        assert_says(&day.expect_in(Stale, "status", 10), &["membership change has started zk4 on"]);
-        day.expect("remove zk4", 0);
-        let file = day.world.on(3, "cat /data/server/zk3/conf/zkctl-cluster.json");
-        assert!(!file.contains("joining"), "{file}");
-    }]);
 }
 
 /// After a reconfig, the list of the survivor that leaves has a later version than that of the recovery.
