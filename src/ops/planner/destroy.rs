@@ -26,7 +26,9 @@ pub(crate) fn destroy(cluster: &str, data: bool, older: Option<&str>, views: &[N
         refused = refusals(foreign.chain(named().filter_map(unreadable)), exit::PREFLIGHT);
     }
     if refused.is_empty() {
-        refused = refusals(voters_of_another_list(cluster, older, views), exit::PREFLIGHT);
+        let is_of_this_ensemble = |view: &&NodeView| view.in_inventory || !ownership.is_given_up(view);
+        let own: Vec<NodeView> = views.iter().filter(is_of_this_ensemble).cloned().collect();
+        refused = refusals(voters_of_another_list(cluster, older, &own), exit::PREFLIGHT);
     }
     let mut plan = Plan { refusals: refused, ..Plan::default() };
     if !plan.refusals.is_empty() {

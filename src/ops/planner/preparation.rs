@@ -10,7 +10,7 @@ use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::{Answer, NodeFacts};
 use crate::hosts::agent::{Directory, Owner, Storage};
-use crate::hosts::facts::{Lack, NodeView, Service};
+use crate::hosts::facts::{Lack, NodeView, Service, recovered_separately};
 
 /// What the operator has decided about the databases that a deploy finds.
 #[derive(Clone, Debug, Default)]
@@ -136,12 +136,17 @@ pub(super) fn conflicts(goal: &Goal, choices: &DatabaseChoices, views: &[NodeVie
     let foreign: Vec<&NodeView> = foreign.map(|(view, _)| *view).collect();
     let given_up: Vec<&NodeView> =
         views.iter().filter(|view| view.in_inventory && ownership.is_given_up(view)).collect();
+    let is_mutual = recovered_separately(&goal.ensemble.name, views);
     let finding = |(view, conflict): &(&NodeView, Conflict)| {
         conflict.finding(match conflict.obstacle {
             Obstacle::OtherCluster => {
                 format!("give the node another directory, or correct the inventory{adoption}").into()
             }
             Obstacle::SharedDirectory => OWN_PATHS.into(),
+            Obstacle::GivenUp if is_mutual => {
+                "two groups of nodes were recovered separately, and each may have writes that the other lacks. Decide which \
+                 group's data to keep, and name only the nodes of the other group with --set-aside".into()
+            }
             Obstacle::GivenUp if view.in_inventory => advice!(
                 "that database may have writes that the recovered ensemble lacks. To rename it and let the node join as a \
                  new server, {}",

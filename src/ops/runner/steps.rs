@@ -79,6 +79,19 @@ fn is_given_up(goal: &Goal, plan: &Plan, sid: Sid, contact: &Contact) -> bool {
         || (goal.ensemble.node_of(sid).is_some_and(is_replaced) && !stops_old_server)
 }
 
+/// Leaves out the nodes that the plan takes from a second ensemble. Their records may look newer than this ensemble's.
+fn without_discarded(cluster: &str, plan: &Plan, views: &[NodeView]) -> Vec<NodeView> {
+    let given_up = facts::given_up(cluster, views);
+    let is_discarded = |node: &Node| {
+        given_up.contains(&node.sid)
+            && plan
+                .steps
+                .iter()
+                .any(|step| matches!(step.action, Action::SetAside) && step.nodes.contains(&node.name))
+    };
+    views.iter().filter(|view| !is_discarded(&view.node)).cloned().collect()
+}
+
 /// What the loop remembers from one step to the next.
 struct Run<'a> {
     executor: Executor,
@@ -95,10 +108,11 @@ struct Run<'a> {
 
 impl<'a> Run<'a> {
     fn new(executor: Executor, agreed: &'a Plan, views: &[NodeView]) -> Run<'a> {
+        let views = &without_discarded(&executor.ensemble.name, agreed, views);
         let mut history = MemberHistory::after(&executor.ensemble, views, operator_here(), utc_now());
         if let Some(goal) = &executor.goal {
             if agreed.may_lose_writes {
-                history.recoveries = history.recoveries.saturating_add(1);
+                history.recoveries.push(facts::new_id());
             }
             history.give_up_joining(&goal.allowed.gone, &executor.ensemble);
             history.note_losses(&executor.ensemble, views, |sid, contact| {

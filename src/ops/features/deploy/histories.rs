@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 
 use crate::features::backup::history::History;
-use crate::hosts::facts::{NodeView, Service};
+use crate::hosts::facts::NodeView;
 use crate::planner::survivors::{Histories, LastTxn, survivors};
 use crate::runner::job::Job;
 
-/// Empty while a server serves.
+/// Empty while there is a leader. A learner proves nothing by serving, because it may not have noticed yet that its leader is gone.
 pub(super) async fn read(job: &Job<'_>, views: &[NodeView]) -> Histories {
     let mut histories = Histories::new();
-    if views.iter().any(|view| matches!(view.service(), Service::As(_))) {
+    if views.iter().any(|view| view.says_it_leads() || view.acknowledges_writes()) {
         return histories;
     }
     let mut read = Vec::new();

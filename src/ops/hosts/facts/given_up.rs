@@ -3,20 +3,47 @@
 
 use std::collections::BTreeSet;
 
-use super::NodeView;
 use super::member_history::MemberHistory;
+use super::{Lack, NodeView};
+use crate::inventory::Ensemble;
 use zkctl_proto::config::Member;
 use zkctl_proto::ids::Sid;
 
-/// The ids of the nodes whose files are from before a recovery that went on without them.
+/// The ids of the nodes whose files are from before a recovery that went on without them. If two groups of nodes were
+/// recovered separately, each has given up the other.
 pub(crate) fn given_up(cluster: &str, views: &[NodeView]) -> BTreeSet<Sid> {
     let records = MemberHistory::of_each(cluster, views);
-    let latest = records.iter().map(|(_, record)| record.recoveries).max();
-    let (recovered, earlier): (Vec<_>, Vec<_>) =
-        records.into_iter().partition(|(_, record)| Some(record.recoveries) == latest);
-    let is_given_up =
-        |view: &&NodeView| recovered.iter().all(|(survivor, record)| goes_on_without(survivor, record, view));
-    earlier.into_iter().map(|(view, _)| view).filter(is_given_up).map(|view| view.node.sid).collect()
+    let mut given_up = BTreeSet::new();
+    for (view, own) in &records {
+        let mut survivors = records.iter().filter(|(_, record)| own.has_missed(record)).peekable();
+        if survivors.peek().is_some()
+            && survivors.all(|(survivor, record)| goes_on_without(survivor, record, view))
+        {
+            given_up.insert(view.node.sid);
+        }
+    }
+    given_up
+}
+
+/// Whether two nodes have each missed a recovery of the other.
+pub(crate) fn recovered_separately(cluster: &str, views: &[NodeView]) -> bool {
+    let records = MemberHistory::of_each(cluster, views);
+    records
+        .iter()
+        .any(|(_, one)| records.iter().any(|(_, other)| one.has_missed(other) && other.has_missed(one)))
+}
+
+/// Drops the nodes outside the inventory that were given up, once the recovered ensemble has a leader. Only outdated cluster files
+/// still name them. A node without a database stays, so that the recovery can stop it.
+pub(super) fn drop_former_members(ensemble: &Ensemble, views: &mut Vec<NodeView>) {
+    let given_up = given_up(&ensemble.name, views);
+    if !views
+        .iter()
+        .any(|view| view.in_inventory && view.says_it_leads() && !given_up.contains(&view.node.sid))
+    {
+        return;
+    }
+    views.retain(|view| view.in_inventory || !given_up.contains(&view.node.sid) || Lack::of(view).is_some());
 }
 
 fn goes_on_without(survivor: &NodeView, record: &MemberHistory, other: &NodeView) -> bool {

@@ -1,8 +1,7 @@
 //! The member lists that were deployed to a cluster, the servers that it has given up, and those that have begun to join it.
-//! Each node keeps them in its cluster file, under `deployed`, `lost` and `joining`, with the number of `recoveries`.
+//! Each node keeps them in its cluster file, under `deployed`, `lost`, `joining` and `recoveries`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::num::NonZeroU64;
 
 use serde::{Deserialize, Serialize};
 
@@ -82,9 +81,10 @@ pub(crate) struct MemberHistory {
     /// By id: the servers that an unfinished membership change has started. They receive every write before they are members.
     #[serde(default)]
     pub(crate) joining: BTreeMap<i64, RecordedServer>,
-    /// How often the cluster has gone on without a majority of its voters.
+    /// A random id for each time that the cluster has gone on without a majority of its voters, oldest first. A count would not tell
+    /// apart two recoveries from different survivors.
     #[serde(default)]
-    pub(crate) recoveries: u64,
+    pub(crate) recoveries: Vec<String>,
 }
 
 impl MemberHistory {
@@ -94,7 +94,7 @@ impl MemberHistory {
         let mut records: Vec<MemberHistory> =
             MemberHistory::of_each(cluster, views).into_iter().map(|(_, record)| record).collect();
         records.sort_by_key(|record| {
-            (record.recoveries, record.current().map(|list| (list.number, list.at.clone())))
+            (record.recoveries.len(), record.current().map(|list| (list.number, list.at.clone())))
         });
         let joining = records.iter().flat_map(|record| record.joining.clone()).collect();
         MemberHistory { joining, ..records.pop().unwrap_or_default() }
@@ -114,8 +114,16 @@ impl MemberHistory {
         self.deployed.iter().rev().find_map(|list| Some(list.members()?.get(sid)?.address().host.clone()))
     }
 
+    /// Whether `other` ends with a recovery of which this record knows nothing.
+    pub(super) fn has_missed(&self, other: &MemberHistory) -> bool {
+        other.recoveries.last().is_some_and(|id| !self.recoveries.contains(id))
+    }
+
+    /// Whether the node is a lost server, or has the directory of one under another id.
     pub(super) fn is_lost(&self, node: &Node) -> bool {
-        self.lost.iter().any(|server| server.is(node))
+        let has_its_directory =
+            |contact: &Contact| contact.host == node.host && contact.spec.dir == node.paths.dir;
+        self.lost.iter().any(|server| server.is(node) || has_its_directory(&server.contact))
     }
 
     /// The ids of the joining servers that `--gone` gives up.
@@ -229,11 +237,10 @@ impl MemberHistory {
             lost: &'a [RecordedServer],
             #[serde(skip_serializing_if = "BTreeMap::is_empty")]
             joining: &'a BTreeMap<i64, RecordedServer>,
-            #[serde(skip_serializing_if = "Option::is_none")]
-            recoveries: Option<NonZeroU64>,
+            #[serde(skip_serializing_if = "<[_]>::is_empty")]
+            recoveries: &'a [String],
         }
         let MemberHistory { deployed, lost, joining, recoveries } = self;
-        let recoveries = NonZeroU64::new(*recoveries);
         // Serializing strings, numbers and lists cannot fail.
         let text = serde_json::to_string_pretty(&Both { file, deployed, lost, joining, recoveries });
         text.map(|text| text + "\n").unwrap_or_default()

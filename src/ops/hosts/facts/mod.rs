@@ -10,7 +10,7 @@ pub(crate) mod member_history;
 pub(crate) mod named_files;
 pub(crate) mod surface;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 pub use cluster_file::{ClusterFile, Contact, new_id};
-pub(crate) use given_up::given_up;
+pub(crate) use given_up::{given_up, recovered_separately};
 pub(crate) use lack::Lack;
 use member_history::MemberHistory;
 
@@ -386,6 +386,7 @@ pub async fn gather(
         let left =
             others.split_off(known).into_iter().filter(|view| view.facts.is_err() || view.is_deployed());
         views.extend(others.into_iter().chain(left));
+        given_up::drop_former_members(ensemble, &mut views);
     }
     let joined = joined(&views);
     for node in views.iter_mut().map(|view| &mut view.node) {
@@ -529,19 +530,27 @@ pub fn known_elsewhere(ensemble: &Ensemble, views: &[NodeView], name: &str) -> O
 
 /// Servers that the cluster files list and the inventory does not.
 fn outside(ensemble: &Ensemble, views: &[NodeView]) -> Vec<Node> {
-    let id = cluster_id(&ensemble.name, views);
+    let history = MemberHistory::of(&ensemble.name, views);
     let given_up = given_up(&ensemble.name, views);
-    let informed = views.iter().filter(|view| !given_up.contains(&view.node.sid));
-    let mut files: Vec<ClusterFile> = informed.filter_map(NodeView::cluster_file).collect();
-    files.retain(|file| file.name == ensemble.name && Some(&file.id) == id.as_ref());
-    let sids: BTreeSet<i64> = files.iter().flat_map(|file| file.nodes.keys().copied()).collect();
-    let sids = sids.into_iter().map(Sid).filter(|sid| ensemble.node_of(*sid).is_none());
-    let nodes = sids.filter_map(|sid| files.iter().find_map(|file| file.node(sid, ensemble)));
-    // A cluster file has only the name for ssh, which may be an alias or belong to another network.
-    let address = |sid| {
-        listed_address(views, sid).or_else(|| MemberHistory::of(&ensemble.name, views).last_address(sid))
-    };
-    nodes.map(|node| Node { address: address(node.sid).unwrap_or(node.address), ..node }).collect()
+    let mut nodes = BTreeMap::new();
+    for (view, record) in MemberHistory::of_each(&ensemble.name, views) {
+        let Some(file) = view.cluster_file().filter(|file| file.name == ensemble.name) else { continue };
+        if given_up.contains(&view.node.sid) {
+            continue;
+        }
+        let sids = file.nodes.keys().map(|id| Sid(*id)).filter(|sid| ensemble.node_of(*sid).is_none());
+        for node in sids.filter_map(|sid| file.node(sid, ensemble)) {
+            let listed = listed_address(views, node.sid);
+            // A node that was away during a recovery still names the lost servers.
+            if listed.is_none() && record.has_missed(&history) && history.is_lost(&node) {
+                continue;
+            }
+            // A cluster file has only the name for ssh, which may be an alias or belong to another network.
+            let address = listed.or_else(|| history.last_address(node.sid)).unwrap_or(node.address);
+            nodes.entry(node.sid).or_insert(Node { address, ..node });
+        }
+    }
+    nodes.into_values().collect()
 }
 
 /// A server's address in the newest member list that has it.

@@ -145,8 +145,8 @@ fn a_node_that_was_given_up_joins_only_as_a_new_server() {
     tell(&[
         |day| {
             recover_and_let_the_majority_return(day);
-            for id in [2, 3] {
-                let add = format!("add zk{id} --id {id} --host {} --yes", address(id));
+            for (id, new_id) in [(2, 2), (3, 7)] {
+                let add = format!("add zk{id} --id {new_id} --host {} --yes", address(id));
                 assert_says(&expect(day, &add, 1), &[&format!("--set-aside zk{id}")]);
                 expect(day, &format!("{add} --set-aside zk{id}"), 0);
                 assert_says(&day.world.on(id, &format!("ls /data/disk2/zk{id}")), &["version-2.set-aside-"]);
@@ -199,4 +199,74 @@ fn a_new_server_that_is_declared_lost_holds_up_no_recovery() {
         day.happen(Lose(&[2, 3], Both));
         day.expect("deploy --gone 2 --gone 3", 0);
     }]);
+}
+
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn the_operator_chooses_between_nodes_that_were_recovered_separately() {
+    tell(&[|day| {
+        day.happen(Away(&[2, 3]));
+        assert_eq!(give_up_all_but_zk1(day).0, 0);
+        day.happen(Away(&[1]));
+        day.world.bring_back(2);
+        day.world.hosts.write("main/inventories/prod.yaml", &inventory("prod", &[(2, 2)], PORTS[0]));
+        expect(day, "deploy --gone 1 --gone 3 --yes", 0);
+        expect(day, "create /second", 0);
+        day.world.bring_back(1);
+        let add = format!("add zk1 --id 1 --host {} --yes", address(1));
+        assert_says(&expect(day, &add, 1), &["recovered separately"]);
+        expect(day, &format!("{add} --set-aside zk1"), 0);
+        expect(day, "status", 0);
+        expect(day, "get /second", 0);
+    }]);
+}
+
+/// While a learner still served, the survivors were not compared, and the stale voter went on.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_recovery_compares_survivors_that_have_not_noticed_the_loss() {
+    tell(&[|day| {
+        day.expect(&format!("add-observer zk4 --host {}", address(5)), 0);
+        let file = "main/inventories/prod.yaml";
+        let patient = day
+            .world
+            .hosts
+            .read(file)
+            .replace("tickTime: 500", "tickTime: 500, syncLimit: 240, zkctl.leader.silenceMs: 'off'");
+        day.world.hosts.write(file, &patient);
+        day.expect("deploy", 0);
+        day.expect("stop zk1", 0);
+        expect(day, "create /late", 0);
+        expect(day, &format!("get /late --server {}:2181", address(5)), 0);
+        for host in [2, 3] {
+            day.world.on(host, BLOCK_SSH);
+            day.world.on(host, "nft add rule inet off input iif eth0 drop");
+        }
+        let_zk4_vote_instead_of_zk2_and_zk3(day);
+        expect(day, "deploy --gone 2 --gone 3 --yes", 0);
+        expect(day, "get /late", 0);
+    }]);
+}
+
+/// The observer's outdated cluster file brought the lost nodes back into every command.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn an_observer_that_missed_a_recovery_does_not_bring_back_the_lost_nodes() {
+    tell(&[|day| {
+        day.expect(&format!("add-observer zk4 --host {}", address(5)), 0);
+        day.expect(&format!("add-observer zk5 --host {}", address(4)), 0);
+        day.happen(Away(&[2, 3, 4]));
+        let_zk4_vote_instead_of_zk2_and_zk3(day);
+        expect(day, "deploy --gone 2 --gone 3 --yes", 4);
+        day.world.bring_back(4);
+        harness::wait::until("the ensemble is healthy", || run_in(day, "main", "status").0 == 0);
+        expect(day, "deploy --yes", 0);
+    }]);
+}
+
+fn let_zk4_vote_instead_of_zk2_and_zk3(day: &Day<'_>) {
+    let text = day.world.hosts.read("main/inventories/prod.yaml");
+    let stays = |line: &&str| !line.contains("name: zk2") && !line.contains("name: zk3");
+    let rest: String = text.split_inclusive('\n').filter(stays).collect();
+    day.world.hosts.write("main/inventories/prod.yaml", &rest.replacen(", role: observer", "", 1));
 }
