@@ -15,12 +15,13 @@ use self::old_server::OldServer;
 use self::secret_file::SecretFile;
 use crate::base::advice::Arguments;
 use crate::base::failure::{Failure, exit};
-use crate::base::finding::Verdict;
+use crate::base::finding::{Severity, Verdict};
 use crate::features::certificates;
 use crate::features::check::Preflight;
 use crate::features::deploy_goal::{DeployGoal, GoalInputs};
 use crate::features::inspect::returned::{add_to_status, second_ensemble};
 use crate::hosts::agent::Mode;
+use crate::hosts::facts::member_history::MemberHistory;
 use crate::hosts::facts::{NodeView, Service};
 use crate::hosts::transport::unoptimized;
 use crate::inventory::session_key::{KEY_FROM, KEY_OPTIONAL, Passwords};
@@ -35,6 +36,7 @@ use crate::runner::executor::{AGAIN, Executor, keeps_locks};
 use crate::runner::job::{Context, Job, Outcome, older_inventory, read, unfinished_move};
 use crate::runner::{self, Operation, reachable_nodes};
 use zkctl_proto::config::{MemberList, Role};
+use zkctl_proto::ids::Sid;
 
 /// Options of `deploy` and the commands built on it.
 #[derive(Clone, Debug, Default)]
@@ -304,7 +306,15 @@ impl Operation for Converge<'_> {
             };
             verdict.refuse(exit::QUORUM, finding.or_else(|| working_quorum(&prepared)));
         }
-        verdict.warn(second_ensemble(job.context, &job.fleet, &job.ensemble, views).await);
+        let second = second_ensemble(job.context, &job.fleet, &job.ensemble, views).await;
+        let lost = MemberHistory::of(&job.ensemble.name, views).lost;
+        // A repeated recovery must not succeed while the servers that it calls lost are running.
+        let is_repeated = lost.iter().any(|server| gone.contains(&Sid(server.id)));
+        if is_repeated && second.as_ref().is_some_and(|finding| finding.severity == Severity::Error) {
+            verdict.refuse(exit::QUORUM, second);
+        } else {
+            verdict.warn(second);
+        }
         if let Some(old_server) = old_server {
             verdict.append(old_server.check(job).await);
         }

@@ -135,7 +135,10 @@ fn recover_and_let_the_majority_return(day: &mut Day<'_>) {
     assert_eq!(code, 0, "{said}");
     expect(day, "create /recovered", 0);
     day.happen(Mend);
-    harness::wait::until("the lost servers lead again", || run_in(day, "main", "status").0 == 10);
+    harness::wait::until("the lost servers lead again", || {
+        run_in(day, "main", "deploy --dry-run").1.contains("has come back")
+    });
+    assert_says(&expect(day, "deploy --gone 2 --gone 3 --yes", 5), &["leads a second ensemble"]);
 }
 
 /// The planner trusted the member lists of the returned nodes, and gave them back to the survivor.
