@@ -51,7 +51,10 @@ impl Conflict {
                     .into()
             }
             Obstacle::SharedDirectory => Advice::from(OWN_PATHS),
-            Obstacle::GivenUp => "use the inventory with which the ensemble was recovered".into(),
+            Obstacle::GivenUp => advice!(
+                "check that the inventory is current. If it is, `{}` explains how the node can join again",
+                zkctl!("deploy")
+            ),
             Obstacle::ForeignDatabase => advice!(
                 "mount the right disk, or correct the inventory; or run `{}` to set \
                  aside that database under another name",

@@ -115,7 +115,7 @@ impl<'a> Run<'a> {
                 history.recoveries.push(facts::new_id());
             }
             history.give_up_joining(&goal.allowed.gone, &executor.ensemble);
-            history.note_losses(&executor.ensemble, views, |sid, contact| {
+            history.note_losses(&executor.ensemble, views, agreed.may_lose_writes, |sid, contact| {
                 is_given_up(goal, agreed, sid, contact)
             });
         }

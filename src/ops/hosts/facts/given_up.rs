@@ -13,16 +13,27 @@ use zkctl_proto::ids::Sid;
 /// recovered separately, each has given up the other.
 pub(crate) fn given_up(cluster: &str, views: &[NodeView]) -> BTreeSet<Sid> {
     let records = MemberHistory::of_each(cluster, views);
-    let mut given_up = BTreeSet::new();
-    for (view, own) in &records {
-        let mut survivors = records.iter().filter(|(_, record)| own.has_missed(record)).peekable();
-        if survivors.peek().is_some()
-            && survivors.all(|(survivor, record)| goes_on_without(survivor, record, view))
-        {
-            given_up.insert(view.node.sid);
-        }
+    let is_recorded = records.iter().any(|(_, record)| !record.recoveries.is_empty());
+    let is_given_up = |view: &NodeView, own: &MemberHistory| {
+        let is_survivor = |(other, record): &&(&NodeView, MemberHistory)| {
+            if is_recorded { own.has_missed(record) } else { looks_recovered(other, view) }
+        };
+        let survivors: Vec<_> = records.iter().filter(is_survivor).collect();
+        !survivors.is_empty()
+            && survivors.iter().all(|(survivor, record)| goes_on_without(survivor, record, view))
+    };
+    records.iter().filter(|(view, own)| is_given_up(view, own)).map(|(view, _)| view.node.sid).collect()
+}
+
+/// Releases up to 0.3.0 recorded no recovery. It shows if `leader` leads without a quorum of the voters that `other` lists beside
+/// it, and no reconfig has replaced the list of `other`.
+fn looks_recovered(leader: &NodeView, other: &NodeView) -> bool {
+    if !leader.says_it_leads() {
+        return false;
     }
-    given_up
+    let Some((new, old)) = leader.members().zip(other.members()) else { return false };
+    let is_replaced = new.is_from_reconfig() && new.version > old.version;
+    !is_replaced && old.get(leader.node.sid).is_some() && old.is_quorum(|sid| new.get(sid).is_none())
 }
 
 /// Whether two nodes have each missed a recovery of the other.
@@ -48,12 +59,12 @@ pub(super) fn drop_former_members(ensemble: &Ensemble, views: &mut Vec<NodeView>
 
 fn goes_on_without(survivor: &NodeView, record: &MemberHistory, other: &NodeView) -> bool {
     let node = &other.node;
+    if record.is_lost(node) {
+        return true;
+    }
     let entry_in = |view: &NodeView| view.members()?.get(node.sid).cloned();
     if entry_in(survivor).is_some_and(|member| member.address().host == node.address) {
         return false;
-    }
-    if record.is_lost(node) {
-        return true;
     }
     // The new servers of a membership change were never declared lost. Without a vote they just follow the new leader.
     let contact = survivor.cluster_file().and_then(|mut file| file.nodes.remove(&node.sid.0));

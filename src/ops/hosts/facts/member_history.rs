@@ -193,10 +193,12 @@ impl MemberHistory {
     }
 
     /// Records the servers that `is_lost` names by their ids and their former hosts. Forgets those whose place a node has taken.
+    /// A node that stays in the inventory is lost for as long as it is unreachable and has no vote.
     pub(crate) fn note_losses(
         &mut self,
         ensemble: &Ensemble,
         views: &[NodeView],
+        is_recovery: bool,
         is_lost: impl Fn(Sid, &Contact) -> bool,
     ) {
         let members: Vec<Member> =
@@ -211,7 +213,12 @@ impl MemberHistory {
                 self.lost.push(RecordedServer { id, address, contact });
             }
         }
-        self.lost.retain(|lost| !ensemble.nodes.iter().any(|node| lost.has_place_of(node)));
+        let is_still_lost = |node: &Node| {
+            let is_away = views.iter().any(|view| view.node.sid == node.sid && view.facts.is_err());
+            is_away && (is_recovery || !members.iter().any(|member| member.sid == node.sid && member.votes()))
+        };
+        self.lost
+            .retain(|lost| ensemble.nodes.iter().filter(|node| lost.has_place_of(node)).all(is_still_lost));
         self.lost.drain(..self.lost.len().saturating_sub(KEPT));
     }
 

@@ -172,6 +172,37 @@ fn a_node_that_was_given_up_joins_only_as_a_new_server() {
     ]);
 }
 
+/// `start` made a second ensemble of the lost nodes.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn nodes_that_stay_in_the_inventory_are_given_up_too() {
+    tell(&[|day| {
+        day.expect("stop zk2 zk3 --force", 0);
+        day.happen(Away(&[2, 3]));
+        expect(day, "deploy --gone 2 --gone 3 --yes", 4);
+        expect(day, "create /recovered", 0);
+        day.happen(Mend);
+        assert_says(&expect(day, "start", 8), &["was recovered without this node"]);
+        expect(day, "deploy --set-aside zk2,zk3 --yes", 0);
+        expect(day, "lead zk2 --yes", 0);
+        expect(day, "status", 0);
+        expect(day, "get /recovered", 0);
+    }]);
+}
+
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_recovery_without_a_record_is_inferred_from_the_member_lists() {
+    tell(&[|day| {
+        recover_and_let_the_majority_return(day);
+        day.world.on(1, r#"sed -i 's/"deployed"/"unread"/' /data/server/zk1/conf/zkctl-cluster.json"#);
+        let add = format!("add zk2 --id 2 --host {} --yes", address(2));
+        assert_says(&expect(day, &add, 1), &["--set-aside zk2"]);
+        expect(day, &format!("{add} --set-aside zk2"), 0);
+        expect(day, "get /recovered", 0);
+    }]);
+}
+
 /// A repeated move started its former servers as a second ensemble.
 #[test]
 #[ignore = "restarts servers many times: make soak-bad-days"]
