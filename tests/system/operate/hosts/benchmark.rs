@@ -103,7 +103,11 @@ fn measure(hosts: usize, rounds: usize) {
         for (name, ..) in &made {
             world.on(name, "kill -9 $(cat /data/ansible/pid); rm -rf /data/ansible");
         }
-        figures.add("deploy", "zkctl", &world.zkctl("deploy --yes").expect(0));
+        let deployed = world.zkctl("deploy --yes").expect(0);
+        if hosts == 3 {
+            assert!(deployed.took < Duration::from_secs(60), "{:?}", deployed.took);
+        }
+        figures.add("deploy", "zkctl", &deployed);
         figures.add("rolling restart", "zkctl", &world.zkctl("restart --yes").expect(0));
         figures.add("status", "a loop over ssh", &ssh_loop(&world, hosts));
         figures.add("status", "zkctl", &world.zkctl("status").expect(0));

@@ -49,7 +49,6 @@ fn the_operator_s_day() {
     let world = prod();
     let first = world.zkctl("deploy inventories/prod.yaml --yes").expect(0);
     first.says("healthy: 3 of 3 voters serve");
-    assert!(first.took < Duration::from_secs(60));
 
     let again = world.zkctl("deploy inventories/prod.yaml --yes").expect(0);
     again.says("nothing to change: every node matches the inventory");
