@@ -69,6 +69,23 @@ fn a_server_is_gone_only_if_another_host_has_tried_to_reach_it() {
     assert_eq!(world.shown(), "zk1/3 zk2/3");
 }
 
+/// The old server was probed under its ssh name, which belongs to a broken management network.
+#[test]
+fn a_replaced_server_is_probed_at_the_address_that_its_successor_keeps() {
+    let world = World::running("kept-address", "zk1 zk2 zk3");
+    for name in ["zk1", "zk2"] {
+        world.hosts.change(name, |facts| {
+            let file = facts.cluster_file.as_mut().unwrap();
+            *file = file.replace(r#""host": "10.0.0.3""#, r#""host": "old3""#);
+        });
+    }
+    world.hosts.cut("old3");
+    world.write(&inventory("zk1 zk2 zk3", "").replace("10.0.0.3", "10.0.0.9, address: 10.0.0.3"));
+    let (name, host, address) = ("zk3".into(), "10.0.0.9".into(), Some("10.0.0.3".into()));
+    let replace = Invocation::Members(MemberChange::Replace { name, host, address, ports: [None; 3] });
+    world.refuses(&replace, "zk1 can connect to port 2182 of 10.0.0.3, though ssh cannot reach old3");
+}
+
 /// After a power cut, a CI job deploys while /data is not mounted. That must not found an empty ensemble.
 #[test]
 fn no_new_ensemble_begins_in_the_place_of_one_whose_disks_are_missing() {

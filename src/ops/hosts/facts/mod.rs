@@ -520,12 +520,15 @@ pub fn known_elsewhere(ensemble: &Ensemble, views: &[NodeView], name: &str) -> O
     let count = |host: &str| noted.iter().filter(|known| known.host == host).count();
     let noted = noted.iter().max_by_key(|known| (count(&known.host), known.host != node.host));
     let listed = live_members(views).and_then(|list| Some(list.get(node.sid)?.address().host.clone()));
-    let listed = listed.filter(|address| *address != node.address);
+    let former = listed.clone().filter(|address| *address != node.address);
     // Hosts of a foreign installation may have no cluster file.
-    let from_list = || Some(Node { host: listed.clone()?, ..node.clone() });
+    let from_list = || Some(Node { host: former.clone()?, ..node.clone() });
     let known = noted.cloned().or_else(from_list).filter(|known| known.host != node.host)?;
     let joined = joined(views).get(&node.sid).copied();
-    Some(Node { address: listed.clone().unwrap_or(known.address), joined, ..known })
+    // A node may keep its address on the new host. Until a server runs there, only the old server can answer at that address.
+    let has_successor = views.iter().any(|view| view.node.sid == node.sid && view.is_running());
+    let address = if has_successor { former } else { listed };
+    Some(Node { address: address.unwrap_or(known.address), joined, ..known })
 }
 
 /// Servers that the cluster files list and the inventory does not.
