@@ -11,7 +11,7 @@ use super::model::{Effect, Set, bit, each};
 use super::ownership::{Obstacle, Ownership, unreadable};
 use super::preparation::{as_if_set_aside, note_on_setting_aside};
 use super::step::{Backup, Update};
-use super::{Action, Observation, Plan, Step, first_on_each_host};
+use super::{Action, Observation, Plan, Step, first_on_each_host, separate_quorums};
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Refusal};
@@ -163,6 +163,10 @@ fn of_own_nodes(wanted: &Control, views: &[NodeView]) -> Plan {
         let obstacles =
             chosen().filter_map(|view| cannot_start(view).or_else(|| not_as_deployed(wanted, view)));
         plan.refusals = super::refusals(obstacles, exit::PREFLIGHT);
+    }
+    if matches!(wanted.verb, Verb::Start | Verb::Restart | Verb::Upgrade) && plan.refusals.is_empty() {
+        let split = separate_quorums::finding(views, |view| wanted.is_due(view));
+        plan.refusals = super::refusals(split, exit::PREFLIGHT);
     }
     let due = seen.set_of(views.iter().filter(|view| wanted.is_due(view)));
     if due == 0 || !plan.refusals.is_empty() {

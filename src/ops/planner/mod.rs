@@ -24,6 +24,7 @@ pub(crate) mod preparation;
 mod reconfig_obstacles;
 pub(crate) mod releases;
 pub mod render;
+mod separate_quorums;
 pub(crate) mod service_user;
 pub mod status;
 pub(crate) mod step;

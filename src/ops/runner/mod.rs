@@ -32,7 +32,7 @@ use crate::planner::status::status;
 use crate::planner::{Plan, view};
 use crate::runner::event::{Event, Question};
 use crate::runner::executor::Executor;
-use crate::runner::job::{Job, Outcome, confirm, program};
+use crate::runner::job::{Job, Outcome, confirm, last_recovery, program};
 
 /// Runs the operation that `goal` makes from the first facts, and ends the job. `command` names it to other operators.
 pub(crate) async fn run<O: Operation>(
@@ -87,6 +87,7 @@ async fn stages<O: Operation>(
         let _locks = lock::take(job, operation.nodes_to_lock(&facts), command, &plan).await?;
         run_locked(executor, &mut operation, &plan, question.as_ref()).await?
     };
+    last_recovery::remember(job, &plan, &completion.views);
     let mut status = status(&job.ensemble, &completion.views);
     operation.amend_status(&mut status, &completion.views).await;
     Ok(Outcome {
@@ -105,6 +106,7 @@ async fn checked_plan<O: Operation>(job: &Job<'_>, operation: &O, facts: &O::Fac
         plan.refusals.clear();
     }
     verdict.append(restartable::check(job, &plan, facts.views()).await);
+    verdict.refuse(exit::PREFLIGHT, last_recovery::finding(job, &plan, facts.views()));
     plan.refusals.extend(verdict.refusals());
     job.context.report_all(verdict.warnings(), Event::Warning);
     Ok(plan)

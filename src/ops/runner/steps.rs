@@ -72,7 +72,7 @@ pub(crate) async fn execute<O: Operation>(
 }
 
 /// Whether a plan goes on without a server that it cannot stop: one that is declared gone, or replaced while its host is away.
-fn is_given_up(goal: &Goal, plan: &Plan, sid: Sid, contact: &Contact) -> bool {
+fn is_declared_lost(goal: &Goal, plan: &Plan, sid: Sid, contact: &Contact) -> bool {
     let is_replaced = |node: &Node| goal.allowed.moves.contains(&node.name) && node.host != contact.host;
     let stops_old_server = plan.steps.iter().any(|step| matches!(step.action, Action::RetireReplaced(_)));
     goal.allowed.gone.contains(&sid)
@@ -116,7 +116,7 @@ impl<'a> Run<'a> {
             }
             history.give_up_joining(&goal.allowed.gone, &executor.ensemble);
             history.note_losses(&executor.ensemble, views, agreed.may_lose_writes, |sid, contact| {
-                is_given_up(goal, agreed, sid, contact)
+                is_declared_lost(goal, agreed, sid, contact)
             });
         }
         Run {

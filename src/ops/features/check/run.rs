@@ -18,7 +18,7 @@ use crate::hosts::transport::{Command, Fleet, Output, by_host};
 use crate::inventory::{Ensemble, Node};
 use crate::planner::goal::AllowedChanges;
 use crate::runner::event::Event;
-use crate::runner::job::{Context, chosen, in_order};
+use crate::runner::job::{Context, chosen, in_order, last_recovery};
 use crate::runner::restartable;
 
 #[derive(Clone, Debug)]
@@ -53,6 +53,7 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     let mut verdict = preflight.verdict(&views).await;
     let plan = goal.plan(&inventory, &views, None).plan;
     verdict.append(restartable::check(job, &plan, &views).await);
+    verdict.refuse(exit::PREFLIGHT, last_recovery::finding(job, &plan, &views));
     findings.extend(second_ensemble(context, &job.fleet, &job.ensemble, &views).await);
     job.fleet.close().await;
     context.reporter.report(&Event::Done { node: cluster.clone(), text: String::new() });

@@ -1,6 +1,7 @@
 //! Checks that a server is really gone before `replace` or `--gone` takes its id or vote. If it still ran, two servers would
 //! have one id.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tokio::task::JoinSet;
@@ -9,10 +10,11 @@ use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Finding;
 use crate::features::check::{Dial, HostReport, Reach, dial, read};
-use crate::hosts::facts::{Lack, NodeView, Service};
+use crate::hosts::facts::{Lack, NodeView, Service, acknowledges_writes};
 use crate::hosts::transport::{Output, by_host};
 use crate::inventory::Node;
 use crate::runner::job::Job;
+use zkctl_proto::ids::Sid;
 
 /// Fails if the server runs or can be started. If ssh does not reach its host, the other hosts probe its ports; if none of them
 /// can, that fails too.
@@ -75,6 +77,24 @@ pub(super) fn working_quorum(views: &[NodeView]) -> Option<Finding> {
     );
     let fix =
         "restore ssh access to the other hosts. To give them up instead, power them off and run this again";
+    Some(Finding::error(what, fix))
+}
+
+/// The finding if a leader has yet to notice that its quorum is `gone`. A plan would count on that leader, and so skip the checks of
+/// a recovery.
+pub(super) fn leader_without_quorum(views: &[NodeView], gone: &BTreeSet<Sid>) -> Option<Finding> {
+    let leader = views.iter().find(|view| view.says_it_leads())?;
+    if acknowledges_writes(views) || leader.members()?.is_quorum(|sid| !gone.contains(&sid)) {
+        return None;
+    }
+    let name = &leader.node.name;
+    let what = format!(
+        "{name} still acts as the leader although it has lost its quorum, so the recovery cannot begin yet"
+    );
+    let fix = advice!(
+        "run the command again once {name} has stepped down, which takes up to `syncLimit` ticks, or first run `{}`",
+        zkctl!("stop", "--force", name)
+    );
     Some(Finding::error(what, fix))
 }
 

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use self::liveness::{refuse_if_alive, working_quorum};
+use self::liveness::{leader_without_quorum, refuse_if_alive, working_quorum};
 use self::old_server::OldServer;
 use self::secret_file::SecretFile;
 use crate::base::advice::Arguments;
@@ -299,6 +299,7 @@ impl Operation for Converge<'_> {
         let preflight = Preflight { job, inventory, origin, goal: &self.goal, is_check: false };
         let mut verdict = preflight.verdict(views).await;
         let gone = &self.options.allowed.gone;
+        verdict.refuse(exit::QUORUM, leader_without_quorum(&prepared, gone));
         if !gone.is_empty() && self.plan(views).may_lose_writes {
             let finding = match self.deployment.choices.survivor {
                 Some(_) => new_servers::with_own_quorum(job, &prepared).await?,

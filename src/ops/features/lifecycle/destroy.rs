@@ -6,7 +6,7 @@ use crate::inventory::forget_nodes;
 use crate::planner::Plan;
 use crate::planner::destroy::{destroy as plan_for, remaining};
 use crate::runner::event::Question;
-use crate::runner::job::{Context, Job, Outcome, older_inventory, unfinished_move};
+use crate::runner::job::{Context, Job, Outcome, last_recovery, older_inventory, unfinished_move};
 use crate::runner::{self, Operation};
 
 /// Removes binaries, configuration, units and logs of all nodes; with `data` also snapshots and txn logs.
@@ -23,6 +23,7 @@ pub async fn destroy(context: &Context, data: bool, dry_run: bool) -> Result<Out
     // Also without a step: an earlier run may have been interrupted after it removed everything.
     if !dry_run && is_whole_cluster && outcome.refused.is_none() && outcome.plan.later.is_empty() {
         forget_nodes(&context.directory, cluster);
+        last_recovery::forget(&context.directory, cluster);
         unfinished_move::end(&context.directory, cluster);
     }
     Ok(Outcome { status: None, ..outcome })

@@ -650,7 +650,7 @@ fn members_of(zoo_cfg: &str) -> Option<String> {
     Some(config.members.to_dynamic_text())
 }
 
-fn serving(mode: Mode) -> Answer {
+pub(super) fn serving(mode: Mode) -> Answer {
     Answer::Serving(Srvr::example(mode))
 }
 

@@ -12,6 +12,7 @@ mod older;
 mod one_run;
 mod pipeline;
 mod reconfig;
+mod recoveries;
 mod rollbacks;
 
 use std::path::{Path, PathBuf};

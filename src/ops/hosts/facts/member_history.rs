@@ -91,17 +91,25 @@ impl MemberHistory {
     /// The newest record that a reachable node of this cluster has. A host that missed a change has an older one.
     /// The joining servers are those of all records, because each host may have missed others.
     pub(crate) fn of(cluster: &str, views: &[NodeView]) -> MemberHistory {
-        let mut records: Vec<MemberHistory> =
-            MemberHistory::of_each(cluster, views).into_iter().map(|(_, record)| record).collect();
-        records.sort_by_key(|record| {
+        let mut records = MemberHistory::oldest_first(cluster, views);
+        let joining = records.iter().flat_map(|(_, record)| record.joining.clone()).collect();
+        MemberHistory { joining, ..records.pop().map(|(_, record)| record).unwrap_or_default() }
+    }
+
+    /// Like `of_each`, in the order of the records' age.
+    pub(crate) fn oldest_first<'a>(
+        cluster: &str,
+        views: &'a [NodeView],
+    ) -> Vec<(&'a NodeView, MemberHistory)> {
+        let mut records = MemberHistory::of_each(cluster, views);
+        records.sort_by_key(|(_, record)| {
             (record.recoveries.len(), record.current().map(|list| (list.number, list.at.clone())))
         });
-        let joining = records.iter().flat_map(|record| record.joining.clone()).collect();
-        MemberHistory { joining, ..records.pop().unwrap_or_default() }
+        records
     }
 
     /// The reachable nodes of this cluster, each with its own record. That of an earlier release is empty.
-    pub(super) fn of_each<'a>(cluster: &str, views: &'a [NodeView]) -> Vec<(&'a NodeView, MemberHistory)> {
+    pub(crate) fn of_each<'a>(cluster: &str, views: &'a [NodeView]) -> Vec<(&'a NodeView, MemberHistory)> {
         let id = cluster_id(cluster, views);
         let own = views.iter().filter(|view| view.cluster_file().is_some_and(|file| Some(file.id) == id));
         let read =
@@ -115,12 +123,12 @@ impl MemberHistory {
     }
 
     /// Whether `other` ends with a recovery of which this record knows nothing.
-    pub(super) fn has_missed(&self, other: &MemberHistory) -> bool {
+    pub(crate) fn has_missed(&self, other: &MemberHistory) -> bool {
         other.recoveries.last().is_some_and(|id| !self.recoveries.contains(id))
     }
 
     /// Whether the node is a lost server, or has the directory of one under another id.
-    pub(super) fn is_lost(&self, node: &Node) -> bool {
+    pub(crate) fn is_lost(&self, node: &Node) -> bool {
         let has_its_directory =
             |contact: &Contact| contact.host == node.host && contact.spec.dir == node.paths.dir;
         self.lost.iter().any(|server| server.is(node) || has_its_directory(&server.contact))

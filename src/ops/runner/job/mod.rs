@@ -4,6 +4,7 @@ pub(crate) mod apache_archive;
 mod audit_log;
 pub(crate) mod earlier_readings;
 mod goal;
+pub(crate) mod last_recovery;
 pub(crate) mod older_inventory;
 pub(crate) mod unfinished_move;
 

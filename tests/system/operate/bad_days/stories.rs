@@ -1,4 +1,4 @@
-//! Bad days that were reported or found. The explorer's rules are asserted after each of their commands too.
+//! Bad days that were reported or found. `Day::expect` and `Day::tell` assert the explorer's rules after each command.
 
 mod second_ensembles;
 

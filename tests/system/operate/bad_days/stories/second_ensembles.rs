@@ -160,6 +160,7 @@ fn a_node_that_was_given_up_joins_only_as_a_new_server() {
         },
         |day| {
             recover_and_let_the_majority_return(day);
+            expect(day, &format!("create /majority --server {}:2181", address(2)), 0);
             day.world.hosts.write("main/old.yaml", &morning_inventory());
             expect(day, "stop zk2 zk3 --force --yes -i old.yaml", 0);
             assert_says(&expect(day, "start -i old.yaml", 8), &["was recovered without this node"]);
@@ -168,6 +169,7 @@ fn a_node_that_was_given_up_joins_only_as_a_new_server() {
             expect(day, "deploy --yes -i old.yaml", 0);
             expect(day, "status", 0);
             expect(day, "get /recovered", 12);
+            expect(day, "get /majority", 0);
         },
     ]);
 }
@@ -182,6 +184,9 @@ fn nodes_that_stay_in_the_inventory_are_given_up_too() {
         expect(day, "deploy --gone 2 --gone 3 --yes", 4);
         expect(day, "create /recovered", 0);
         day.happen(Mend);
+        day.world.on(1, BLOCK_SSH);
+        assert_says(&expect(day, "start", 8), &["was recovered without zk2, zk3"]);
+        day.world.on(1, "nft delete table inet off");
         assert_says(&expect(day, "start", 8), &["was recovered without this node"]);
         expect(day, "deploy --set-aside zk2,zk3 --yes", 0);
         expect(day, "lead zk2 --yes", 0);

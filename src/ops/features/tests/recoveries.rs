@@ -1,0 +1,83 @@
+//! Recoveries from a loss of quorum, and lost hosts that return afterwards.
+
+use super::*;
+
+const START: Invocation = Invocation::Control(Verb::Start, &[]);
+
+/// zk1 has gone on alone. The hosts of zk2 and zk3 are back, with their servers stopped.
+fn recovered(name: &str) -> World {
+    let world = World::running(name, "zk1 zk2 zk3");
+    world.lose(2..=3);
+    world.write(&inventory("zk1", ""));
+    world.run(&Invocation::DeployWithout(&[2, 3])).unwrap();
+    world.hosts.heal();
+    world
+}
+
+#[test]
+fn lost_nodes_are_not_started_while_the_survivor_is_unreachable() {
+    let world = recovered("survivor-away");
+    world.hosts.cut("10.0.0.1");
+    world.write(&inventory("zk1 zk2 zk3", ""));
+    // A command that succeeds must not replace the record with what the lost nodes know.
+    world.run(&Invocation::Control(Verb::Stop, &["zk2"])).unwrap();
+    for command in [START, Invocation::Control(Verb::Restart, &["zk2"]), Invocation::Deploy] {
+        world.refuses(&command, "the ensemble was recovered without zk2");
+        assert_eq!(world.shown(), "zk1/1");
+    }
+
+    world.lose([1]);
+    std::fs::remove_file(world.place.join(".zkctl/recovery-of-prod")).unwrap();
+    world.run(&Invocation::Control(Verb::Start, &["zk2", "zk3"])).unwrap();
+    assert_eq!(world.shown(), "zk2/3 zk3/3");
+}
+
+#[test]
+fn a_second_recovery_replaces_the_record_of_the_first() {
+    let world = recovered("recovered-twice");
+    world.lose([1, 3]);
+    world.write(&inventory("zk2", ""));
+    world.run(&Invocation::DeployWithout(&[1, 3])).unwrap();
+    world.run(&Invocation::Control(Verb::Restart, &[])).unwrap();
+    assert_eq!(world.shown(), "zk2/1");
+
+    world.hosts.heal();
+    world.hosts.cut("10.0.0.2");
+    world.write(&inventory("zk1", ""));
+    world.refuses(&START, "the ensemble was recovered without zk1");
+}
+
+/// Releases up to 0.3.0 kept no record, and a stopped survivor does not show that it can lead alone.
+#[test]
+fn a_start_does_not_give_a_quorum_to_two_groups() {
+    let world = recovered("no-record");
+    world.run(&Invocation::Control(Verb::Stop, &[])).unwrap();
+    std::fs::remove_file(world.place.join(".zkctl/recovery-of-prod")).unwrap();
+    world.hosts.change("zk1", |facts| {
+        facts.cluster_file =
+            facts.cluster_file.as_ref().map(|text| text.replace("\"deployed\"", "\"unread\""));
+    });
+    world.write(&inventory("zk1 zk2 zk3", ""));
+    for command in [START, Invocation::Control(Verb::Restart, &[])] {
+        world.refuses(&command, "the groups of nodes (zk1) and (zk2, zk3) have different member lists");
+        assert_eq!(world.shown(), "");
+    }
+    world.run(&Invocation::Control(Verb::Start, &["zk1"])).unwrap();
+    assert_eq!(world.shown(), "zk1/1");
+}
+
+#[test]
+fn a_recovery_does_not_count_on_a_leader_without_a_quorum() {
+    let world = World::running("stale-leader", "zk1 zk2 zk3");
+    world.lose(1..=2);
+    world.hosts.distort("zk3", |facts| {
+        facts.answer = hosts::serving(Mode::Leader);
+        facts.session = Some(Err("no write was acknowledged".into()));
+    });
+    world.write(&inventory("zk3", ""));
+    world.refuses(&Invocation::DeployWithout(&[1, 2]), "zk3 still acts as the leader");
+
+    world.hosts.distort("zk3", |_| {});
+    world.run(&Invocation::DeployWithout(&[1, 2])).unwrap();
+    assert_eq!(world.shown(), "zk3/1");
+}
