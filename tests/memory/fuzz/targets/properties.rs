@@ -18,7 +18,13 @@ pub(crate) fn run(data: &[u8]) {
         entries.iter().map(|(key, value)| format!("{}={}\n", escaped(key), escaped(value))).collect();
     assert_eq!(pairs(&written).as_ref(), Some(&entries));
     let rest = pairs(&without(&text, |key| key == "tickTime")).expect("the other lines stay readable");
-    assert!(rest.iter().all(|entry| entries.contains(entry)), "{text:?}");
+    // A line that looks like `tickTime` is dropped too. Java may take its odd indentation for a key, whose earlier entry then holds.
+    let replaced = Properties::parse("f", &text).unwrap().replaced;
+    let is_uncovered = |(key, value): &(String, String)| {
+        !key.contains(|c: char| c.is_ascii_graphic())
+            && replaced.iter().any(|(entry, _)| (&entry.key, &entry.value) == (key, value))
+    };
+    assert!(rest.iter().all(|entry| entries.contains(entry) || is_uncovered(entry)), "{text:?}");
     let mut others = entries.iter().filter(|(key, _)| key.starts_with("data"));
     assert!(others.all(|entry| rest.contains(entry)), "{text:?}");
 }
