@@ -109,21 +109,32 @@ impl Properties {
 /// as it is.
 pub fn without(text: &str, drops: impl Fn(&str) -> bool) -> String {
     let mut out = String::new();
-    let (mut is_dropped, mut goes_on) = (false, false);
-    for natural in natural_lines(text) {
+    let (mut raw, mut joined) = (String::new(), String::new());
+    let mut lines = natural_lines(text).peekable();
+    while let Some(natural) = lines.next() {
         let line = content(natural);
-        let is_entry = goes_on || !line.starts_with(['#', '!']);
-        if !goes_on {
-            let seen = as_meant(line);
-            let key = unescape(split(seen.trim_start()).0);
-            is_dropped = is_entry && key.is_ok_and(|key| drops(java_trim(&key)));
+        let is_comment = joined.is_empty() && line.starts_with(['#', '!']);
+        let goes_on = !is_comment && continues(line);
+        raw.push_str(natural);
+        joined.push_str(&line[..line.len() - usize::from(goes_on)]);
+        if goes_on && lines.peek().is_some() {
+            continue;
         }
-        goes_on = is_entry && continues(line);
-        if !is_dropped {
-            out.push_str(natural);
+        if is_comment || !intended_key(&joined).is_some_and(|key| drops(&key)) {
+            out.push_str(&raw);
         }
+        raw.clear();
+        joined.clear();
     }
     out
+}
+
+/// The key that Java reads from a joined line. If that key is empty, or has invisible or look-alike characters, the key that a
+/// reader of the line sees.
+fn intended_key(line: &str) -> Option<String> {
+    let key_of = |line: &str| Some(java_trim(&unescape(split(line).0).ok()?).to_owned());
+    let is_plain = |key: &String| !key.is_empty() && as_meant(key) == *key;
+    key_of(line).filter(is_plain).or_else(|| key_of(as_meant(line).trim_start()))
 }
 
 /// The line of an entry, with its continuation lines.
@@ -290,6 +301,22 @@ mod tests {
     fn entries_are_removed_with_all_their_lines() {
         let text = "# server.1 is old\\\r\nserver.1=a:1:\\\n  2\n  a = b\n\nserver.2 c:1:2";
         assert_eq!(without(text, |key| key.starts_with("server.")), "# server.1 is old\\\r\n  a = b\n\n");
+    }
+
+    #[test]
+    fn an_entry_is_removed_however_its_key_is_spelled() {
+        let lines = [
+            "pass\\\n  word=x",
+            "\\\npassword=x",
+            "\\\u{b}password=x",
+            "\u{feff}password=x",
+            "password\u{ff1d}x",
+        ];
+        for line in lines {
+            let text = format!("{line}\na=b\n");
+            assert_eq!(without(&text, |key| key == "password"), "a=b\n", "{line:?}");
+            assert_eq!(without(&text, |key| key != "password"), format!("{line}\n"), "{line:?}");
+        }
     }
 
     #[test]

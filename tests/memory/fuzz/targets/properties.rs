@@ -25,6 +25,7 @@ pub(crate) fn run(data: &[u8]) {
             && replaced.iter().any(|(entry, _)| (&entry.key, &entry.value) == (key, value))
     };
     assert!(rest.iter().all(|entry| entries.contains(entry) || is_uncovered(entry)), "{text:?}");
+    assert!(rest.iter().all(|(key, _)| key != "tickTime"), "{text:?}");
     let mut others = entries.iter().filter(|(key, _)| key.starts_with("data"));
     assert!(others.all(|entry| rest.contains(entry)), "{text:?}");
 }
