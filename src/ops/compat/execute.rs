@@ -63,6 +63,7 @@ impl Executor {
             self.clone();
         executor::Executor {
             approver: None,
+            project: None,
             ensemble,
             fleet,
             goal,

@@ -24,7 +24,7 @@ pub(crate) mod preparation;
 mod reconfig_obstacles;
 pub(crate) mod releases;
 pub mod render;
-mod separate_quorums;
+pub(crate) mod separate_quorums;
 pub(crate) mod service_user;
 pub mod status;
 pub(crate) mod step;
@@ -173,7 +173,7 @@ pub(crate) fn shortage_of_databases(views: &[NodeView]) -> Option<Finding> {
 pub fn several_leaders(views: &[NodeView]) -> Option<String> {
     let leaders = views.iter().filter(|view| view.says_it_leads());
     let leaders: Vec<&str> = leaders.map(|view| view.node.name.as_str()).collect();
-    (leaders.len() > 1).then(|| format!("{} all say that they lead", leaders.join(" and ")))
+    (leaders.len() > 1).then(|| format!("{} each say that they lead", leaders.join(" and ")))
 }
 
 /// Two servers that could each have a majority by their own lists.

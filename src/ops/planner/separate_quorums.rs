@@ -1,12 +1,13 @@
-//! Keeps a start from creating two ensembles. Releases up to 0.3.0 kept no record of a recovery, so the member lists may be the only
-//! sign of it. They do not show which group of nodes has the current data.
+//! Recognises two ensembles where no record of a recovery is at hand: releases up to 0.3.0 kept none, and ssh may not reach the
+//! survivors. Member lists alone do not show which group of nodes has the current data.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::survivors::survivors;
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
-use crate::hosts::facts::NodeView;
+use crate::hosts::agent::Mode;
+use crate::hosts::facts::{NodeView, Service};
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
 
@@ -60,6 +61,35 @@ pub(super) fn finding(views: &[NodeView], is_chosen: impl Fn(&NodeView) -> bool)
         "decide which group has the current data, and run only that group: `{}`. After a recovery, the survivors have \
          the current data",
         zkctl!("start", "NODE")
+    );
+    Some(Finding::error(what, fix))
+}
+
+/// The voters that are known not to serve, if they are a quorum by the member list of one of them.
+pub(crate) fn idle_quorum(views: &[NodeView]) -> Option<Vec<&NodeView>> {
+    let idle = || survivors(views).filter(|view| view.service() == Service::No);
+    let is_idle = |sid: Sid| idle().any(|view| view.node.sid == sid);
+    let list = idle().filter_map(NodeView::members).find(|list| list.is_quorum(is_idle))?;
+    Some(idle().filter(|view| list.voters().any(|voter| voter.sid == view.node.sid)).collect())
+}
+
+/// The finding if a node that ssh cannot reach serves clients, although a quorum of the voters does not. It has other voters then.
+pub(crate) fn serving_without_its_voters(views: &[NodeView]) -> Option<Finding> {
+    let serves = |view: &&NodeView| {
+        let srvr = view.facts.as_ref().err().and_then(|unreachable| unreachable.srvr.as_ref());
+        srvr.is_some_and(|srvr| srvr.mode != Mode::ReadOnly)
+    };
+    let node = &views.iter().find(serves)?.node;
+    let idle = idle_quorum(views)?.iter().map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(", ");
+    let what = format!(
+        "{} serves clients without {idle}, so the ensemble may have been recovered without them. Starting {idle} would then \
+         create a second ensemble",
+        node.name
+    );
+    let fix = format!(
+        "get the current inventory, and restore ssh access to {}. If the server at {}:{} belongs to an unrelated ensemble, \
+         start {idle} by hand",
+        node.host, node.address, node.client_port
     );
     Some(Finding::error(what, fix))
 }

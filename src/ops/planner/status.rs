@@ -2,6 +2,7 @@
 
 use super::connections::{self, Adoption};
 use super::ownership::Ownership;
+use super::separate_quorums::serving_without_its_voters;
 use super::{databases, several_leaders, shortage_of_databases, split};
 use crate::base::advice::{Advice, Arguments, advice, zkctl};
 use crate::base::finding::Finding;
@@ -81,15 +82,22 @@ fn diagnose_with(ensemble: &Ensemble, views: &[NodeView], is_useful: impl Fn(&Ad
     let list = live.unwrap_or_else(|| ensemble.members());
     let mut health = health(views, &nodes, &list);
     let mut summary = summary(health, views, &nodes, &list);
+    if let Some(Finding { what, fix, .. }) =
+        serving_without_its_voters(views).filter(|_| health == Health::NoQuorum)
+    {
+        health = Health::Unknown;
+        summary = advice!("unknown: {what}; {}", fix);
+    }
     if let Some((a, b)) = split(views) {
         if health == Health::Healthy {
             health = Health::Degraded;
         }
+        let fix = advice!("; `{}` gives all servers the same list", zkctl!("deploy"));
+        let has_lost_nodes = views.iter().any(|view| ownership.is_given_up(view));
         summary = advice!(
-            "{}\nDANGER: {a} and {b} use different member lists, so each could form a separate \
-             majority; `{}` gives all servers the same list",
+            "{}\nDANGER: {a} and {b} use different member lists, so each could form a separate majority{}",
             summary,
-            zkctl!("deploy")
+            if is_useful(&fix) && !has_lost_nodes { fix } else { Advice::default() }
         );
     }
     let mut trusted = views.iter().filter_map(|view| view.facts.as_ref().ok()?.authority.as_ref());
@@ -381,6 +389,7 @@ fn no_quorum(nodes: &[Row], up: usize, list: &MemberList, is_quorum: bool, unask
         Advice::default()
     };
     let needed = match &list.groups {
+        None if list.majority() == 1 => "1 is needed".to_owned(),
         None => format!("{} are needed", list.majority()),
         Some(_) => "which are not a quorum under the configured groups and weights".to_owned(),
     };
@@ -744,7 +753,7 @@ mod tests {
         let shorter: String = members.lines().take(2).map(|line| format!("{line}\n")).collect();
         let cases = [
             (Mode::Follower, members.as_str(), 2181, ""),
-            (Mode::Leader, &members, 2181, "a and b all say that they lead"),
+            (Mode::Leader, &members, 2181, "a and b each say that they lead"),
             (Mode::Follower, &shorter, 2181, "its member list differs from the inventory's"),
             (Mode::Follower, &members, 2191, "its client port is 2191, but the inventory says 2181"),
         ];

@@ -17,6 +17,8 @@ pub(crate) mod job;
 mod lock;
 mod operation;
 pub(crate) mod restartable;
+pub(crate) mod returned;
+pub(crate) mod second_start;
 mod steps;
 
 pub(crate) use consent::changed_since;
@@ -87,9 +89,9 @@ async fn stages<O: Operation>(
         let _locks = lock::take(job, operation.nodes_to_lock(&facts), command, &plan).await?;
         run_locked(executor, &mut operation, &plan, question.as_ref()).await?
     };
-    last_recovery::remember(job, &plan, &completion.views);
+    last_recovery::remember(job, &completion.views);
     let mut status = status(&job.ensemble, &completion.views);
-    operation.amend_status(&mut status, &completion.views).await;
+    returned::add_to_status(&mut status, job.context, &job.fleet, &job.ensemble, &completion.views).await;
     Ok(Outcome {
         done: !plan.is_empty(),
         plan: Plan { later: completion.postponed, ..plan }.view(),
@@ -106,7 +108,7 @@ async fn checked_plan<O: Operation>(job: &Job<'_>, operation: &O, facts: &O::Fac
         plan.refusals.clear();
     }
     verdict.append(restartable::check(job, &plan, facts.views()).await);
-    verdict.refuse(exit::PREFLIGHT, last_recovery::finding(job, &plan, facts.views()));
+    verdict.append(second_start::check(job, &plan, facts.views()).await);
     plan.refusals.extend(verdict.refusals());
     job.context.report_all(verdict.warnings(), Event::Warning);
     Ok(plan)
@@ -140,6 +142,7 @@ fn executor(job: &Job<'_>) -> Result<Executor, Failure> {
     Ok(Executor {
         ensemble: Arc::clone(&job.ensemble),
         fleet: Arc::clone(&job.fleet),
+        project: Some(job.context.directory.clone()),
         goal: None,
         program: Arc::clone(&agent),
         archive: None,

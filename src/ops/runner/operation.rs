@@ -6,7 +6,6 @@ use crate::base::failure::Failure;
 use crate::base::finding::Verdict;
 use crate::hosts::facts::NodeView;
 use crate::inventory::Node;
-use crate::planner::status::Status;
 use crate::planner::{Plan, Step};
 use crate::runner::event::{Event, Question};
 use crate::runner::executor::Executor;
@@ -46,9 +45,6 @@ pub(crate) trait Operation {
     /// The final check: fails unless the facts show the goal. The runner has checked that no step is left, and that the servers
     /// which it started or stopped are still so.
     fn verify(&self, facts: &Self::Facts) -> Result<(), Failure>;
-
-    /// Adds what the facts do not show to the status with which the command ends.
-    async fn amend_status(&self, _status: &mut Status, _views: &[NodeView]) {}
 
     /// The checks that need more than the planner's facts.
     async fn check(&self, _facts: &Self::Facts) -> Result<Verdict, Failure> {

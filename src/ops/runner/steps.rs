@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::engine_change::EngineChange;
+use super::job::last_recovery;
 use super::operation::{Facts, Operation};
 use super::{consent, final_check, restartable};
 use crate::base::clock::utc_now;
@@ -167,6 +168,9 @@ impl<'a> Run<'a> {
         facts: &O::Facts,
     ) -> Result<(), Failure> {
         operation.before_step(step, facts)?;
+        if self.agreed.may_lose_writes && self.done.is_empty() {
+            self.note_recovery(facts.views());
+        }
 
         let engine_change = EngineChange::begin(&self.executor, step, facts.views()).await;
         let result = self.executor.execute(step, plan, facts.views(), &self.history).await;
@@ -178,6 +182,16 @@ impl<'a> Run<'a> {
         self.done.push(step.clone());
         self.failing_since = None;
         Ok(())
+    }
+
+    /// Gives the project its record before the recovery can take effect, because the command may be killed at any time.
+    fn note_recovery(&self, views: &[NodeView]) {
+        let Executor { project: Some(project), goal: Some(goal), ensemble, reporter, .. } = &self.executor
+        else {
+            return;
+        };
+        let cluster_file = self.history.in_file(&goal.cluster_file_for(views));
+        last_recovery::write(project, &ensemble.name, &cluster_file, &**reporter);
     }
 
     /// Makes the final check for `rest`, a plan without steps, and returns the postponed changes. Returns `None` if the check has

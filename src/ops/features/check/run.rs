@@ -13,13 +13,13 @@ use super::{CheckedHost, HostReport, Preflight, Reach, Trouble, clock, lacks_quo
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::{Finding, Severity};
 use crate::features::deploy_goal::GoalInputs;
-use crate::features::inspect::returned::second_ensemble;
 use crate::hosts::transport::{Command, Fleet, Output, by_host};
 use crate::inventory::{Ensemble, Node};
 use crate::planner::goal::AllowedChanges;
 use crate::runner::event::Event;
-use crate::runner::job::{Context, chosen, in_order, last_recovery};
-use crate::runner::restartable;
+use crate::runner::job::{Context, chosen, in_order};
+use crate::runner::returned::second_ensemble;
+use crate::runner::{restartable, second_start};
 
 #[derive(Clone, Debug)]
 pub struct Checked {
@@ -53,7 +53,7 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     let mut verdict = preflight.verdict(&views).await;
     let plan = goal.plan(&inventory, &views, None).plan;
     verdict.append(restartable::check(job, &plan, &views).await);
-    verdict.refuse(exit::PREFLIGHT, last_recovery::finding(job, &plan, &views));
+    verdict.append(second_start::check(job, &plan, &views).await);
     findings.extend(second_ensemble(context, &job.fleet, &job.ensemble, &views).await);
     job.fleet.close().await;
     context.reporter.report(&Event::Done { node: cluster.clone(), text: String::new() });

@@ -19,7 +19,6 @@ use crate::base::finding::{Severity, Verdict};
 use crate::features::certificates;
 use crate::features::check::Preflight;
 use crate::features::deploy_goal::{DeployGoal, GoalInputs};
-use crate::features::inspect::returned::{add_to_status, second_ensemble};
 use crate::hosts::agent::Mode;
 use crate::hosts::facts::member_history::MemberHistory;
 use crate::hosts::facts::{NodeView, Service};
@@ -28,12 +27,12 @@ use crate::inventory::session_key::{KEY_FROM, KEY_OPTIONAL, Passwords};
 use crate::inventory::{Engine, Ensemble, Inventory, Node, remember, remember_nodes, replace_file};
 use crate::planner::goal::AllowedChanges;
 use crate::planner::preparation::prepare;
-use crate::planner::status::Status;
 use crate::planner::step::PasswordSwitch;
 use crate::planner::{Action, DatabaseChoices, Plan, Step};
 use crate::runner::event::Question;
 use crate::runner::executor::{AGAIN, Executor, keeps_locks};
 use crate::runner::job::{Context, Job, Outcome, older_inventory, read, unfinished_move};
+use crate::runner::returned::second_ensemble;
 use crate::runner::{self, Operation, reachable_nodes};
 use zkctl_proto::config::{MemberList, Role};
 use zkctl_proto::ids::Sid;
@@ -396,13 +395,6 @@ impl Operation for Converge<'_> {
             self.job.context.warning(format!("the inventory still names the new engine: {}", why.what));
         }
         failure
-    }
-
-    async fn amend_status(&self, status: &mut Status, views: &[NodeView]) {
-        let Job { context, fleet, ensemble, .. } = self.job;
-        if let Some(finding) = second_ensemble(context, fleet, ensemble, views).await {
-            add_to_status(status, &finding);
-        }
     }
 
     /// The nodes serve in their roles. If there was nothing to do for a whole ensemble, its status is the result.

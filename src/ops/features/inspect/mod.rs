@@ -4,7 +4,6 @@ pub(crate) mod audit;
 mod causes;
 pub(crate) mod fan_out;
 mod monitoring;
-pub(crate) mod returned;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -25,6 +24,7 @@ use crate::planner::render::Renderer;
 use crate::planner::status::{Health, Status, status, status_without_deploy};
 use crate::runner::event::Event;
 use crate::runner::job::{Context, chosen, older_inventory, renderer, unfinished_move};
+use crate::runner::returned;
 
 /// Timeout of each query when busy hosts are asked again, because the health would be unknown without them.
 const BUSY: Duration = Duration::from_secs(10);
@@ -99,9 +99,7 @@ async fn survey(context: &Context, fleet: &Arc<Fleet>, names: &[String]) -> Resu
             None => status(ensemble, &views),
         },
     };
-    if let Some(finding) = returned::second_ensemble(context, fleet, ensemble, &views).await {
-        returned::add_to_status(&mut status, &finding);
-    }
+    returned::add_to_status(&mut status, context, fleet, ensemble, &views).await;
     let notes = causes::explain(&mut status, fleet, ensemble, &views).await;
     status.nodes.retain(|row| names.is_empty() || named.iter().any(|node| node.name == row.node));
     let build = |view: &NodeView| Some((view.node.name.clone(), view.process()?.release.clone()?));

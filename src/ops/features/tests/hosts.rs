@@ -95,6 +95,8 @@ struct State {
     lacks_launchers: bool,
     /// A node, and how its host misreports it.
     distortion: Option<(String, Distortion)>,
+    /// The operator's machine can connect to the servers' client ports.
+    has_open_client_ports: bool,
     /// The epoch that the servers report.
     epoch: u32,
 }
@@ -143,6 +145,10 @@ impl Hosts {
     /// Removes all agents, as if they were of an incompatible release.
     pub(crate) fn lose_agents(&self) {
         self.state().programs.clear();
+    }
+
+    pub(crate) fn open_client_ports(&self) {
+        self.state().has_open_client_ports = true;
     }
 
     pub(crate) fn cut(&self, host: &str) {
@@ -667,8 +673,11 @@ impl Transport for Hosts {
         })
     }
 
-    fn ask_server<'a>(&'a self, _: &'a str, _: u16, _: Duration) -> Reply<'a, Answer> {
-        Box::pin(std::future::ready(Answer::None))
+    fn ask_server<'a>(&'a self, address: &'a str, port: u16, _: Duration) -> Reply<'a, Answer> {
+        let state = self.state();
+        let node = state.nodes.values().find(|node| node.host == address && node.ports[0] == port);
+        let answer = node.filter(|_| state.has_open_client_ports).map(|node| node.facts.answer.clone());
+        Box::pin(std::future::ready(answer.unwrap_or(Answer::None)))
     }
 }
 

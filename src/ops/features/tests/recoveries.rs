@@ -1,5 +1,8 @@
 //! Recoveries from a loss of quorum, and lost hosts that return afterwards.
 
+use std::sync::atomic::Ordering;
+
+use super::lost::Begun;
 use super::*;
 
 const START: Invocation = Invocation::Control(Verb::Start, &[]);
@@ -30,6 +33,59 @@ fn lost_nodes_are_not_started_while_the_survivor_is_unreachable() {
     std::fs::remove_file(world.place.join(".zkctl/recovery-of-prod")).unwrap();
     world.run(&Invocation::Control(Verb::Start, &["zk2", "zk3"])).unwrap();
     assert_eq!(world.shown(), "zk2/3 zk3/3");
+}
+
+#[test]
+fn the_project_has_its_record_before_the_survivor_restarts() {
+    let world = World::running("killed", "zk1 zk2 zk3");
+    world.lose(2..=3);
+    world.write(&inventory("zk1", ""));
+    let context = world.context();
+    let interrupted = Arc::clone(&context.interrupted);
+    let hosts = world.hosts.clone();
+    let lose_the_answer = move |step: &str| {
+        if step.starts_with("restart") {
+            interrupted.store(true, Ordering::Relaxed);
+            hosts.fail_at(0, Fault::Cut);
+        }
+    };
+    let context = Context { reporter: Arc::new(Begun(lose_the_answer)), ..context };
+    world.run_in(&context, &Invocation::DeployWithout(&[2, 3])).unwrap_err();
+
+    world.hosts.heal();
+    world.hosts.cut("10.0.0.1");
+    world.write(&inventory("zk1 zk2 zk3", ""));
+    world.refuses(&START, "the ensemble was recovered without zk2, zk3");
+}
+
+/// A colleague's project has no record, but the survivor answers on its client port.
+#[test]
+fn a_stopped_majority_is_not_started_beside_a_server_that_serves_without_it() {
+    let world = recovered("colleague");
+    std::fs::remove_file(world.place.join(".zkctl/recovery-of-prod")).unwrap();
+    world.hosts.cut("10.0.0.1");
+    world.hosts.open_client_ports();
+    world.write(&inventory("zk1 zk2 zk3", ""));
+    let cause = "zk1 serves clients without zk2, zk3";
+    for command in [START, Invocation::Control(Verb::Restart, &["zk2"]), Invocation::Deploy] {
+        world.refuses(&command, cause);
+        assert_eq!(world.shown(), "zk1/1");
+    }
+    let status = world.block_on(show(&world.context(), &[])).unwrap();
+    assert_eq!(status.exit(), exit::PARTIAL);
+    assert!(status.summary.contains(cause) && !status.summary.contains("zkctl start"), "{}", status.summary);
+}
+
+#[test]
+fn servers_start_beside_an_ordinary_member_that_ssh_cannot_reach() {
+    for stopped in [&["zk2"][..], &["zk2", "zk3"]] {
+        let world = World::running("ordinary", "zk1 zk2 zk3");
+        world.hosts.open_client_ports();
+        world.hosts.cut("10.0.0.1");
+        stopped.iter().for_each(|name| world.hosts.change(name, |facts| facts.process = None));
+        world.run(&Invocation::Control(Verb::Start, &["zk2", "zk3"])).unwrap();
+        assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
+    }
 }
 
 #[test]

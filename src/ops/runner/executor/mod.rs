@@ -9,6 +9,7 @@ mod servers;
 
 pub(crate) use members::needs_client_reconfig;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -41,6 +42,8 @@ const FIX_AND_REPEAT: &str = "fix the cause and run the same command again; it r
 pub(crate) struct Executor {
     pub(crate) ensemble: Arc<Ensemble>,
     pub(crate) fleet: Arc<Fleet>,
+    /// The operator's working directory. Absent if a program runs steps through the library.
+    pub(crate) project: Option<PathBuf>,
     /// The desired state of the nodes' files; absent for commands that change none.
     pub(crate) goal: Option<Arc<Goal>>,
     /// The binary for hosts without an agent.

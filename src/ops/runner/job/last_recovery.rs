@@ -11,6 +11,7 @@ use crate::hosts::facts::member_history::MemberHistory;
 use crate::hosts::facts::{ClusterFile, NodeView, cluster_id};
 use crate::inventory::{Ensemble, Node, create_state_dir, state_dir};
 use crate::planner::Plan;
+use crate::runner::event::{Event, Reporter};
 use zkctl_proto::ids::Sid;
 
 /// The path of the record, which is a copy of a survivor's cluster file.
@@ -46,10 +47,9 @@ impl LastRecovery {
     }
 }
 
-/// The finding if the plan starts a node that the last recovery has given up, and no survivor could be asked. Another recovery may
-/// start such a node, because it declares the survivors lost.
+/// The finding if the plan starts a node that the last recovery has given up, and no survivor could be asked.
 pub(crate) fn finding(job: &Job<'_>, plan: &Plan, views: &[NodeView]) -> Option<Finding> {
-    let recovery = LastRecovery::unconfirmed(job, views).filter(|_| !plan.may_lose_writes)?;
+    let recovery = LastRecovery::unconfirmed(job, views)?;
     let is_started =
         |node: &Node| plan.steps.iter().any(|step| step.starts() && step.nodes.contains(&node.name));
     let nodes = views.iter().map(|view| &view.node);
@@ -72,26 +72,32 @@ pub(crate) fn finding(job: &Job<'_>, plan: &Plan, views: &[NodeView]) -> Option<
     Some(Finding::error(what, fix))
 }
 
-/// Updates the record from the facts with which `plan` has ended. A command that has seen only lost nodes leaves it as it is.
-pub(crate) fn remember(job: &Job<'_>, plan: &Plan, views: &[NodeView]) {
-    if !plan.may_lose_writes && LastRecovery::unconfirmed(job, views).is_some() {
+/// Updates the record from the facts with which a command has ended. A command that has seen only lost nodes leaves it as it is.
+pub(crate) fn remember(job: &Job<'_>, views: &[NodeView]) {
+    if LastRecovery::unconfirmed(job, views).is_some() {
         return;
     }
     let (directory, cluster) = (&job.context.directory, &job.ensemble.name);
-    let newest =
-        MemberHistory::oldest_first(cluster, views).pop().filter(|(_, record)| !record.recoveries.is_empty());
-    let Some(text) = newest.and_then(|(view, _)| view.facts.as_ref().ok()?.cluster_file.as_ref()) else {
-        return;
-    };
-    let written = create_state_dir(directory).and_then(|_| durable::rewrite(&path(directory, cluster), text));
-    if let Err(error) = written {
-        job.context.warning(format!(
-            ".zkctl could not be written ({error}), so only the surviving nodes have a record of the last recovery"
-        ));
+    let Some((view, newest)) = MemberHistory::oldest_first(cluster, views).pop() else { return };
+    match view.facts.as_ref().ok().and_then(|facts| facts.cluster_file.as_deref()) {
+        Some(text) if !newest.recoveries.is_empty() => {
+            write(directory, cluster, text, &*job.context.reporter)
+        }
+        // The recovery was interrupted before it changed anything.
+        _ => forget(directory, cluster),
     }
 }
 
-/// Deletes the record after the cluster was destroyed.
+/// Makes this text of a cluster file the record. A failure is only a warning.
+pub(crate) fn write(directory: &Path, cluster: &str, text: &str, reporter: &dyn Reporter) {
+    let written = create_state_dir(directory).and_then(|_| durable::rewrite(&path(directory, cluster), text));
+    if let Err(error) = written {
+        reporter.report(&Event::Warning(format!(
+            ".zkctl could not be written ({error}), so only the surviving nodes have a record of the last recovery"
+        )));
+    }
+}
+
 pub(crate) fn forget(directory: &Path, cluster: &str) {
     let _ = fs::remove_file(path(directory, cluster));
 }

@@ -160,6 +160,8 @@ fn a_node_that_was_given_up_joins_only_as_a_new_server() {
         },
         |day| {
             recover_and_let_the_majority_return(day);
+            let restart = day.world.command("main", &["restart", "--yes"]).output().unwrap();
+            assert_says(&String::from_utf8([restart.stdout, restart.stderr].concat()).unwrap(), &["DANGER"]);
             expect(day, &format!("create /majority --server {}:2181", address(2)), 0);
             day.world.hosts.write("main/old.yaml", &morning_inventory());
             expect(day, "stop zk2 zk3 --force --yes -i old.yaml", 0);
@@ -186,6 +188,10 @@ fn nodes_that_stay_in_the_inventory_are_given_up_too() {
         day.happen(Mend);
         day.world.on(1, BLOCK_SSH);
         assert_says(&expect(day, "start", 8), &["was recovered without zk2, zk3"]);
+        day.world.hosts.write("stale/inventories/prod.yaml", &morning_inventory());
+        for (line, wanted) in [("start", 8), ("status", 4)] {
+            assert_eq!(run_in(day, "stale", line).0, wanted, "{line} in a project without the record");
+        }
         day.world.on(1, "nft delete table inet off");
         assert_says(&expect(day, "start", 8), &["was recovered without this node"]);
         expect(day, "deploy --set-aside zk2,zk3 --yes", 0);

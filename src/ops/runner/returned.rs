@@ -19,7 +19,7 @@ use crate::runner::job::Context;
 
 /// How many of the members' hosts try the lost servers' ports.
 const WITNESSES_MAX: usize = 3;
-/// How long a lost server has to answer, as in `returned.sh`. A host that stays away delays each `status` by this time.
+/// How long a lost server has to answer, as in `returned.sh`. A host that stays away delays each command by this time.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// An error if a lost server leads, and a warning if no host could try that.
@@ -64,8 +64,15 @@ pub(crate) async fn second_ensemble(
     })
 }
 
-/// Adds a finding of `second_ensemble` to the summary.
-pub(crate) fn add_to_status(status: &mut Status, finding: &Finding) {
+/// Adds the finding of `second_ensemble` to the summary.
+pub(crate) async fn add_to_status(
+    status: &mut Status,
+    context: &Context,
+    fleet: &Arc<Fleet>,
+    ensemble: &Ensemble,
+    views: &[NodeView],
+) {
+    let Some(finding) = second_ensemble(context, fleet, ensemble, views).await else { return };
     if finding.severity == Severity::Error {
         degrade(status);
         status.summary += &format!("\nDANGER: {finding}");
@@ -88,7 +95,8 @@ fn has_returned(server: &RecordedServer) -> Finding {
         spec.name
     );
     let fix = format!(
-        "stop the servers on the hosts that were lost, and keep them from starting again (on {host}, the server is in {})",
+        "stop the servers on all hosts that were lost, and keep them from starting again (on {host}, the server is in {}); \
+         see docs/operating/disaster-recovery.md",
         spec.dir
     );
     Finding::error(what, fix)
