@@ -11,6 +11,7 @@ use super::earlier::Rereading;
 use super::ensemble::Ensemble;
 use super::paths::secret_file;
 pub use zkctl_proto::config::is_secret;
+use zkctl_proto::config::without;
 use zkctl_proto::text::{Kind, Text, as_meant};
 
 /// Whether a value is a reference to a secret.
@@ -130,13 +131,41 @@ fn output_of(command: &str) -> Result<String, String> {
     String::from_utf8(output.stdout).map_err(|_| format!("`{command}` printed something that is not text"))
 }
 
-/// Hides the values of `keys` and of all known secret keys in a properties text.
+/// Hides the values of `keys` and of all known secret keys in a properties text, however Java would read their entries. Also hides
+/// such values in comments, and in the `NAME=VALUE` lines of scripts and units.
 pub fn mask(text: &str, keys: &BTreeSet<String>) -> String {
-    let line = |line: &str| match line.split_once('=') {
-        Some((key, _)) if keys.contains(key.trim()) || is_secret(key) => format!("{key}=(hidden)\n"),
+    let is_hidden = |key: &str| keys.contains(key.trim()) || is_secret(key);
+    let mask_line = |line: &str| match line.split_once('=') {
+        Some((key, _)) if is_hidden(key) => format!("{key}=(hidden)\n"),
         _ => format!("{line}\n"),
     };
-    text.lines().map(line).collect()
+    let mask_entry = |entry: &String| {
+        if without(entry, is_hidden).is_empty() {
+            let is_in_key = |c: &char| c.is_ascii_graphic() && !matches!(c, '=' | ':' | '\\');
+            let key: String = entry.trim_start().chars().take_while(is_in_key).collect();
+            format!("{key}=(hidden)\n")
+        } else {
+            entry.lines().map(mask_line).collect()
+        }
+    };
+    entries(text).iter().map(mask_entry).collect()
+}
+
+/// The lines of a properties text, each together with the lines on which it continues.
+fn entries(text: &str) -> Vec<String> {
+    let mut out = Vec::new();
+    let mut entry = String::new();
+    for line in text.replace("\r\n", "\n").split_terminator(['\r', '\n']) {
+        let is_comment = entry.is_empty() && line.trim_start().starts_with(['#', '!']);
+        let backslashes = line.len() - line.trim_end_matches('\\').len();
+        entry += line;
+        entry.push('\n');
+        if is_comment || backslashes % 2 == 0 {
+            out.push(std::mem::take(&mut entry));
+        }
+    }
+    out.extend((!entry.is_empty()).then_some(entry));
+    out
 }
 
 #[cfg(test)]
@@ -198,5 +227,31 @@ mod tests {
             mask(text, &keys),
             "a=1\nx=(hidden)\nssl.trustStore.password=(hidden)\nssl.passwordPath=/p\n"
         );
+    }
+
+    #[test]
+    fn a_value_is_hidden_however_its_entry_is_written() {
+        let keys = BTreeSet::from(["x".to_owned()]);
+        let entries = [
+            "ssl.keyStore.password: hunter2",
+            "ssl.keyStore.password hunter2",
+            "ssl.keyStore.password: hunter2=more",
+            "ssl.keyStore.password=first\\\r\n  hunter2",
+            "ssl.keyStore.pass\\\n  word=hunter2",
+            "ssl.keyStore.password\u{ff1d}hunter2",
+            "b=1\rssl.keyStore.password=hunter2",
+            "# a comment does not continue\\\nx\thunter2",
+            "#ssl.keyStore.password=hunter2",
+            "export TOKEN=hunter2",
+            "FLAGS=-Da=b \\\n  -Dssl.keyStore.password=hunter2",
+        ];
+        for entry in entries {
+            let masked = mask(&format!("a: 1\n\n{entry}\nz=2\\\n  3"), &keys);
+            assert!(!masked.contains("hunter2"), "{entry:?}: {masked}");
+            assert!(
+                masked.starts_with("a: 1\n\n") && masked.ends_with("=(hidden)\nz=2\\\n  3\n"),
+                "{masked}"
+            );
+        }
     }
 }
