@@ -58,8 +58,8 @@ pub(super) fn finding(views: &[NodeView], is_chosen: impl Fn(&NodeView) -> bool)
         groups.join(" and ")
     );
     let fix = advice!(
-        "decide which group has the current data, and run only that group: `{}`. After a recovery, the survivors have \
-         the current data",
+        "decide which group has the current data; after a recovery, the survivors have it. Stop any server of the other \
+         group that runs, and then name all nodes of the chosen group in `{}`",
         zkctl!("start", "NODE")
     );
     Some(Finding::error(what, fix))
@@ -75,10 +75,7 @@ pub(crate) fn idle_quorum(views: &[NodeView]) -> Option<Vec<&NodeView>> {
 
 /// The finding if a node that ssh cannot reach serves clients, although a quorum of the voters does not. It has other voters then.
 pub(crate) fn serving_without_its_voters(views: &[NodeView]) -> Option<Finding> {
-    let serves = |view: &&NodeView| {
-        let srvr = view.facts.as_ref().err().and_then(|unreachable| unreachable.srvr.as_ref());
-        srvr.is_some_and(|srvr| srvr.mode != Mode::ReadOnly)
-    };
+    let serves = |view: &&NodeView| mode_without_ssh(view).is_some_and(|mode| mode != Mode::ReadOnly);
     let node = &views.iter().find(serves)?.node;
     let idle = idle_quorum(views)?.iter().map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(", ");
     let what = format!(
@@ -92,4 +89,25 @@ pub(crate) fn serving_without_its_voters(views: &[NodeView]) -> Option<Finding> 
         node.host, node.address, node.client_port
     );
     Some(Finding::error(what, fix))
+}
+
+/// The finding against a recovery if a node that ssh cannot reach leads an ensemble.
+pub(crate) fn leading_without_ssh(views: &[NodeView]) -> Option<Finding> {
+    let leads = |view: &&NodeView| matches!(mode_without_ssh(view), Some(Mode::Leader | Mode::Standalone));
+    let node = &views.iter().find(leads)?.node;
+    let what = format!(
+        "{} leads an ensemble at {}:{}, so this recovery would create a second ensemble",
+        node.name, node.address, node.client_port
+    );
+    let fix = format!(
+        "get the current inventory, and restore ssh access to {}. To give up that ensemble and its writes instead, power \
+         its hosts off and run this again",
+        node.host
+    );
+    Some(Finding::error(what, fix))
+}
+
+/// The mode that a node has reported on its client port, if ssh cannot reach the node.
+fn mode_without_ssh(view: &NodeView) -> Option<Mode> {
+    Some(view.facts.as_ref().err()?.srvr.as_ref()?.mode)
 }

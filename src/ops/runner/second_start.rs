@@ -1,41 +1,45 @@
 //! The checks that keep a plan from starting a second ensemble while ssh cannot reach the first.
 
-use std::sync::Arc;
-
-use tokio::task::JoinSet;
+use std::collections::BTreeSet;
 
 use super::job::{Job, last_recovery};
 use crate::base::failure::exit;
-use crate::base::finding::Verdict;
-use crate::hosts::agent::protocol::Answer;
-use crate::hosts::facts::{ANSWER, NodeView};
-use crate::planner::separate_quorums::{idle_quorum, serving_without_its_voters};
+use crate::base::finding::{Finding, Verdict};
+use crate::hosts::facts::{ClientPorts, NodeView};
+use crate::planner::separate_quorums::{idle_quorum, leading_without_ssh, serving_without_its_voters};
 use crate::planner::{Plan, Step};
+use zkctl_proto::ids::Sid;
 
-/// A recovery needs none of these checks, because it probes the servers that it declares lost.
+/// The checks of every plan but a recovery, which has `against_recovery` instead.
 pub(crate) async fn check(job: &Job<'_>, plan: &Plan, views: &[NodeView]) -> Verdict {
     if plan.may_lose_writes || !plan.steps.iter().any(Step::starts) {
         return Verdict::default();
     }
-    let mut finding = last_recovery::finding(job, plan, views);
+    let mut finding = last_recovery::finding(job, plan, views, &BTreeSet::new());
     if finding.is_none() && idle_quorum(views).is_some() {
         finding = serving_without_its_voters(&with_client_ports(job, views).await);
     }
     Verdict::refusing(exit::PREFLIGHT, finding)
 }
 
+/// The finding if an earlier recovery may have left an ensemble of other servers than those that this one declares `gone`.
+pub(crate) async fn against_recovery(
+    job: &Job<'_>,
+    plan: &Plan,
+    views: &[NodeView],
+    gone: &BTreeSet<Sid>,
+) -> Option<Finding> {
+    match last_recovery::finding(job, plan, views, gone) {
+        None => leading_without_ssh(&with_client_ports(job, views).await),
+        found => found,
+    }
+}
+
 /// The facts, with what the unreachable nodes answer on their client ports.
 async fn with_client_ports(job: &Job<'_>, views: &[NodeView]) -> Vec<NodeView> {
-    let mut tasks = JoinSet::new();
-    for (at, view) in views.iter().enumerate().filter(|(_, view)| view.facts.is_err()) {
-        let (transport, node) = (Arc::clone(&job.context.transport), view.node.clone());
-        tasks.spawn(async move { (at, transport.ask_server(&node.address, node.client_port, ANSWER).await) });
-    }
+    let unreachable = views.iter().filter(|view| view.facts.is_err()).map(|view| view.node.clone()).collect();
+    let client_ports = ClientPorts::ask(&job.context.transport, unreachable).await;
     let mut views = views.to_vec();
-    for (at, answer) in tasks.join_all().await {
-        if let (Err(unreachable), Answer::Serving(srvr)) = (&mut views[at].facts, answer) {
-            unreachable.srvr = Some(srvr);
-        }
-    }
+    client_ports.add_to(&mut views);
     views
 }

@@ -190,8 +190,9 @@ impl<'a> Run<'a> {
         else {
             return;
         };
-        let cluster_file = self.history.in_file(&goal.cluster_file_for(views));
-        last_recovery::write(project, &ensemble.name, &cluster_file, &**reporter);
+        let file = goal.cluster_file_for(views);
+        let record = last_recovery::Record::new(project, &ensemble.name, &file.id);
+        record.write(&self.history.in_file(&file), &**reporter);
     }
 
     /// Makes the final check for `rest`, a plan without steps, and returns the postponed changes. Returns `None` if the check has

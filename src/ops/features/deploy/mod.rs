@@ -33,7 +33,7 @@ use crate::runner::event::Question;
 use crate::runner::executor::{AGAIN, Executor, keeps_locks};
 use crate::runner::job::{Context, Job, Outcome, older_inventory, read, unfinished_move};
 use crate::runner::returned::second_ensemble;
-use crate::runner::{self, Operation, reachable_nodes};
+use crate::runner::{self, Operation, reachable_nodes, second_start};
 use zkctl_proto::config::{MemberList, Role};
 use zkctl_proto::ids::Sid;
 
@@ -299,12 +299,17 @@ impl Operation for Converge<'_> {
         let mut verdict = preflight.verdict(views).await;
         let gone = &self.options.allowed.gone;
         verdict.refuse(exit::QUORUM, leader_without_quorum(&prepared, gone));
-        if !gone.is_empty() && self.plan(views).may_lose_writes {
+        let plan = (!gone.is_empty()).then(|| self.plan(views));
+        if let Some(recovery) = plan.filter(|plan| plan.may_lose_writes) {
             let finding = match self.deployment.choices.survivor {
                 Some(_) => new_servers::with_own_quorum(job, &prepared).await?,
                 None => new_servers::with_other_writes(job, &prepared, gone).await?,
             };
-            verdict.refuse(exit::QUORUM, finding.or_else(|| working_quorum(&prepared)));
+            let finding = match finding.or_else(|| working_quorum(&prepared)) {
+                None => second_start::against_recovery(job, &recovery, views, gone).await,
+                found => found,
+            };
+            verdict.refuse(exit::QUORUM, finding);
         }
         let second = second_ensemble(job.context, &job.fleet, &job.ensemble, views).await;
         let lost = MemberHistory::of(&job.ensemble.name, views).lost;

@@ -10,14 +10,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::JoinSet;
-
 use crate::base::durable::{self, Access};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::earlier_wording::Silence;
-use crate::hosts::agent::protocol::{Answer, NodeFacts};
-use crate::hosts::agent::{Srvr, has_systemd};
-use crate::hosts::facts::{self, NodeView};
+use crate::hosts::agent::has_systemd;
+use crate::hosts::agent::protocol::NodeFacts;
+use crate::hosts::facts::{self, ClientPorts, NodeView};
 use crate::hosts::transport::{FactsTimeout, Fleet};
 use crate::inventory::{self, Connection, Ensemble, InventoryError, Manager};
 use crate::planner::render::Renderer;
@@ -72,9 +70,10 @@ async fn survey(context: &Context, fleet: &Arc<Fleet>, names: &[String]) -> Resu
     let (_, inventory) = context.inventory()?;
     let named = chosen(&inventory.ensemble, names)?;
     let ensemble = &inventory.ensemble;
-    let (mut views, mut seen) = tokio::join!(
+    let remote = if ensemble.connection == Connection::Local { Vec::new() } else { ensemble.nodes.clone() };
+    let (mut views, client_ports) = tokio::join!(
         facts::gather(fleet, ensemble, true, FactsTimeout::InAll(facts::GLANCE)),
-        ask_from_here(context, ensemble),
+        ClientPorts::ask(&context.transport, remote),
     );
     let is_slow = |view: &NodeView| view.facts.as_ref().is_err_and(|why| why.is_connected);
     let is_unknown = status(ensemble, &views).health == Health::Unknown;
@@ -87,11 +86,7 @@ async fn survey(context: &Context, fleet: &Arc<Fleet>, names: &[String]) -> Resu
     if !crowded.is_empty() || (is_unknown && views.iter().any(is_slow)) {
         views = facts::gather(fleet, ensemble, true, FactsTimeout::ForAnswers(BUSY)).await;
     }
-    for view in &mut views {
-        if let Err(gone) = &mut view.facts {
-            gone.srvr = seen.remove(&view.node.name);
-        }
-    }
+    client_ports.add_to(&mut views);
     let mut status = match unfinished_move::finding(&context.directory, &ensemble.name) {
         Some(unfinished) => status_without_deploy(ensemble, &views, &unfinished.to_string()),
         None => match older_inventory::remark(&context.directory, ensemble, &views) {
@@ -117,27 +112,6 @@ fn needs_newer_agent(view: &NodeView) -> bool {
         view.zoo_cfg().and_then(|text| crate::hosts::agent::client_of_member(text, &members, Some(&my_id)));
     let has_only_tls = client.is_some_and(|(_, only_tls)| only_tls);
     view.host.agent.is_none() && (is_crowded || (view.is_running() && has_only_tls && view.srvr().is_none()))
-}
-
-/// Queries the client ports directly: a server may serve on a host that ssh does not reach.
-async fn ask_from_here(context: &Context, ensemble: &Ensemble) -> BTreeMap<String, Srvr> {
-    if ensemble.connection == Connection::Local {
-        return BTreeMap::new();
-    }
-    let mut tasks = JoinSet::new();
-    for node in ensemble.nodes.clone() {
-        let transport = Arc::clone(&context.transport);
-        tasks.spawn(async move {
-            let answer = transport.ask_server(&node.address, node.client_port, facts::ANSWER).await;
-            (node.name, answer)
-        });
-    }
-    let answers = tasks.join_all().await.into_iter();
-    let serving = |(name, answer)| match answer {
-        Answer::Serving(srvr) => Some((name, srvr)),
-        _ => None,
-    };
-    answers.filter_map(serving).collect()
 }
 
 /// The errors and warnings of an inventory.

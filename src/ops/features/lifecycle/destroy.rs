@@ -15,15 +15,19 @@ pub async fn destroy(context: &Context, data: bool, dry_run: bool) -> Result<Out
     let cluster = &job.ensemble.name;
     // The lock files are removed with their directories; another operator then finds nothing to do.
     let mut is_whole_cluster = false;
+    let mut recovery_record = None;
     let outcome = runner::run(&job, "destroy", dry_run, |views: &Vec<NodeView>| {
         is_whole_cluster = !remaining(views).any(NodeView::is_deployed);
+        recovery_record = last_recovery::Record::of(&job, views);
         Ok(Destroy { job: &job, data })
     });
     let outcome = outcome.await?;
     // Also without a step: an earlier run may have been interrupted after it removed everything.
     if !dry_run && is_whole_cluster && outcome.refused.is_none() && outcome.plan.later.is_empty() {
         forget_nodes(&context.directory, cluster);
-        last_recovery::forget(&context.directory, cluster);
+        if let Some(record) = recovery_record {
+            record.remove();
+        }
         unfinished_move::end(&context.directory, cluster);
     }
     Ok(Outcome { status: None, ..outcome })

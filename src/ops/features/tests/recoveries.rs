@@ -17,6 +17,12 @@ fn recovered(name: &str) -> World {
     world
 }
 
+/// The project's record of a recovery.
+fn record(world: &World) -> Option<PathBuf> {
+    let mut files = std::fs::read_dir(world.place.join(".zkctl")).unwrap().map(|entry| entry.unwrap().path());
+    files.find(|file| file.file_name().unwrap().to_string_lossy().starts_with("recovery-of-prod"))
+}
+
 #[test]
 fn lost_nodes_are_not_started_while_the_survivor_is_unreachable() {
     let world = recovered("survivor-away");
@@ -30,7 +36,7 @@ fn lost_nodes_are_not_started_while_the_survivor_is_unreachable() {
     }
 
     world.lose([1]);
-    std::fs::remove_file(world.place.join(".zkctl/recovery-of-prod")).unwrap();
+    std::fs::remove_file(record(&world).unwrap()).unwrap();
     world.run(&Invocation::Control(Verb::Start, &["zk2", "zk3"])).unwrap();
     assert_eq!(world.shown(), "zk2/3 zk3/3");
 }
@@ -62,7 +68,7 @@ fn the_project_has_its_record_before_the_survivor_restarts() {
 #[test]
 fn a_stopped_majority_is_not_started_beside_a_server_that_serves_without_it() {
     let world = recovered("colleague");
-    std::fs::remove_file(world.place.join(".zkctl/recovery-of-prod")).unwrap();
+    std::fs::remove_file(record(&world).unwrap()).unwrap();
     world.hosts.cut("10.0.0.1");
     world.hosts.open_client_ports();
     world.write(&inventory("zk1 zk2 zk3", ""));
@@ -108,7 +114,7 @@ fn a_second_recovery_replaces_the_record_of_the_first() {
 fn a_start_does_not_give_a_quorum_to_two_groups() {
     let world = recovered("no-record");
     world.run(&Invocation::Control(Verb::Stop, &[])).unwrap();
-    std::fs::remove_file(world.place.join(".zkctl/recovery-of-prod")).unwrap();
+    std::fs::remove_file(record(&world).unwrap()).unwrap();
     world.hosts.change("zk1", |facts| {
         facts.cluster_file =
             facts.cluster_file.as_ref().map(|text| text.replace("\"deployed\"", "\"unread\""));
@@ -136,4 +142,100 @@ fn a_recovery_does_not_count_on_a_leader_without_a_quorum() {
     world.hosts.distort("zk3", |_| {});
     world.run(&Invocation::DeployWithout(&[1, 2])).unwrap();
     assert_eq!(world.shown(), "zk3/1");
+}
+
+#[test]
+fn a_record_that_cannot_be_read_starts_no_stopped_majority() {
+    let world = recovered("corrupt-record");
+    let file = record(&world).unwrap();
+    let whole = std::fs::read(&file).unwrap();
+    world.hosts.cut("10.0.0.1");
+    world.write(&inventory("zk1 zk2 zk3", ""));
+    for content in [&whole[..whole.len() / 2], b"", b"\xff"] {
+        std::fs::write(&file, content).unwrap();
+        world.run(&Invocation::Control(Verb::Stop, &["zk2"])).unwrap();
+        world.refuses(&START, &format!("{} cannot be read", file.display()));
+        assert_eq!(world.shown(), "zk1/1");
+    }
+}
+
+#[test]
+fn a_record_that_cannot_be_read_is_only_a_warning_beside_a_leader() {
+    let world = recovered("corrupt-but-leading");
+    let file = record(&world).unwrap();
+    std::fs::write(&file, "").unwrap();
+    world.run(&Invocation::Control(Verb::Restart, &[])).unwrap();
+    assert!(world.told().contains(&format!("{} cannot be read", file.display())), "{}", world.told());
+
+    std::fs::remove_file(&file).unwrap();
+    world.run(&Invocation::Deploy).unwrap();
+    assert_eq!(record(&world), Some(file));
+}
+
+#[test]
+fn another_cluster_of_the_same_name_leaves_the_record_alone() {
+    let world = recovered("namesake");
+    // The simulated hosts elect one leader among all servers that run.
+    world.run(&Invocation::Control(Verb::Stop, &[])).unwrap();
+    std::fs::remove_file(world.place.join(".zkctl/nodes-of-prod")).unwrap();
+    world.write(&inventory("zk5", ""));
+    world.run(&Invocation::Deploy).unwrap();
+    world.run(&Invocation::Destroy).unwrap();
+
+    world.hosts.cut("10.0.0.1");
+    world.write(&inventory("zk1 zk2 zk3", ""));
+    world.refuses(&START, "the ensemble was recovered without zk2, zk3");
+}
+
+#[test]
+fn a_recovery_from_an_old_inventory_does_not_overlook_the_recovered_ensemble() {
+    let world = recovered("moved-on");
+    world.lose([3]);
+    for nodes in ["zk1 zk4", "zk1 zk4 zk5", "zk4 zk5"] {
+        world.write(&inventory(nodes, ""));
+        world.run(&Invocation::Deploy).unwrap();
+    }
+    world.lose([1]);
+    world.write(&inventory("zk2", ""));
+    world.refuses(
+        &Invocation::DeployWithout(&[1, 3]),
+        "(zk4 on 10.0.0.4, zk5 on 10.0.0.5) could not be asked",
+    );
+    assert_eq!(world.shown(), "zk4/2 zk5/2");
+}
+
+/// The observer has gone on alone. It is no voter of the old list, so `--gone` need not name it.
+#[test]
+fn a_recovery_is_refused_beside_a_leader_that_ssh_cannot_reach() {
+    let world = World::running("observer-leads", "zk1 zk2 zk3 zk4o");
+    world.lose(1..=3);
+    world.write(&inventory("zk4", ""));
+    world.run(&Invocation::DeployWithout(&[1, 2, 3])).unwrap();
+
+    world.hosts.heal();
+    world.lose([1, 3]);
+    world.hosts.cut("10.0.0.4");
+    world.hosts.open_client_ports();
+    world.write(&inventory("zk2 zk4", ""));
+    world.refuses(&Invocation::DeployWithout(&[1, 3]), "the ensemble was recovered without zk2");
+    std::fs::remove_file(record(&world).unwrap()).unwrap();
+    world.refuses(&Invocation::DeployWithout(&[1, 3]), "zk4 leads an ensemble at 10.0.0.4:2181");
+    assert_eq!(world.shown(), "zk4/1");
+}
+
+#[test]
+fn the_record_of_a_recovery_that_never_took_effect_is_removed() {
+    let world = World::running("never-recovered", "zk1 zk2 zk3");
+    world.lose(2..=3);
+    world.write(&inventory("zk1", ""));
+    let hosts = world.hosts.clone();
+    let cut_the_survivor = move |_: &str| hosts.cut("10.0.0.1");
+    let context = Context { reporter: Arc::new(Begun(cut_the_survivor)), ..world.context() };
+    world.run_in(&context, &Invocation::DeployWithout(&[2, 3])).unwrap_err();
+    assert!(record(&world).is_some());
+
+    world.hosts.heal();
+    world.write(&inventory("zk1 zk2 zk3", ""));
+    world.run(&START).unwrap();
+    assert_eq!((world.shown().as_str(), record(&world)), ("zk1/3 zk2/3 zk3/3", None));
 }

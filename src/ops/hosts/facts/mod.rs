@@ -2,6 +2,7 @@
 //!
 //! A fact is known, or unknown with a reason. Nothing is concluded from an unknown fact.
 
+mod client_ports;
 mod cluster_file;
 mod given_up;
 mod lack;
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+pub(crate) use client_ports::ClientPorts;
 pub use cluster_file::{ClusterFile, Contact, new_id};
 pub(crate) use given_up::{given_up, recovered_separately};
 pub(crate) use lack::Lack;
