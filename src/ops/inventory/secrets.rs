@@ -139,32 +139,49 @@ pub fn mask(text: &str, keys: &BTreeSet<String>) -> String {
         Some((key, _)) if is_hidden(key) => format!("{key}=(hidden)\n"),
         _ => format!("{line}\n"),
     };
+    // The first word of a sentence is no key.
+    let is_hidden_setting =
+        |key: &str| keys.contains(key) || (key.trim_end_matches('.').contains('.') && is_secret(key));
     let mask_entry = |entry: &String| {
-        if without(entry, is_hidden).is_empty() {
-            let is_in_key = |c: &char| c.is_ascii_graphic() && !matches!(c, '=' | ':' | '\\');
-            let key: String = entry.trim_start().chars().take_while(is_in_key).collect();
-            format!("{key}=(hidden)\n")
+        let is_secret_entry = if is_comment(entry) {
+            let uncommented: String =
+                entry.split_inclusive('\n').map(|line| line.trim_start_matches(COMMENT_START)).collect();
+            !uncommented.trim().is_empty() && without(&uncommented, is_hidden_setting).is_empty()
         } else {
-            entry.lines().map(mask_line).collect()
+            without(entry, is_hidden).is_empty()
+        };
+        if !is_secret_entry {
+            return entry.lines().map(mask_line).collect();
         }
+        let rest = entry.trim_start_matches(COMMENT_START);
+        let is_in_key = |c: &char| c.is_ascii_graphic() && !matches!(c, '=' | ':' | '\\');
+        let key: String = rest.chars().take_while(is_in_key).collect();
+        format!("{}{key}=(hidden)\n", &entry[..entry.len() - rest.len()])
     };
     entries(text).iter().map(mask_entry).collect()
 }
 
-/// The lines of a properties text, each together with the lines on which it continues.
+/// What may stand before the key of an entry that is commented out.
+const COMMENT_START: [char; 4] = ['#', '!', ' ', '\t'];
+
+fn is_comment(line: &str) -> bool {
+    line.trim_start().starts_with(['#', '!'])
+}
+
+/// The lines of a properties text, each together with the lines on which it continues. A comment continues only in another comment.
 fn entries(text: &str) -> Vec<String> {
-    let mut out = Vec::new();
-    let mut entry = String::new();
+    let mut out: Vec<String> = Vec::new();
+    let mut continues = false;
     for line in text.replace("\r\n", "\n").split_terminator(['\r', '\n']) {
-        let is_comment = entry.is_empty() && line.trim_start().starts_with(['#', '!']);
-        let backslashes = line.len() - line.trim_end_matches('\\').len();
-        entry += line;
-        entry.push('\n');
-        if is_comment || backslashes % 2 == 0 {
-            out.push(std::mem::take(&mut entry));
+        match out.last_mut() {
+            Some(entry) if continues && (!is_comment(entry) || is_comment(line)) => {
+                *entry += &format!("{line}\n")
+            }
+            _ => out.push(format!("{line}\n")),
         }
+        let backslashes = line.len() - line.trim_end_matches('\\').len();
+        continues = backslashes % 2 == 1;
     }
-    out.extend((!entry.is_empty()).then_some(entry));
     out
 }
 
@@ -242,14 +259,18 @@ mod tests {
             "b=1\rssl.keyStore.password=hunter2",
             "# a comment does not continue\\\nx\thunter2",
             "#ssl.keyStore.password=hunter2",
+            "! ssl.keyStore.password hunter2",
+            "# ssl.keyStore.password: hunter2=more",
+            "#ssl.keyStore.password=first\\\n#  hunter2",
             "export TOKEN=hunter2",
             "FLAGS=-Da=b \\\n  -Dssl.keyStore.password=hunter2",
         ];
         for entry in entries {
-            let masked = mask(&format!("a: 1\n\n{entry}\nz=2\\\n  3"), &keys);
+            let masked = mask(&format!("a: 1\n#\n# Tokens expire.\n\n{entry}\nz=2\\\n  3"), &keys);
             assert!(!masked.contains("hunter2"), "{entry:?}: {masked}");
             assert!(
-                masked.starts_with("a: 1\n\n") && masked.ends_with("=(hidden)\nz=2\\\n  3\n"),
+                masked.starts_with("a: 1\n#\n# Tokens expire.\n\n")
+                    && masked.ends_with("=(hidden)\nz=2\\\n  3\n"),
                 "{masked}"
             );
         }
