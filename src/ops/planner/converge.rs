@@ -19,7 +19,7 @@ use super::{
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Verdict};
-use crate::hosts::facts::{Lack, NodeView, live_members};
+use crate::hosts::facts::{Lack, NodeView, live_members, waits_for_lost_voters};
 use crate::planner::releases;
 use zkctl_proto::config::{Member, MemberList, Role};
 use zkctl_proto::ids::Sid;
@@ -117,7 +117,7 @@ pub(crate) fn judged(
 
     draft.add_moves();
     draft.check_restarts_outside_the_inventory();
-    draft.check_quorum_loss();
+    draft.check_quorum_loss(recovery);
     draft.compare_files();
     draft.add_file_steps();
     draft.add_connection_stages();
@@ -169,7 +169,8 @@ impl<'a> Draft<'a> {
         let mut seen = Observation::new(views, &desired_members(goal, views), &(gone - forget));
         let forgotten = set_of((gone & forget).iter().filter_map(|sid| seen.registry.index(*sid)));
         seen.change.gone |= forgotten;
-        seen.change.outdated = seen.set_of(views.iter().filter(|view| must_restart(goal, view)));
+        let is_outdated = |view: &&NodeView| must_restart(goal, view) || waits_for_lost_voters(view, views);
+        seen.change.outdated = seen.set_of(views.iter().filter(is_outdated));
         if *keep_old {
             seen.change.kept = seen.set_of(views.iter().filter(|view| !view.in_inventory));
         }
@@ -286,13 +287,17 @@ impl<'a> Draft<'a> {
 
     /// Only `--gone` may give up a majority. Forgotten members may hold acknowledged writes, and may go on as an ensemble of
     /// their own.
-    fn check_quorum_loss(&mut self) {
+    fn check_quorum_loss(&mut self, recovery: &Recovery) {
         self.plan.may_lose_writes |= self.seen.change.gives_up_a_majority();
         if self.plan.may_lose_writes && self.forgotten != 0 {
             let what = "the members named by --forget may still be running, and the \
              remaining voters are not a majority";
             let fix = "start those members, or use --gone if they are permanently lost";
             self.verdict.refuse(exit::QUORUM, [Finding::error(what, fix)]);
+        } else if self.plan.may_lose_writes {
+            let Goal { ensemble, allowed, .. } = self.goal;
+            let unasked = survivors::unasked(ensemble, self.views, &recovery.attempt(), &allowed.gone);
+            self.verdict.refuse(exit::QUORUM, unasked);
         }
     }
 

@@ -7,7 +7,8 @@ use super::survivors::survivors;
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
 use crate::hosts::agent::Mode;
-use crate::hosts::facts::{NodeView, Service};
+use crate::hosts::facts::member_history::MemberHistory;
+use crate::hosts::facts::{NodeView, Service, cluster_id, replaces};
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
 
@@ -21,11 +22,6 @@ struct Group<'a> {
 impl Group<'_> {
     fn is_quorum(&self) -> bool {
         self.list.is_quorum(|sid| self.nodes.iter().any(|view| view.node.sid == sid))
-    }
-
-    /// Whether the servers would learn from `other` that a reconfig has replaced their list.
-    fn follows(&self, other: &Group<'_>) -> bool {
-        other.list.is_from_reconfig() && other.list.version > self.list.version
     }
 
     fn names(&self) -> String {
@@ -45,7 +41,7 @@ pub(super) fn finding(views: &[NodeView], is_chosen: impl Fn(&NodeView) -> bool)
         }
         group.nodes.push(view);
     }
-    let is_current = |group: &&Group<'_>| !groups.values().any(|other| group.follows(other));
+    let is_current = |group: &&Group<'_>| !groups.values().any(|other| replaces(&other.list, &group.list));
     let quorums: Vec<&Group<'_>> =
         groups.values().filter(|group| group.is_quorum()).filter(is_current).collect();
     let all_run = quorums.iter().flat_map(|group| &group.nodes).all(|view| view.is_running());
@@ -89,6 +85,31 @@ pub(crate) fn serving_without_its_voters(views: &[NodeView]) -> Option<Finding> 
         node.host, node.address, node.client_port
     );
     Some(Finding::error(what, fix))
+}
+
+/// The finding if a node was removed from a recovered ensemble of which the deployed nodes know nothing. That ensemble has other
+/// hosts now.
+pub(crate) fn left_a_recovered_ensemble(cluster: &str, views: &[NodeView]) -> Option<Finding> {
+    let (id, records) = (cluster_id(cluster, views)?, MemberHistory::of_each(cluster, views));
+    let is_unknown =
+        |recovery: &String| !records.iter().any(|(_, record)| record.recoveries.contains(recovery));
+    let knows_more = |view: &&NodeView| {
+        let storage = view.storage().filter(|storage| storage.left_cluster.as_ref() == Some(&id));
+        !view.is_deployed() && storage.and_then(|it| it.left_after_recovery.as_ref()).is_some_and(is_unknown)
+    };
+    let node = &views.iter().find(knows_more)?.node;
+    let names = records.iter().map(|(view, _)| view.node.name.as_str()).collect::<Vec<_>>().join(", ");
+    let what = format!(
+        "the ensemble was recovered without {names}, which could form a second ensemble. {} has since been removed from the \
+         recovered ensemble, which may still run on other hosts",
+        node.name
+    );
+    let fix = format!(
+        "get the current inventory. If the recovered ensemble no longer exists, remove {}/zkctl-cluster.json.retired on {}",
+        node.paths.conf(),
+        node.host
+    );
+    (!records.is_empty()).then(|| Finding::error(what, fix))
 }
 
 /// The finding against a recovery if a node that ssh cannot reach leads an ensemble.

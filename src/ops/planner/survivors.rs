@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::databases::{Attempt, gone_flags};
 use crate::base::advice::advice;
 use crate::base::finding::Finding;
+use crate::hosts::facts::member_history::MemberHistory;
 use crate::hosts::facts::{Lack, NodeView};
+use crate::inventory::{Ensemble, Node};
+use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Zxid;
 
@@ -33,6 +36,37 @@ pub(crate) fn is_contained_in_one_of(view: &NodeView, others: &[NodeView], histo
         .iter()
         .filter_map(last)
         .any(|other| other.zxid >= own.zxid && !other.lacks_that_of.contains(&view.node.sid))
+}
+
+/// The finding against a recovery if a server that may have newer writes than the survivors is neither reachable nor declared lost.
+pub(super) fn unasked(
+    ensemble: &Ensemble,
+    views: &[NodeView],
+    attempt: &Attempt,
+    gone: &BTreeSet<Sid>,
+) -> Option<Finding> {
+    let history = MemberHistory::of(&ensemble.name, views);
+    let lists: Vec<MemberList> = survivors(views).filter_map(NodeView::members).collect();
+    let may_have_writes = |node: &&Node| {
+        let is_member = lists.iter().any(|list| list.get(node.sid).is_some());
+        (is_member || history.is_joining(node)) && !history.is_lost(node)
+    };
+    let unreachable = views.iter().filter(|view| view.facts.is_err()).map(|view| &view.node);
+    let nodes: Vec<&Node> =
+        unreachable.filter(|node| !gone.contains(&node.sid)).filter(may_have_writes).collect();
+    if nodes.is_empty() {
+        return None;
+    }
+    let names = nodes.iter().map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
+    let what =
+        format!("{names} cannot be reached, and may have acknowledged writes that the other survivors lack");
+    let all_gone = gone.iter().copied().chain(nodes.iter().map(|node| node.sid));
+    let fix = advice!(
+        "restore ssh access to {names}, and run the command again. To give up those writes instead, power off {names} and \
+         run `{}`",
+        attempt.command().args(gone_flags(all_gone))
+    );
+    Some(Finding::error(what, fix))
 }
 
 /// A line for each survivor, with its last zxid.

@@ -48,13 +48,20 @@ pub(crate) async fn second_ensemble(
         let open = format!("open {} {}", server.address, quorum_port(server));
         let is_open = reports.iter().flat_map(|report| report.lines()).any(|line| line == open);
         let leads = leaders.contains(server) && !is_members_client_port(server, ensemble);
-        if (is_open || leads) && !is_another_service(fleet, ensemble, server, &id).await {
-            return Some(if left_behind.contains(server) {
-                leads_new_servers(server)
-            } else {
-                has_returned(server)
-            });
+        if !is_open && !leads {
+            continue;
         }
+        let its_views = facts_about(fleet, ensemble, server).await;
+        if its_views.iter().any(|view| is_another_service(view, &id)) {
+            continue;
+        }
+        return Some(if history.has_missed(&MemberHistory::of(&ensemble.name, &its_views)) {
+            leads_after_its_own_recovery(server)
+        } else if left_behind.contains(server) {
+            leads_new_servers(server)
+        } else {
+            has_returned(server)
+        });
     }
     reports.is_empty().then(|| {
         Finding::warning(
@@ -99,6 +106,18 @@ fn has_returned(server: &RecordedServer) -> Finding {
          see docs/operating/disaster-recovery.md",
         spec.dir
     );
+    Finding::error(what, fix)
+}
+
+fn leads_after_its_own_recovery(server: &RecordedServer) -> Finding {
+    let (spec, host) = (&server.contact.spec, &server.contact.host);
+    let what = format!(
+        "{} on {host} was declared lost, but leads a second ensemble, which another recovery has created. That ensemble \
+         may be the current one",
+        spec.name
+    );
+    let fix = "decide which ensemble to keep, because each may have writes that the other lacks. Use the inventory of that \
+         ensemble, and keep the other one's servers stopped";
     Finding::error(what, fix)
 }
 
@@ -157,17 +176,14 @@ fn quorum_port(server: &RecordedServer) -> String {
     port.to_string()
 }
 
-/// Whether the server's host shows that something else has its address now.
-async fn is_another_service(
-    fleet: &Arc<Fleet>,
-    ensemble: &Ensemble,
-    server: &RecordedServer,
-    id: &Option<String>,
-) -> bool {
+async fn facts_about(fleet: &Arc<Fleet>, ensemble: &Ensemble, server: &RecordedServer) -> Vec<NodeView> {
     let nodes = Vec::from_iter(server.node(ensemble));
     let found = fleet.survey(ensemble, &nodes, false, FactsTimeout::InAll(ANSWER)).await;
-    facts::views(ensemble, &nodes, &found, false).iter().any(|view| {
-        let is_own = view.is_running() && view.cluster_file().map(|file| file.id) == *id;
-        view.facts.is_ok() && !is_own
-    })
+    facts::views(ensemble, &nodes, &found, false)
+}
+
+/// Whether the server's host shows that something else has its address now.
+fn is_another_service(view: &NodeView, cluster_id: &Option<String>) -> bool {
+    let is_own = view.is_running() && view.cluster_file().map(|file| file.id) == *cluster_id;
+    view.facts.is_ok() && !is_own
 }

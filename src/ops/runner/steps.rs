@@ -191,8 +191,9 @@ impl<'a> Run<'a> {
             return;
         };
         let file = goal.cluster_file_for(views);
-        let record = last_recovery::Record::new(project, &ensemble.name, &file.id);
-        record.write(&self.history.in_file(&file), &**reporter);
+        for record in last_recovery::Record::all(project, ensemble, &file.id) {
+            record.write(&self.history.in_file(&file), &**reporter);
+        }
     }
 
     /// Makes the final check for `rest`, a plan without steps, and returns the postponed changes. Returns `None` if the check has

@@ -17,7 +17,7 @@ use crate::hosts::agent::has_systemd;
 use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::facts::{self, ClientPorts, NodeView};
 use crate::hosts::transport::{FactsTimeout, Fleet};
-use crate::inventory::{self, Connection, Ensemble, InventoryError, Manager};
+use crate::inventory::{self, Connection, InventoryError, Manager};
 use crate::planner::render::Renderer;
 use crate::planner::status::{Health, Status, status, status_without_deploy};
 use crate::runner::event::Event;

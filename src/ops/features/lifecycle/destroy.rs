@@ -15,19 +15,19 @@ pub async fn destroy(context: &Context, data: bool, dry_run: bool) -> Result<Out
     let cluster = &job.ensemble.name;
     // The lock files are removed with their directories; another operator then finds nothing to do.
     let mut is_whole_cluster = false;
-    let mut recovery_record = None;
+    let mut recovery_records = Vec::new();
     let outcome = runner::run(&job, "destroy", dry_run, |views: &Vec<NodeView>| {
-        is_whole_cluster = !remaining(views).any(NodeView::is_deployed);
-        recovery_record = last_recovery::Record::of(&job, views);
+        recovery_records = last_recovery::Record::of(&job, views);
+        // If the nodes are those that a recovery has given up, the cluster goes on elsewhere.
+        is_whole_cluster = !remaining(views).any(NodeView::is_deployed)
+            && !recovery_records.iter().any(|record| record.tells_more_than(&job.ensemble, views));
         Ok(Destroy { job: &job, data })
     });
     let outcome = outcome.await?;
     // Also without a step: an earlier run may have been interrupted after it removed everything.
     if !dry_run && is_whole_cluster && outcome.refused.is_none() && outcome.plan.later.is_empty() {
         forget_nodes(&context.directory, cluster);
-        if let Some(record) = recovery_record {
-            record.remove();
-        }
+        recovery_records.iter().for_each(last_recovery::Record::remove);
         unfinished_move::end(&context.directory, cluster);
     }
     Ok(Outcome { status: None, ..outcome })

@@ -197,30 +197,51 @@ fn a_recovery_from_an_old_inventory_does_not_overlook_the_recovered_ensemble() {
     }
     world.lose([1]);
     world.write(&inventory("zk2", ""));
-    world.refuses(
-        &Invocation::DeployWithout(&[1, 3]),
-        "(zk4 on 10.0.0.4, zk5 on 10.0.0.5) could not be asked",
-    );
+    world.refuses(&Invocation::DeployWithout(&[1, 3]), "(zk4 on 10.0.0.4, zk5 on 10.0.0.5) is unreachable");
     assert_eq!(world.shown(), "zk4/2 zk5/2");
 }
 
-/// The observer has gone on alone. It is no voter of the old list, so `--gone` need not name it.
 #[test]
-fn a_recovery_is_refused_beside_a_leader_that_ssh_cannot_reach() {
-    let world = World::running("observer-leads", "zk1 zk2 zk3 zk4o");
-    world.lose(1..=3);
-    world.write(&inventory("zk4", ""));
-    world.run(&Invocation::DeployWithout(&[1, 2, 3])).unwrap();
+fn a_recovery_does_not_pass_over_an_unreachable_observer() {
+    let world = World::running("observer-away", "zk1 zk2 zk3 zk4o");
+    world.lose(2..=4);
+    for nodes in ["zk1 zk4", "zk1"] {
+        world.write(&inventory(nodes, ""));
+        world.refuses(
+            &Invocation::DeployWithout(&[2, 3]),
+            "zk4 cannot be reached, and may have acknowledged writes",
+        );
+    }
+    world.run(&Invocation::DeployWithout(&[2, 3, 4])).unwrap();
+    assert_eq!(world.shown(), "zk1/1");
+}
 
-    world.hosts.heal();
-    world.lose([1, 3]);
-    world.hosts.cut("10.0.0.4");
-    world.hosts.open_client_ports();
-    world.write(&inventory("zk2 zk4", ""));
-    world.refuses(&Invocation::DeployWithout(&[1, 3]), "the ensemble was recovered without zk2");
-    std::fs::remove_file(record(&world).unwrap()).unwrap();
-    world.refuses(&Invocation::DeployWithout(&[1, 3]), "zk4 leads an ensemble at 10.0.0.4:2181");
-    assert_eq!(world.shown(), "zk4/1");
+#[test]
+fn the_record_beside_the_inventory_counts_in_any_directory() {
+    let world = recovered("elsewhere");
+    world.hosts.cut("10.0.0.1");
+    world.write(&inventory("zk1 zk2 zk3", ""));
+    let elsewhere = crate::base::scratch::dir("outside-the-project");
+    let context =
+        Context { directory: elsewhere.to_path_buf(), argument: Some(world.file()), ..world.context() };
+    let failure = world.run_in(&context, &START).unwrap_err();
+    assert!(failure.what.contains("the ensemble was recovered without zk2, zk3"), "{failure}");
+}
+
+#[test]
+fn destroying_the_lost_nodes_keeps_the_record() {
+    let world = recovered("lost-destroyed");
+    for nodes in ["zk1 zk4", "zk4"] {
+        world.write(&inventory(nodes, ""));
+        world.run(&Invocation::Deploy).unwrap();
+    }
+    world.write(&inventory("zk2 zk3", ""));
+    world.run(&Invocation::Destroy).unwrap();
+    assert!(record(&world).is_some());
+
+    world.write(&inventory("zk4", ""));
+    world.run(&Invocation::Destroy).unwrap();
+    assert_eq!(record(&world), None);
 }
 
 #[test]

@@ -105,6 +105,8 @@ pub(crate) struct Storage {
     pub(crate) marked_as: Option<String>,
     /// The id of the cluster that the node has left, if it has left one that had an id.
     pub(crate) left_cluster: Option<String>,
+    /// The id of that cluster's last recovery before the node left, if there was one.
+    pub(crate) left_after_recovery: Option<String>,
     /// The ids and `joined` times that the running server was told before a reconfig. Its zoo.cfg gets them later.
     pub(crate) told_joined: Vec<(i64, i64)>,
 }
@@ -120,14 +122,22 @@ impl Storage {
                 continue;
             }
             let (kind, key, value) = (words.next()?, words.next()?, words.next().unwrap_or_default());
-            let Storage { data, txlog, unreadable, marked_as, left_cluster, told_joined } =
-                storage.get_or_insert_default();
+            let Storage {
+                data,
+                txlog,
+                unreadable,
+                marked_as,
+                left_cluster,
+                left_after_recovery,
+                told_joined,
+            } = storage.get_or_insert_default();
             let (directory, mark) =
                 if kind == "data" { (data, &mut marks[0]) } else { (txlog, &mut marks[1]) };
             match key {
                 "unreadable" => *unreadable = Some(value.to_owned()),
                 "marked_as" => *marked_as = Some(value.to_owned()),
                 "left_cluster" => *left_cluster = Some(value.to_owned()),
+                "left_after" => *left_after_recovery = Some(value.to_owned()).filter(|id| !id.is_empty()),
                 "joined" => {
                     let (sid, time) = value.split_once(' ')?;
                     told_joined.extend(sid.parse().ok().zip(time.parse().ok()));

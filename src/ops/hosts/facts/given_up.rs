@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use super::member_history::MemberHistory;
-use super::{Lack, NodeView};
+use super::{Lack, NodeView, Service};
 use crate::inventory::Ensemble;
-use zkctl_proto::config::Member;
+use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
 
 /// The ids of the nodes whose files are from before a recovery that went on without them. If two groups of nodes were
@@ -32,8 +32,24 @@ fn looks_recovered(leader: &NodeView, other: &NodeView) -> bool {
         return false;
     }
     let Some((new, old)) = leader.members().zip(other.members()) else { return false };
-    let is_replaced = new.is_from_reconfig() && new.version > old.version;
-    !is_replaced && old.get(leader.node.sid).is_some() && old.is_quorum(|sid| new.get(sid).is_none())
+    !replaces(&new, &old) && old.get(leader.node.sid).is_some() && old.is_quorum(|sid| new.get(sid).is_none())
+}
+
+/// Whether a member has missed a recovery that has kept it. It cannot find the leader until it restarts with the new member list.
+pub(crate) fn waits_for_lost_voters(view: &NodeView, views: &[NodeView]) -> bool {
+    let Some(old) = view.members().filter(|_| view.in_inventory && view.service() == Service::No) else {
+        return false;
+    };
+    let is_out_of_reach = |new: MemberList| {
+        let has_quorum = old.is_quorum(|sid| new.get(sid).is_some_and(Member::votes));
+        new.get(view.node.sid).is_some() && !has_quorum && !replaces(&new, &old)
+    };
+    views.iter().filter(|view| view.says_it_leads()).filter_map(NodeView::members).any(is_out_of_reach)
+}
+
+/// Whether a server with the `old` list would learn from its peers that a reconfig has replaced it with the `new` one.
+pub(crate) fn replaces(new: &MemberList, old: &MemberList) -> bool {
+    new.is_from_reconfig() && new.version > old.version
 }
 
 /// Whether two nodes have each missed a recovery of the other.

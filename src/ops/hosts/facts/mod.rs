@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 pub(crate) use client_ports::ClientPorts;
 pub use cluster_file::{ClusterFile, Contact, new_id};
-pub(crate) use given_up::{given_up, recovered_separately};
+pub(crate) use given_up::{given_up, recovered_separately, replaces, waits_for_lost_voters};
 pub(crate) use lack::Lack;
 use member_history::MemberHistory;
 

@@ -3,6 +3,8 @@
 
 # The first value of the key $1 in the JSON file $2, as zkctl writes it.
 json_value() { sed -n "s/^  \"$1\": \"\(.*\)\",*\$/\1/p" "$2" 2>/dev/null; }
+# The id of the last recovery in the cluster file $1. It is the only one without a comma.
+last_recovery() { sed -n '/^  "recoveries"/,/]/s/^    "\(.*\)"$/\1/p' "$1" 2>/dev/null; }
 # Whether process $1 has the file $2 open.
 has_open() {
   for descriptor in /proc/"$1"/fd/*; do
@@ -149,6 +151,7 @@ print_storage() {
     print_directory "$3" "$2" "$server"
     left=$2/conf/zkctl-cluster.json.retired
     ! [ -f "$left" ] || echo "$subject left_cluster $(json_value id "$left")"
+    [ ! -f "$left" ] || echo "$subject left_after $(last_recovery "$left")"
     if [ -r "$2/run/joined" ]; then
       while read -r pid joined; do
         [ "$pid" != "$server" ] || echo "$subject joined $joined"

@@ -1,5 +1,6 @@
 //! The steps that install, write and remove a node's binaries and files.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::owners::first_marks;
@@ -8,22 +9,23 @@ use super::{CONTROL, Executor, rewrites_zoo_cfg, unexpected};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::Owner;
 use crate::hosts::agent::protocol::{ApplyRequest, FileSpec, NodeSpec, Request, Response};
-use crate::hosts::facts::NodeView;
 use crate::hosts::facts::member_history::MemberHistory;
+use crate::hosts::facts::{NodeView, waits_for_lost_voters};
 use crate::hosts::transport::{Program, Target, binaries};
 use crate::inventory::Node;
 use crate::planner::Plan;
 use crate::planner::goal::Goal;
 use crate::planner::step::Update;
 use crate::runner::event::Event;
+use zkctl_proto::ids::Sid;
 
 /// What the files are made from that the nodes of one step get.
 pub(super) struct NewFiles {
     update: Update,
     /// Whether a new ensemble begins.
     initialize: bool,
-    /// Whether the servers discard their stored member list.
-    forget_members: bool,
+    /// The servers that discard their stored member list.
+    forget_members: BTreeSet<Sid>,
     cluster_file: String,
     /// The desired state of the nodes' files after this step.
     goal: Option<Goal>,
@@ -37,10 +39,11 @@ impl NewFiles {
         views: &[NodeView],
         history: &MemberHistory,
     ) -> NewFiles {
+        let forgets = |view: &&NodeView| plan.may_lose_writes || waits_for_lost_voters(view, views);
         NewFiles {
             update: update.clone(),
             initialize: plan.initialize,
-            forget_members: plan.may_lose_writes,
+            forget_members: views.iter().filter(forgets).map(|view| view.node.sid).collect(),
             cluster_file: goal.map(|goal| history.in_file(&goal.cluster_file_for(views))).unwrap_or_default(),
             goal: goal.map(|goal| goal.next_stage(views)),
         }
@@ -161,7 +164,7 @@ impl Executor {
             release: goal.release_for(view).map(str::to_owned),
             programs: node.paths.programs(),
             initialize: to.initialize && (node.engine.profile().needs_initialize_file || node.is_foreign()),
-            forget_members: to.forget_members,
+            forget_members: to.forget_members.contains(&node.sid),
             unit: (view.under_systemd() && !node.is_foreign()).then_some(files.unit),
         });
         self.apply(node, &request, "its files could not be written").await

@@ -23,18 +23,35 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    /// The file's name has the cluster's id, because two inventories of a project may use the same name for different clusters.
-    pub(crate) fn new(project: &Path, cluster: &str, id: &str) -> Record {
+    /// The records of the cluster with this id: in the project of `directory`, and in that of the inventory if that is another one.
+    /// Their names have the id, because two inventories may use the same name for different clusters.
+    pub(crate) fn all(directory: &Path, ensemble: &Ensemble, id: &str) -> Vec<Record> {
         // The id was read from a host, so it must not be able to name another directory.
         let id: String = id.chars().filter(char::is_ascii_alphanumeric).collect();
-        let path = state_dir(project).join(format!("recovery-of-{cluster}-{id}"));
-        Record { project: project.to_owned(), path }
+        let record = |project: &Path| Record {
+            project: project.to_owned(),
+            path: state_dir(project).join(format!("recovery-of-{}-{id}", ensemble.name)),
+        };
+        let existing_state = |project: &Path| state_dir(project).canonicalize().ok();
+        let inventory = ensemble.file.canonicalize().unwrap_or_default();
+        let other = inventory.parent().filter(|project| {
+            existing_state(project).is_some_and(|state| Some(state) != existing_state(directory))
+        });
+        std::iter::once(directory).chain(other).map(record).collect()
     }
 
-    /// The record for the cluster of these facts, if they show one.
-    pub(crate) fn of(job: &Job<'_>, views: &[NodeView]) -> Option<Record> {
-        let cluster = &job.ensemble.name;
-        Some(Record::new(&job.context.directory, cluster, &cluster_id(cluster, views)?))
+    /// The records of the cluster that these facts show, if they show one.
+    pub(crate) fn of(job: &Job<'_>, views: &[NodeView]) -> Vec<Record> {
+        let id = cluster_id(&job.ensemble.name, views);
+        id.map(|id| Record::all(&job.context.directory, &job.ensemble, &id)).unwrap_or_default()
+    }
+
+    /// Whether the record may be about an ensemble of other nodes than those of the facts.
+    pub(crate) fn tells_more_than(&self, ensemble: &Ensemble, views: &[NodeView]) -> bool {
+        match self.read(ensemble) {
+            Ok(recovery) => recovery.is_some_and(|recovery| recovery.is_unconfirmed(&ensemble.name, views)),
+            Err(_) => true,
+        }
     }
 
     /// The recorded recovery, if there is one, or why the file cannot be read.
@@ -55,8 +72,8 @@ impl Record {
             "{} cannot be read ({why}), so zkctl cannot tell which nodes the last recovery has given up",
             self.path.display()
         );
-        let fix = "repair the file, or remove it once you are sure that the inventory is current and that ssh reaches its \
-             hosts. The next command that changes the ensemble writes the file again";
+        let fix = "make sure that the inventory is current and that ssh reaches its hosts, and then remove the file. \
+             After that, the next command that changes the ensemble writes a new one";
         Finding::error(what, fix)
     }
 
@@ -115,7 +132,16 @@ pub(crate) fn finding(
     views: &[NodeView],
     gone: &BTreeSet<Sid>,
 ) -> Option<Finding> {
-    let record = Record::of(job, views)?;
+    Record::of(job, views).iter().find_map(|record| finding_of(record, job, plan, views, gone))
+}
+
+fn finding_of(
+    record: &Record,
+    job: &Job<'_>,
+    plan: &Plan,
+    views: &[NodeView],
+    gone: &BTreeSet<Sid>,
+) -> Option<Finding> {
     let recovery = match record.read(&job.ensemble) {
         Ok(recovery) => recovery?,
         Err(why) => {
@@ -137,30 +163,30 @@ pub(crate) fn finding(
     let survivors = recovery.survivors.iter().map(|node| format!("{} on {}", node.name, node.host));
     let what = format!(
         "the ensemble was recovered without {given_up}, which could form a second ensemble. The recovered ensemble ({}) \
-         could not be asked",
+         is unreachable, or is not the one that the inventory describes",
         survivors.collect::<Vec<_>>().join(", ")
     );
     let fix = format!(
-        "use the current inventory, and restore ssh access to its hosts. To give up the recovered ensemble and its writes \
-         instead, power its hosts off and remove {}",
+        "use the current inventory, and check that ssh reaches its hosts. If the recovered ensemble no longer exists, or if you \
+         have stopped it to give up its writes, remove {}",
         record.path.display()
     );
     Some(Finding::error(what, fix))
 }
 
-/// Updates the record from the facts with which a command has ended. A command that may have seen only lost nodes leaves it as it is.
+/// Updates the records from the facts with which a command has ended. A command that may have seen only lost nodes changes none.
 pub(crate) fn remember(job: &Job<'_>, views: &[NodeView]) {
-    let cluster = &job.ensemble.name;
-    let Some(record) = Record::of(job, views) else { return };
-    match record.read(&job.ensemble) {
-        Err(why) => return job.context.warning(record.unreadable(&why).to_string()),
-        Ok(Some(recovery)) if recovery.is_unconfirmed(cluster, views) => return,
-        Ok(_) => {}
-    }
-    let Some((view, newest)) = MemberHistory::oldest_first(cluster, views).pop() else { return };
-    match view.facts.as_ref().ok().and_then(|facts| facts.cluster_file.as_deref()) {
-        Some(text) if !newest.recoveries.is_empty() => record.write(text, &*job.context.reporter),
-        // The recovery was interrupted before it changed anything.
-        _ => record.remove(),
+    let Some((view, newest)) = MemberHistory::oldest_first(&job.ensemble.name, views).pop() else { return };
+    let text = view.facts.as_ref().ok().and_then(|facts| facts.cluster_file.as_deref());
+    for record in Record::of(job, views) {
+        if let Err(why) = record.read(&job.ensemble) {
+            job.context.warning(record.unreadable(&why).to_string());
+        }
+        match text {
+            _ if record.tells_more_than(&job.ensemble, views) => {}
+            Some(text) if !newest.recoveries.is_empty() => record.write(text, &*job.context.reporter),
+            // The recovery was interrupted before it changed anything.
+            _ => record.remove(),
+        }
     }
 }

@@ -103,6 +103,23 @@ fn a_recovery_is_refused_while_writes_are_acknowledged() {
     }]);
 }
 
+/// The survivor's host is cut off from the majority, so its probes find nothing.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_recovery_is_refused_beside_a_leader_that_only_the_operator_reaches() {
+    tell(&[|day| {
+        day.expect("lead zk3", 0);
+        day.expect("stop zk1", 0);
+        for host in [2, 3] {
+            day.world.on(host, BLOCK_SSH);
+            day.world.on(host, &format!("nft add rule inet off input ip saddr {} drop", address(1)));
+        }
+        let (code, said) = give_up_all_but_zk1(day);
+        assert_eq!(code, 5, "{said}");
+        assert_says(&said, &["zk3 leads an ensemble at"]);
+    }]);
+}
+
 fn give_up_all_but_zk1(day: &Day<'_>) -> (i32, String) {
     day.world.hosts.write("main/inventories/prod.yaml", &inventory("prod", &[(1, 1)], PORTS[0]));
     run_in(day, "main", "deploy --gone 2 --gone 3 --yes")
@@ -266,6 +283,43 @@ fn the_operator_chooses_between_nodes_that_were_recovered_separately() {
     }]);
 }
 
+/// A colleague's project has no record, and the inventory's only survivor has left the recovered ensemble.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_removed_survivor_keeps_the_lost_nodes_from_starting() {
+    tell(&[|day| {
+        day.expect("stop zk2 zk3 --force", 0);
+        day.happen(Away(&[2, 3]));
+        assert_eq!(give_up_all_but_zk1(day).0, 0);
+        expect(day, &format!("add zk4 --id 4 --host {} --yes", address(5)), 0);
+        expect(day, "remove zk1 --yes", 0);
+        day.happen(Mend);
+        day.world.hosts.write("stale/inventories/prod.yaml", &morning_inventory());
+        for line in ["start zk2 zk3", "deploy --yes"] {
+            let (code, said) = run_in(day, "stale", line);
+            assert_eq!(code, 8, "{line}: {said}");
+            assert_says(&said, &["zk1 has since been removed from the recovered ensemble"]);
+        }
+    }]);
+}
+
+/// The survivor of the first recovery was started beside that of the second, which zkctl then advised to stop.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_survivor_is_not_started_beside_the_ensemble_of_a_later_recovery() {
+    tell(&[|day| {
+        day.happen(Away(&[2, 3]));
+        assert_eq!(give_up_all_but_zk1(day).0, 0);
+        expect(day, "stop --force --yes", 0);
+        day.happen(Away(&[1]));
+        day.world.bring_back(2);
+        day.world.hosts.write("stale/inventories/prod.yaml", &inventory("prod", &[(2, 2)], PORTS[0]));
+        assert_eq!(run_in(day, "stale", "deploy --gone 1 --gone 3 --yes").0, 0);
+        day.world.bring_back(1);
+        assert_says(&expect(day, "start", 8), &["which another recovery has created"]);
+    }]);
+}
+
 /// While a learner still served, the survivors were not compared, and the stale voter went on.
 #[test]
 #[ignore = "restarts servers many times: make soak-bad-days"]
@@ -302,16 +356,47 @@ fn an_observer_that_missed_a_recovery_does_not_bring_back_the_lost_nodes() {
         day.expect(&format!("add-observer zk5 --host {}", address(4)), 0);
         day.happen(Away(&[2, 3, 4]));
         let_zk4_vote_instead_of_zk2_and_zk3(day);
-        expect(day, "deploy --gone 2 --gone 3 --yes", 4);
+        assert_says(
+            &expect(day, "deploy --gone 2 --gone 3 --yes", 5),
+            &["zk5 cannot be reached", "--gone 5"],
+        );
+        expect(day, "deploy --gone 2 --gone 3 --gone 5 --yes", 4);
         day.world.bring_back(4);
-        harness::wait::until("the ensemble is healthy", || run_in(day, "main", "status").0 == 0);
+        expect(day, "deploy --set-aside zk5 --yes", 0);
+        expect(day, "status", 0);
         expect(day, "deploy --yes", 0);
     }]);
 }
 
-fn let_zk4_vote_instead_of_zk2_and_zk3(day: &Day<'_>) {
-    let text = day.world.hosts.read("main/inventories/prod.yaml");
+/// The observer kept looking for the lost voters, and `deploy` did not restart it.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn an_observer_that_an_interrupted_recovery_has_not_restarted_joins_later() {
+    tell(&[|day| {
+        day.expect(&format!("add zk4 --host {}", address(5)), 0);
+        day.expect(&format!("add-observer zk5 --host {}", address(4)), 0);
+        day.expect("stop zk5", 0);
+        day.world.on(4, "cp -a /data/disk1/zk5/version-2 /data/disk1/before");
+        day.happen(Away(&[2, 3]));
+        let text = day.world.hosts.read("main/inventories/prod.yaml");
+        day.world.hosts.write("main/inventories/prod.yaml", &without_zk2_and_zk3(&text));
+        expect(day, "deploy --gone 2 --gone 3 --yes", 0);
+
+        // The observer gets its old member list back.
+        expect(day, "stop zk5 --yes", 0);
+        day.world.on(4, "rm -r /data/disk1/zk5/version-2 && mv /data/disk1/before /data/disk1/zk5/version-2");
+        day.world.on(4, "/data/server/zk5/bin/zkServer.sh start");
+        expect(day, "deploy --yes", 0);
+        expect(day, "status", 0);
+    }]);
+}
+
+fn without_zk2_and_zk3(inventory: &str) -> String {
     let stays = |line: &&str| !line.contains("name: zk2") && !line.contains("name: zk3");
-    let rest: String = text.split_inclusive('\n').filter(stays).collect();
+    inventory.split_inclusive('\n').filter(stays).collect()
+}
+
+fn let_zk4_vote_instead_of_zk2_and_zk3(day: &Day<'_>) {
+    let rest = without_zk2_and_zk3(&day.world.hosts.read("main/inventories/prod.yaml"));
     day.world.hosts.write("main/inventories/prod.yaml", &rest.replacen(", role: observer", "", 1));
 }
