@@ -216,6 +216,33 @@ fn a_recovery_does_not_pass_over_an_unreachable_observer() {
     assert_eq!(world.shown(), "zk1/1");
 }
 
+/// The observer kept looking for the lost voters, and each repetition of the command waited for it.
+#[test]
+fn a_repeated_recovery_restarts_an_observer_that_has_missed_it() {
+    let world = World::running("observer-missed", "zk1 zk2 zk3 zk4o");
+    world.lose(2..=3);
+    world.write(&inventory("zk1 zk4", ""));
+    let hosts = world.hosts.clone();
+    let cut_the_observer = move |step: &str| {
+        if step.starts_with("restart") {
+            hosts.cut("10.0.0.4");
+        }
+    };
+    let context = Context { reporter: Arc::new(Begun(cut_the_observer)), ..world.context() };
+    world.run_in(&context, &Invocation::DeployWithout(&[2, 3])).unwrap_err();
+    assert!(world.shown().starts_with("zk1/1 zk4") && world.shown().ends_with("/3"), "{}", world.shown());
+
+    world.hosts.heal();
+    world.lose(2..=3);
+    world.hosts.distort("zk4", |facts| {
+        if facts.process.as_ref().is_some_and(|process| process.members.contains("server.2")) {
+            facts.answer = Answer::NotServing;
+        }
+    });
+    world.run(&Invocation::DeployWithout(&[2, 3])).unwrap();
+    assert_eq!(world.shown(), "zk1/2 zk4/2");
+}
+
 #[test]
 fn the_record_beside_the_inventory_counts_in_any_directory() {
     let world = recovered("elsewhere");

@@ -368,7 +368,6 @@ fn an_observer_that_missed_a_recovery_does_not_bring_back_the_lost_nodes() {
     }]);
 }
 
-/// The observer kept looking for the lost voters, and `deploy` did not restart it.
 #[test]
 #[ignore = "restarts servers many times: make soak-bad-days"]
 fn an_observer_that_an_interrupted_recovery_has_not_restarted_joins_later() {
@@ -376,17 +375,17 @@ fn an_observer_that_an_interrupted_recovery_has_not_restarted_joins_later() {
         day.expect(&format!("add zk4 --host {}", address(5)), 0);
         day.expect(&format!("add-observer zk5 --host {}", address(4)), 0);
         day.expect("stop zk5", 0);
-        day.world.on(4, "cp -a /data/disk1/zk5/version-2 /data/disk1/before");
+        day.world.on(4, "tar -C /data -cf /data/before.tar server/zk5/conf disk1/zk5 disk2/zk5");
         day.happen(Away(&[2, 3]));
         let text = day.world.hosts.read("main/inventories/prod.yaml");
         day.world.hosts.write("main/inventories/prod.yaml", &without_zk2_and_zk3(&text));
         expect(day, "deploy --gone 2 --gone 3 --yes", 0);
 
-        // The observer gets its old member list back.
+        // The observer gets back the files that it had before the recovery.
         expect(day, "stop zk5 --yes", 0);
-        day.world.on(4, "rm -r /data/disk1/zk5/version-2 && mv /data/disk1/before /data/disk1/zk5/version-2");
+        day.world.on(4, "rm -r /data/disk[12]/zk5 && tar -C /data -xf /data/before.tar");
         day.world.on(4, "/data/server/zk5/bin/zkServer.sh start");
-        expect(day, "deploy --yes", 0);
+        expect(day, "deploy --gone 2 --gone 3 --yes", 0);
         expect(day, "status", 0);
     }]);
 }
