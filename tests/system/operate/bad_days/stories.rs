@@ -230,7 +230,11 @@ fn leftovers_on_the_new_host(day: &mut Day<'_>) {
 /// The restart waited a minute for a write that the leader refused.
 fn full_disk_and_lost_host(day: &mut Day<'_>) {
     day.tell(&[Happens(Fill(2, Log)), Happens(Away(&[3]))]);
-    assert_says(&day.expect("restart", 1), &["disks are full; make room"]);
+    let said = day.expect("restart", 1);
+    // The server with the longer log wins the election, and only a leader knows why writes are refused.
+    let leads = day.world.on(1, "/data/server/zk1/bin/zkServer.sh status").contains("Mode: leader");
+    let cause = if leads { "disks are full; make room" } else { "refuses every new session" };
+    assert_says(&said, &["zk1 (192.168.10.11): it refuses writes", cause]);
 }
 
 /// The advice was to go on with a test cluster's database.
