@@ -118,6 +118,7 @@ pub(crate) fn judged(
     draft.add_moves();
     draft.check_restarts_outside_the_inventory();
     draft.check_quorum_loss(recovery);
+    draft.check_keep_old_in_recovery(recovery);
     draft.compare_files();
     draft.add_file_steps();
     draft.add_connection_stages();
@@ -195,6 +196,19 @@ impl<'a> Draft<'a> {
         }
     }
 
+    /// A recovery gives its member list only to the nodes of the inventory, so an old server would never find the new leader.
+    fn check_keep_old_in_recovery(&mut self, recovery: &Recovery) {
+        if !self.plan.may_lose_writes || self.seen.change.kept & self.seen.change.model.configured() == 0 {
+            return;
+        }
+        let mut attempt = recovery.attempt();
+        attempt.move_arguments.iter_mut().for_each(|arguments| arguments.retain(|word| word != "--keep-old"));
+        let command = attempt.command().args(databases::gone_flags(self.goal.allowed.gone.iter().copied()));
+        let what = "the old servers cannot keep serving after this recovery, because they would keep the old member list";
+        let fix = advice!("leave out --keep-old, so that the move stops the old servers: `{}`", command);
+        self.verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix)]);
+    }
+
     /// A deploy founds a new ensemble only if every node is known to have no data.
     fn decide_on_founding(&mut self) {
         if self.views.iter().any(|view| view.facts.as_ref().is_ok_and(|facts| facts.has_data)) {
@@ -236,6 +250,9 @@ impl<'a> Draft<'a> {
                 .map_or(Ok(()), |finding| Err(finding.into()));
         }
         self.plan.may_lose_writes = true;
+        // The recovery restarts every node, each with the engine that the inventory names.
+        self.predicted.live &=
+            !views.iter().any(|view| view.in_inventory && reconfig_obstacles::has_static_members(&view.node));
         let (_, voters) = self.seen.change.voters_and_survivors();
         let would_vote = |sid| self.servers(&[sid]) & voters != 0;
         let named = choices.survivor.as_deref();

@@ -66,7 +66,12 @@ fn uses_dynamic_files(view: &NodeView) -> bool {
 
 /// Whether a server that is not known to run would count votes by its zoo.cfg alone. A leader that has met it refuses a reconfig.
 pub(super) fn would_ignore_reconfigs(view: &NodeView) -> bool {
-    !view.is_running() && view.node.engine.profile().rewrites_zoo_cfg && !allows(&view.node)
+    !view.is_running() && has_static_members(&view.node)
+}
+
+/// Whether the server that the inventory describes takes its members only from zoo.cfg.
+pub(super) fn has_static_members(node: &Node) -> bool {
+    node.engine.profile().rewrites_zoo_cfg && !allows(node)
 }
 
 pub(super) fn has_dynamic_file(zoo_cfg: &str) -> bool {

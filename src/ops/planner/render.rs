@@ -265,12 +265,16 @@ fn context(ensemble: &Ensemble, node: &Node, list: &MemberList) -> Context {
         of_node.insert("bind", bind.clone());
     }
 
+    let has_one_voter = list.voters().count() == 1;
+    // A membership change can pass through such a list, which a server refuses unless standalone mode is off.
+    let needs_ensemble_mode = has_one_voter && list.members.len() > 1;
     // Groups and weights go with the members.
-    let own = settings(node).filter(|(key, _)| !names_members(key));
+    let own = settings(node)
+        .filter(|(key, _)| !(names_members(key) || (needs_ensemble_mode && *key == STANDALONE)));
     let own = own.map(|(key, value)| (escaped(key), escaped(value)));
     // A single voter still runs as an ensemble, so that others can join without a restart.
     let is_ours = node.engine.profile().reads_zkctl_settings;
-    let lone = is_ours && list.voters().count() == 1 && !node.config.contains_key(STANDALONE);
+    let lone = needs_ensemble_mode || (is_ours && has_one_voter && !node.config.contains_key(STANDALONE));
     let lone = lone.then(|| (STANDALONE.to_owned(), "false".to_owned()));
     // Without these, a server that was replaced while its host was off could return and vote again.
     let leaving = Some(node).filter(|node| ensemble.node_of(node.sid).is_none());

@@ -653,6 +653,44 @@ fn a_survivor_outside_the_inventory_does_not_bring_back_the_lost_voters() {
     }]);
 }
 
+/// Seed 438568038. Apache ZooKeeper refused to start as the only voter beside observers.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_recovery_completes_an_interrupted_migration_to_apache() {
+    tell(&[|day| {
+        day.tell(&[Interrupts(Verb::Migrate(0), 1), Happens(Lose(&[2, 3], Log)), Runs(Main, Verb::Deploy)]);
+        day.assert_whole();
+    }]);
+}
+
+/// The only voter was restarted with a list that Apache ZooKeeper refuses.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_single_apache_server_grows_to_an_ensemble() {
+    tell(&[|day| {
+        day.expect("remove zk3", 0);
+        day.expect("remove zk2", 0);
+        day.expect("deploy", 0);
+        day.tell(&[Runs(Main, Verb::Migrate(0))]);
+        day.expect(&format!("add zk4 --host {}", address(5)), 0);
+        day.assert_whole();
+    }]);
+}
+
+/// Seed 438568193. The recovery failed halfway, and blamed the servers' release.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_recovery_in_a_move_does_not_keep_the_old_servers() {
+    tell(&[|day| {
+        day.tell(&[
+            Interrupts(Verb::Move { keep_old: true }, 2),
+            Happens(Lose(&[1, 2], Log)),
+            Runs(Main, Verb::Deploy),
+        ]);
+        day.assert_whole();
+    }]);
+}
+
 /// Seed 139474277. The command waited a minute for a write through a learner, which does not know why the leader refuses it.
 #[test]
 #[ignore = "restarts servers many times: make soak-bad-days"]
