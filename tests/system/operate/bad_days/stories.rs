@@ -671,7 +671,11 @@ fn a_single_apache_server_grows_to_an_ensemble() {
         day.expect("remove zk3", 0);
         day.expect("remove zk2", 0);
         day.expect("deploy", 0);
-        day.tell(&[Runs(Main, Verb::Migrate(0))]);
+        let (file, archive) = ("main/inventories/prod.yaml", day.world.apache_archive());
+        let setting = format!("apache: {{ archive: {}, heap: 96 }}\n", archive.display());
+        day.world.hosts.write(file, &(setting + &day.world.hosts.read(file)));
+        day.expect("migrate --to apache", 0);
+        assert_says(&day.world.on(1, "ps -eo comm"), &["java"]);
         day.expect(&format!("add zk4 --host {}", address(5)), 0);
         day.assert_whole();
     }]);
@@ -682,11 +686,12 @@ fn a_single_apache_server_grows_to_an_ensemble() {
 #[ignore = "restarts servers many times: make soak-bad-days"]
 fn a_recovery_in_a_move_does_not_keep_the_old_servers() {
     tell(&[|day| {
-        day.tell(&[
-            Interrupts(Verb::Move { keep_old: true }, 2),
-            Happens(Lose(&[1, 2], Log)),
-            Runs(Main, Verb::Deploy),
-        ]);
+        day.begin_change(Verb::Move { keep_old: true }, &[3, 4, 5], PORTS[1]);
+        day.happen(Lose(&[1, 2], Log));
+        let recovery = format!("{MOVE} --gone 1 --gone 2");
+        let said = day.expect(&format!("{recovery} --keep-old"), 8);
+        assert_says(&said, &["leave out --keep-old", "nothing was changed"]);
+        day.expect(&recovery, 0);
         day.assert_whole();
     }]);
 }
