@@ -4,6 +4,8 @@ use super::connections::Progress;
 use super::goal::Goal;
 use super::membership::Change;
 use super::model::Effect;
+use super::reconfig_obstacles::says;
+use super::render::{STANDALONE, needs_ensemble_mode};
 use super::{Plan, Step, arithmetic, differences, split};
 use crate::hosts::facts::member_history::{DeployedList, MemberHistory};
 use crate::hosts::facts::{NodeView, Service, live_members};
@@ -158,6 +160,17 @@ fn shut_out(views: &[NodeView]) -> Option<String> {
     Some(format!("clients that {which} TLS lose their connection and cannot reconnect{now}"))
 }
 
+/// A note if a step overrides the inventory's `standaloneEnabled: true`.
+fn standalone_mode_off(goal: &Goal, plan: &Plan) -> Option<String> {
+    let is_enabled = goal.ensemble.nodes.iter().any(|node| says(node, STANDALONE, "true"));
+    let mut lists = plan.steps.iter().filter_map(|step| step.update()?.members.as_ref());
+    (is_enabled && lists.any(needs_ensemble_mode)).then(|| {
+        "zoo.cfg gets standaloneEnabled=false while there is one voter beside observers, because a server cannot start \
+         with such a member list otherwise. A new voter is an observer until it has the data"
+            .to_owned()
+    })
+}
+
 /// Adds what the operator should know before agreeing.
 pub(super) fn add_consequences(goal: &Goal, views: &[NodeView], members: &MemberList, plan: &mut Plan) {
     if let Some((a, b)) = split(views) {
@@ -197,6 +210,7 @@ pub(super) fn add_consequences(goal: &Goal, views: &[NodeView], members: &Member
     }
     stranded_clients(goal, views, plan);
     plan.notes.extend(shut_out(views));
+    plan.notes.extend(standalone_mode_off(goal, plan));
     let runs = views.iter().any(NodeView::is_running);
     let together = |step: &Step| step.nodes.len() > 1 && step.starts();
     let serves = views.iter().any(|view| matches!(view.service(), Service::As(_)));

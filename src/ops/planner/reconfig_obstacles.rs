@@ -78,7 +78,7 @@ pub(super) fn has_dynamic_file(zoo_cfg: &str) -> bool {
     Properties::parse("", zoo_cfg).is_ok_and(|has| has.get("dynamicConfigFile").is_some())
 }
 
-fn says(node: &Node, key: &str, value: &str) -> bool {
+pub(super) fn says(node: &Node, key: &str, value: &str) -> bool {
     node.config.get(key).is_some_and(|found| found.trim().eq_ignore_ascii_case(value))
 }
 

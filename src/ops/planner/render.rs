@@ -89,7 +89,7 @@ pub enum RenderError {
     Refused { node: String, reason: String },
 }
 
-const STANDALONE: &str = "standaloneEnabled";
+pub(super) const STANDALONE: &str = "standaloneEnabled";
 const ZOO_CFG: &str = "zoo.cfg.j2";
 const MY_ID: &str = "myid.j2";
 const UNIT: &str = "zkctl.service.j2";
@@ -247,6 +247,11 @@ struct Context {
     java: BTreeMap<&'static str, String>,
 }
 
+/// Whether a server refuses this list unless standalone mode is off. A membership change can pass through such a list.
+pub(super) fn needs_ensemble_mode(list: &MemberList) -> bool {
+    list.voters().count() == 1 && list.members.len() > 1
+}
+
 fn context(ensemble: &Ensemble, node: &Node, list: &MemberList) -> Context {
     let role = list.get(node.sid).map_or(node.role, |member| member.role);
     let mut of_node = BTreeMap::from([
@@ -266,8 +271,7 @@ fn context(ensemble: &Ensemble, node: &Node, list: &MemberList) -> Context {
     }
 
     let has_one_voter = list.voters().count() == 1;
-    // A membership change can pass through such a list, which a server refuses unless standalone mode is off.
-    let needs_ensemble_mode = has_one_voter && list.members.len() > 1;
+    let needs_ensemble_mode = needs_ensemble_mode(list);
     // Groups and weights go with the members.
     let own = settings(node)
         .filter(|(key, _)| !(names_members(key) || (needs_ensemble_mode && *key == STANDALONE)));

@@ -110,3 +110,25 @@ fn a_migration_of_one_node_leaves_the_others_as_they_run() {
     assert_eq!(only("zk2", Engine::Apache), APACHE);
     assert!(!world.run(&Invocation::Deploy).unwrap().done);
 }
+
+/// `import` writes `standaloneEnabled: true` for a standalone server.
+#[test]
+fn standalone_mode_is_off_only_while_a_single_voter_has_observers() {
+    let world = World::new("apache-standalone", "zk1");
+    let archive = example(&world.place, "3.9.6").display().to_string();
+    let settings =
+        format!("engine: apache\napache: {{ archive: {archive} }}\nconfig: {{ standaloneEnabled: true }}\n");
+    let deploy = |nodes: &str| {
+        world.write(&inventory(nodes, &settings));
+        deployed(&world);
+        let zoo_cfg = world.hosts.node("zk1").unwrap().zoo_cfg.unwrap();
+        let values: Vec<_> =
+            zoo_cfg.lines().filter_map(|line| line.strip_prefix("standaloneEnabled=")).collect();
+        assert_eq!(values, ["true"], "{nodes}");
+        world.told()
+    };
+    let note = "zoo.cfg gets standaloneEnabled=false";
+    assert!(!deploy("zk1").contains(note));
+    assert!(deploy("zk1 zk2 zk3").contains(note));
+    assert!(!deploy("zk1 zk2 zk3 zk4o").contains(note));
+}
