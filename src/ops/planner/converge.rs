@@ -19,7 +19,7 @@ use super::{
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Verdict};
-use crate::hosts::facts::{Lack, NodeView, live_members, waits_for_lost_voters};
+use crate::hosts::facts::{Lack, NodeView, live_members, missed_recovery};
 use crate::planner::releases;
 use zkctl_proto::config::{Member, MemberList, Role};
 use zkctl_proto::ids::Sid;
@@ -170,7 +170,8 @@ impl<'a> Draft<'a> {
         let mut seen = Observation::new(views, &desired_members(goal, views), &(gone - forget));
         let forgotten = set_of((gone & forget).iter().filter_map(|sid| seen.registry.index(*sid)));
         seen.change.gone |= forgotten;
-        let is_outdated = |view: &&NodeView| must_restart(goal, view) || waits_for_lost_voters(view, views);
+        let waiting = missed_recovery::waiting_for_lost_voters(views);
+        let is_outdated = |view: &&NodeView| must_restart(goal, view) || waiting.contains(&view.node.sid);
         seen.change.outdated = seen.set_of(views.iter().filter(is_outdated));
         if *keep_old {
             seen.change.kept = seen.set_of(views.iter().filter(|view| !view.in_inventory));
@@ -190,8 +191,9 @@ impl<'a> Draft<'a> {
     /// `--keep-old` needs servers that can reconfig.
     fn check_keep_old(&mut self) {
         if self.goal.allowed.keep_old && !self.seen.change.live {
-            let what = "to keep serving without a vote, servers need release 0.2.0 or later";
-            let fix = "upgrade the servers first, or leave out --keep-old";
+            let what = "the old servers can keep serving without a vote only if all servers agree on the member list and \
+                 support reconfigs. For reconfigs, zkctl's servers need release 0.2.0 or later, and Apache's need reconfigEnabled=true";
+            let fix = "leave out --keep-old, or first upgrade the servers and complete any unfinished membership change";
             self.verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix)]);
         }
     }

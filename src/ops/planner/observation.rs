@@ -7,7 +7,7 @@ use super::model::{Life, List, Model, Registry, Set, bit, each, set_of};
 use super::reconfig_obstacles;
 use super::step::{Action, Reconfig, Step, Update};
 use crate::hosts::agent::Mode;
-use crate::hosts::facts::{NodeView, Service};
+use crate::hosts::facts::{NodeView, Service, missed_recovery};
 use crate::inventory::Node;
 use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
@@ -180,7 +180,9 @@ fn live_list(views: &[NodeView], lists: &[(Sid, MemberList)]) -> Option<MemberLi
     if views.iter().filter_map(NodeView::process).any(|process| process.settings_sha256.is_none()) {
         return None;
     }
-    let decided = lists.iter().map(|(_, list)| list).filter(|list| list.is_from_reconfig());
+    let outdated = missed_recovery::with_old_list(views);
+    let current = lists.iter().filter(|(sid, _)| !outdated.contains(sid));
+    let decided = current.map(|(_, list)| list).filter(|list| list.is_from_reconfig());
     if let Some(newest) = decided.max_by_key(|list| list.version) {
         return Some(newest.clone());
     }

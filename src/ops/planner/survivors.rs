@@ -6,7 +6,7 @@ use super::databases::{Attempt, gone_flags};
 use crate::base::advice::advice;
 use crate::base::finding::Finding;
 use crate::hosts::facts::member_history::MemberHistory;
-use crate::hosts::facts::{Lack, NodeView};
+use crate::hosts::facts::{Lack, NodeView, cluster_files};
 use crate::inventory::{Ensemble, Node};
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
@@ -47,9 +47,13 @@ pub(super) fn unasked(
 ) -> Option<Finding> {
     let history = MemberHistory::of(&ensemble.name, views);
     let lists: Vec<MemberList> = survivors(views).filter_map(NodeView::members).collect();
+    let files = cluster_files(ensemble, views);
     let may_have_writes = |node: &&Node| {
         let is_member = lists.iter().any(|list| list.get(node.sid).is_some());
-        (is_member || history.is_joining(node)) && !history.is_lost(node)
+        // The old servers of `move --keep-old` receive every write, but may be in no member list.
+        let mut contacts = files.iter().filter_map(|file| file.nodes.get(&node.sid.0));
+        let is_recorded = contacts.any(|contact| contact.host == node.host);
+        (is_member || is_recorded || history.is_joining(node)) && !history.is_lost(node)
     };
     let unreachable = views.iter().filter(|view| view.facts.is_err()).map(|view| &view.node);
     let nodes: Vec<&Node> =

@@ -54,7 +54,7 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     let plan = goal.plan(&inventory, &views, None).plan;
     verdict.append(restartable::check(job, &plan, &views).await);
     verdict.append(second_start::check(job, &plan, &views).await);
-    findings.extend(second_ensemble(context, &job.fleet, &job.ensemble, &views).await);
+    verdict.warn(second_ensemble(context, &job.fleet, &job.ensemble, &views).await);
     job.fleet.close().await;
     context.reporter.report(&Event::Done { node: cluster.clone(), text: String::new() });
     // A host that gave no facts has its own finding.

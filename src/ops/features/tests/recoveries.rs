@@ -4,6 +4,8 @@ use std::sync::atomic::Ordering;
 
 use super::lost::Begun;
 use super::*;
+use crate::hosts::facts::{ClusterFile, missed_recovery};
+use crate::runner::job::Job;
 
 const START: Invocation = Invocation::Control(Verb::Start, &[]);
 
@@ -80,6 +82,23 @@ fn a_stopped_majority_is_not_started_beside_a_server_that_serves_without_it() {
     let status = world.block_on(show(&world.context(), &[])).unwrap();
     assert_eq!(status.exit(), exit::PARTIAL);
     assert!(status.summary.contains(cause) && !status.summary.contains("zkctl start"), "{}", status.summary);
+}
+
+#[test]
+fn check_reports_a_second_ensemble_once() {
+    let world = recovered("reported-once");
+    world.run(&Invocation::Control(Verb::Stop, &[])).unwrap();
+    std::fs::remove_file(record(&world).unwrap()).unwrap();
+    world.hosts.cut("10.0.0.1");
+    world.write(&inventory("zk1 zk2 zk3", ""));
+    world.run(&Invocation::Control(Verb::Start, &["zk2", "zk3"])).unwrap();
+
+    world.hosts.heal();
+    world.hosts.open_client_ports();
+    world.write(&inventory("zk1", ""));
+    let findings = world.block_on(check(&world.context(), &[])).unwrap().findings;
+    let reports = findings.iter().filter(|finding| finding.what.contains("leads a second ensemble"));
+    assert_eq!(reports.count(), 1, "{findings:?}");
 }
 
 #[test]
@@ -216,10 +235,34 @@ fn a_recovery_does_not_pass_over_an_unreachable_observer() {
     assert_eq!(world.shown(), "zk1/1");
 }
 
-/// The observer kept looking for the lost voters, and each repetition of the command waited for it.
+/// These servers receive every write, but are in no member list.
 #[test]
-fn a_repeated_recovery_restarts_an_observer_that_has_missed_it() {
-    let world = World::running("observer-missed", "zk1 zk2 zk3 zk4o");
+fn a_recovery_does_not_pass_over_an_unreachable_server_that_a_move_has_kept() {
+    for (nodes, gone, expected) in
+        [("zk4", &[5, 6][..], "zk4/1"), ("zk1 zk2 zk3", &[4, 5, 6], "zk1/3 zk2/3 zk3/3")]
+    {
+        let world = World::running("kept-away", "zk1 zk2 zk3");
+        std::fs::write(world.place.join("old.yaml"), inventory("zk1 zk2 zk3", "")).unwrap();
+        world.write(&inventory("zk4 zk5 zk6", ""));
+        world.run(&Invocation::Move(true)).unwrap();
+        world.lose(gone.iter().copied().chain([3]));
+        world.write(&inventory(nodes, ""));
+        let before = world.shown();
+        world.refuses(
+            &Invocation::DeployWithout(gone),
+            "zk3 cannot be reached, and may have acknowledged writes",
+        );
+        assert_eq!(world.shown(), before);
+
+        world.hosts.heal();
+        world.lose(gone.iter().copied());
+        world.run(&Invocation::DeployWithout(gone)).unwrap();
+        assert_eq!(world.shown(), expected);
+    }
+}
+
+/// Loses zk2 and zk3, and recovers with zk1 and zk4. The observer zk4 is unreachable when it should restart.
+fn recover_without_the_observer(world: &World) {
     world.lose(2..=3);
     world.write(&inventory("zk1 zk4", ""));
     let hosts = world.hosts.clone();
@@ -239,8 +282,79 @@ fn a_repeated_recovery_restarts_an_observer_that_has_missed_it() {
             facts.answer = Answer::NotServing;
         }
     });
+}
+
+/// The observer kept looking for the lost voters, and each repetition of the command waited for it.
+#[test]
+fn a_repeated_recovery_restarts_an_observer_that_has_missed_it() {
+    let world = World::running("observer-missed", "zk1 zk2 zk3 zk4o");
+    recover_without_the_observer(&world);
     world.run(&Invocation::DeployWithout(&[2, 3])).unwrap();
     assert_eq!(world.shown(), "zk1/2 zk4/2");
+}
+
+/// The observer's list is from a reconfig, so it has a higher version than the list of the recovery.
+#[test]
+fn the_list_of_an_observer_that_has_missed_a_recovery_does_not_count() {
+    for (nodes, expected) in [("zk1 zk4", "zk1/2 zk4/2"), ("zk1", "zk1/1")] {
+        let world = World::running("observer-reconfigured", "zk1 zk2 zk3");
+        world.run(&add("zk4", 4, Role::Observer)).unwrap();
+        recover_without_the_observer(&world);
+        world.write(&inventory(nodes, ""));
+        world.run(&Invocation::DeployWithout(&[2, 3])).unwrap();
+        assert_eq!(world.shown(), expected);
+    }
+}
+
+/// The recovery took the outsider's list for the current one, and failed after its first step.
+#[test]
+fn the_list_of_a_survivor_outside_the_inventory_does_not_count() {
+    for (nodes, expected) in [("zk1", "zk1/1"), ("zk1 zk5 zk6", "zk1/3 zk5/3 zk6/3")] {
+        let world = World::running("outsider", "zk1 zk2 zk3");
+        world.run(&add("zk4", 4, Role::Observer)).unwrap();
+        world.lose(2..=3);
+        world.write(&inventory(nodes, ""));
+        world.run(&Invocation::DeployWithout(&[2, 3])).unwrap();
+        assert_eq!(world.shown(), expected);
+    }
+}
+
+#[test]
+fn a_recovery_that_an_observer_has_missed_is_repeated_beside_a_stopped_survivor() {
+    for observer_has_record in [false, true] {
+        let world = World::running("survivor-stopped", "zk1 zk2 zk3");
+        world.run(&add("zk4", 4, Role::Observer)).unwrap();
+        recover_without_the_observer(&world);
+        if observer_has_record {
+            let file = world.hosts.node("zk1").unwrap().cluster_file;
+            world.hosts.change("zk4", |facts| facts.cluster_file = file);
+        }
+        world.hosts.change("zk1", |facts| facts.process = None);
+        world.refuses(&Invocation::Deploy, "deploy with --gone 2");
+        world.run(&Invocation::DeployWithout(&[2, 3])).unwrap();
+        assert_eq!(world.shown(), "zk1/2 zk4/2");
+    }
+}
+
+#[test]
+fn only_a_recorded_recovery_takes_a_node_s_member_list_away() {
+    let world = World::running("unrecorded", "zk1 zk2 zk3 zk4o");
+    recover_without_the_observer(&world);
+    let has_missed_it = || {
+        let context = world.context();
+        let (job, _) = Job::open(&context, &[]).unwrap();
+        let views = world.block_on(job.facts());
+        missed_recovery::waiting_for_lost_voters(&views).contains(&Sid(4))
+    };
+    assert!(has_missed_it());
+
+    let recorded = world.hosts.node("zk1").unwrap().cluster_file.unwrap();
+    let without_recovery = recorded.replace("\"recoveries\"", "\"unread\"");
+    let of_namesake = recorded.replace(&ClusterFile::read(&recorded).unwrap().id, "0123456789abcdef");
+    for text in [without_recovery, of_namesake] {
+        world.hosts.change("zk1", |facts| facts.cluster_file = Some(text));
+        assert!(!has_missed_it());
+    }
 }
 
 #[test]

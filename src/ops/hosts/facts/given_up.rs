@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::member_history::MemberHistory;
-use super::{Lack, NodeView, Service};
+use super::{Lack, NodeView};
 use crate::inventory::Ensemble;
 use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
@@ -33,18 +33,6 @@ fn looks_recovered(leader: &NodeView, other: &NodeView) -> bool {
     }
     let Some((new, old)) = leader.members().zip(other.members()) else { return false };
     !replaces(&new, &old) && old.get(leader.node.sid).is_some() && old.is_quorum(|sid| new.get(sid).is_none())
-}
-
-/// Whether a member has missed a recovery that has kept it. It cannot find the leader until it restarts with the new member list.
-pub(crate) fn waits_for_lost_voters(view: &NodeView, views: &[NodeView]) -> bool {
-    let Some(old) = view.members().filter(|_| view.in_inventory && view.service() == Service::No) else {
-        return false;
-    };
-    let is_out_of_reach = |new: MemberList| {
-        let has_quorum = old.is_quorum(|sid| new.get(sid).is_some_and(Member::votes));
-        new.get(view.node.sid).is_some() && !has_quorum && !replaces(&new, &old)
-    };
-    views.iter().filter(|view| view.says_it_leads()).filter_map(NodeView::members).any(is_out_of_reach)
 }
 
 /// Whether a server with the `old` list would learn from its peers that a reconfig has replaced it with the `new` one.

@@ -112,9 +112,13 @@ impl MemberHistory {
     pub(crate) fn of_each<'a>(cluster: &str, views: &'a [NodeView]) -> Vec<(&'a NodeView, MemberHistory)> {
         let id = cluster_id(cluster, views);
         let own = views.iter().filter(|view| view.cluster_file().is_some_and(|file| Some(file.id) == id));
-        let read =
-            |view: &NodeView| serde_json::from_str(view.facts.as_ref().ok()?.cluster_file.as_deref()?).ok();
-        own.map(|view| (view, read(view).unwrap_or_default())).collect()
+        own.map(|view| (view, MemberHistory::of_node(view))).collect()
+    }
+
+    /// The record in one node's cluster file. Empty if there is none.
+    pub(super) fn of_node(view: &NodeView) -> MemberHistory {
+        let text = view.facts.as_ref().ok().and_then(|facts| facts.cluster_file.as_deref());
+        text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
     }
 
     /// A server's address in the last deployed list that has it.

@@ -8,6 +8,7 @@ mod given_up;
 mod lack;
 pub(crate) mod launcher;
 pub(crate) mod member_history;
+pub(crate) mod missed_recovery;
 pub(crate) mod named_files;
 pub(crate) mod surface;
 
@@ -20,7 +21,7 @@ use tokio::time::Instant;
 
 pub(crate) use client_ports::ClientPorts;
 pub use cluster_file::{ClusterFile, Contact, new_id};
-pub(crate) use given_up::{given_up, recovered_separately, replaces, waits_for_lost_voters};
+pub(crate) use given_up::{given_up, recovered_separately, replaces};
 pub(crate) use lack::Lack;
 use member_history::MemberHistory;
 

@@ -10,7 +10,7 @@ use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::Owner;
 use crate::hosts::agent::protocol::{ApplyRequest, FileSpec, NodeSpec, Request, Response};
 use crate::hosts::facts::member_history::MemberHistory;
-use crate::hosts::facts::{NodeView, waits_for_lost_voters};
+use crate::hosts::facts::{NodeView, missed_recovery};
 use crate::hosts::transport::{Program, Target, binaries};
 use crate::inventory::Node;
 use crate::planner::Plan;
@@ -39,11 +39,15 @@ impl NewFiles {
         views: &[NodeView],
         history: &MemberHistory,
     ) -> NewFiles {
-        let forgets = |view: &&NodeView| plan.may_lose_writes || waits_for_lost_voters(view, views);
+        let forget_members = if plan.may_lose_writes {
+            views.iter().map(|view| view.node.sid).collect()
+        } else {
+            missed_recovery::waiting_for_lost_voters(views)
+        };
         NewFiles {
             update: update.clone(),
             initialize: plan.initialize,
-            forget_members: views.iter().filter(forgets).map(|view| view.node.sid).collect(),
+            forget_members,
             cluster_file: goal.map(|goal| history.in_file(&goal.cluster_file_for(views))).unwrap_or_default(),
             goal: goal.map(|goal| goal.next_stage(views)),
         }

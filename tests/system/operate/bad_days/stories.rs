@@ -660,6 +660,7 @@ fn a_recovery_completes_an_interrupted_migration_to_apache() {
     tell(&[|day| {
         day.tell(&[Interrupts(Verb::Migrate(0), 1), Happens(Lose(&[2, 3], Log)), Runs(Main, Verb::Deploy)]);
         day.assert_whole();
+        day.world.on(1, "pgrep -f '[Q]uorumPeerMain.*/server/zk1/'");
     }]);
 }
 

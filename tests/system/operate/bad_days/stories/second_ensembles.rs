@@ -390,6 +390,40 @@ fn an_observer_that_an_interrupted_recovery_has_not_restarted_joins_later() {
     }]);
 }
 
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_recovery_that_has_failed_on_an_observer_is_resumed() {
+    tell(&[|day| {
+        day.expect(&format!("add-observer zk4 --host {}", address(5)), 0);
+        day.happen(Away(&[2, 3]));
+        let_zk4_vote_instead_of_zk2_and_zk3(day);
+        // The step fails on the observer, where the stored list cannot be renamed.
+        let obstacle = "/data/disk1/zk4/version-2/zkctl.members.before";
+        day.world.on(5, &format!("mkdir {obstacle}"));
+        assert_says(&expect(day, "deploy --gone 2 --gone 3 --yes", 4), &["renaming"]);
+        day.world.on(5, &format!("rmdir {obstacle}"));
+
+        expect(day, "create /after", 0);
+        expect(day, "deploy --gone 2 --gone 3 --yes", 0);
+        expect(day, "status", 0);
+        expect(day, &format!("get /after --server {}:2181", address(5)), 0);
+    }]);
+}
+
+/// The outsider's list had the highest version, so the recovery failed after its first step.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_recovery_ignores_the_list_of_a_survivor_outside_the_inventory() {
+    fn recover_after(day: &mut Day<'_>, command: &str) {
+        day.expect(&format!("{command} zk4 --host {}", address(5)), 0);
+        day.happen(Away(&[2, 3]));
+        day.world.hosts.write("main/inventories/prod.yaml", &inventory("prod", &[(1, 1), (5, 4)], PORTS[0]));
+        expect(day, "deploy --gone 2 --gone 3 --survivor zk1 --yes", 0);
+        expect(day, "status", 0);
+    }
+    tell(&[|day| recover_after(day, "add"), |day| recover_after(day, "add-observer")]);
+}
+
 fn without_zk2_and_zk3(inventory: &str) -> String {
     let stays = |line: &&str| !line.contains("name: zk2") && !line.contains("name: zk3");
     inventory.split_inclusive('\n').filter(stays).collect()

@@ -1,0 +1,44 @@
+//! Recognises the survivors that a recovery has not restarted, because they were away or are outside the inventory. Such a server
+//! still has a list with the lost voters, and that list may have a higher version than the recovered ensemble's list.
+
+use std::collections::BTreeSet;
+
+use super::member_history::MemberHistory;
+use super::{NodeView, Service, replaces};
+use zkctl_proto::config::Member;
+use zkctl_proto::ids::Sid;
+
+/// The servers whose lists a recorded recovery has replaced. Without a leader there are none, so that a repeated recovery
+/// compares the survivors' databases again.
+pub(crate) fn with_old_list(views: &[NodeView]) -> BTreeSet<Sid> {
+    let mut outdated = BTreeSet::new();
+    for leader in views.iter().filter(|view| view.says_it_leads()) {
+        let record = MemberHistory::of_node(leader);
+        if !record.recoveries.is_empty() {
+            let missed = views.iter().filter(|view| has_old_list(view, leader, &record));
+            outdated.extend(missed.map(|view| view.node.sid));
+        }
+    }
+    outdated
+}
+
+/// The inventory's nodes that cannot find a leader until they restart without their old lists.
+pub(crate) fn waiting_for_lost_voters(views: &[NodeView]) -> BTreeSet<Sid> {
+    let outdated = with_old_list(views);
+    let idle = views.iter().filter(|view| view.in_inventory && view.service() == Service::No);
+    idle.map(|view| view.node.sid).filter(|sid| outdated.contains(sid)).collect()
+}
+
+/// Whether a node has survived the last recovery in the leader's `record`, and has a list from before that recovery.
+fn has_old_list(view: &NodeView, leader: &NodeView, record: &MemberHistory) -> bool {
+    let Some((old, new)) = view.members().zip(leader.members()) else { return false };
+    if old.is_quorum(|sid| new.get(sid).is_some_and(Member::votes)) {
+        return false;
+    }
+    let cluster_id = |view: &NodeView| view.cluster_file().map(|file| file.id);
+    let own = MemberHistory::of_node(view);
+    let is_survivor =
+        cluster_id(view) == cluster_id(leader) && !record.is_lost(&view.node) && !record.has_missed(&own);
+    // A node gets the record before it restarts, so it may have the new record and the old list.
+    is_survivor && (own.has_missed(record) || !replaces(&new, &old))
+}
