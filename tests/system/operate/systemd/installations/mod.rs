@@ -269,12 +269,18 @@ fn a_program_of_supervisord_is_taken_over_and_the_others_run() {
     life(&CATALOGUE[1], 1);
 }
 
-/// `INSTALLATION=name` chooses rows, and `INSTALLATION_HOSTS=1` makes their servers standalone.
+/// `INSTALLATION=name` chooses rows. The row that `INSTALLATION_SEED` picks has three hosts, and the others have a standalone
+/// server. `INSTALLATION_HOSTS` sets the number of hosts for all rows.
 #[test]
 #[ignore = "restarts JVMs many times: make soak-installations"]
 fn every_installation_is_taken_over_without_harm() {
     let chosen = std::env::var("INSTALLATION").unwrap_or_default();
-    for installation in CATALOGUE.iter().filter(|row| chosen.is_empty() || chosen.contains(row.name)) {
-        life(installation, setting("INSTALLATION_HOSTS", 3) as usize);
+    let rows: Vec<_> =
+        CATALOGUE.iter().filter(|row| chosen.is_empty() || chosen.contains(row.name)).collect();
+    assert!(!rows.is_empty(), "INSTALLATION={chosen} names no row of the catalogue");
+    let ensemble = setting("INSTALLATION_SEED", 0) as usize % rows.len();
+    for (at, installation) in rows.into_iter().enumerate() {
+        let hosts = if at == ensemble { 3 } else { 1 };
+        life(installation, setting("INSTALLATION_HOSTS", hosts) as usize);
     }
 }
