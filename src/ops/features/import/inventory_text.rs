@@ -60,7 +60,7 @@ pub(super) fn text_with(
     let is_apache = imported.servers().any(|(_, server)| server.process.is_apache());
     let mut out = format!(
         "# The ZooKeeper ensemble {cluster}, as `zkctl import` found it. Nothing on its hosts was changed.\n\
-         # It says what is there, so `zkctl deploy` has nothing to do. To change a setting, change it here and deploy.\n\
+         # A dry run shows whether `zkctl deploy` would change anything. To change a setting, change it here and deploy.\n\
          #\n#   zkctl status {file}\n#   zkctl deploy {file} --dry-run\n\n"
     );
     line(&mut out, 0, &format!("cluster: {}", quoted(cluster)), "");
