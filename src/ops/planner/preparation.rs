@@ -58,6 +58,13 @@ pub(crate) fn prepare(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]
             None if is_named && Lack::of(view).is_some_and(Lack::is_loss) => true,
             None => (is_gone && has_stray_logs(view)) || can_rejoin(view, &goal.ensemble.members(), views),
         };
+        if is_set_aside && obstacle == Some(Obstacle::GivenUp) {
+            preparation.notes.push(format!(
+                "{} was given up by a recovery. Any writes that it has accepted since, as part of a second ensemble, will \
+                 no longer be served",
+                view.place()
+            ));
+        }
         if is_set_aside {
             preparation.notes.push(note_on_setting_aside(view));
             stopped.extend(view.is_running().then(|| view.node.name.clone()));

@@ -538,6 +538,12 @@ impl<'a> Day<'a> {
     /// Releases the ensemble from the writes whose loss the confirmed plan has named.
     fn forgive(&mut self, line: &[String], ran: &Ran, facts: Forgiving) {
         let has = |flag: &str| line.iter().any(|word| word == flag);
+        let is_given_up =
+            |host: &usize| ran.said.contains(&format!("{} was given up by a recovery", address(*host)));
+        if HOSTS.iter().any(is_given_up) {
+            // The writes of a second ensemble must still stay on its disks.
+            self.owed = &self.owed & &self.stored_on(HOSTS.into_iter().filter(|host| !is_given_up(host)));
+        }
         let is_lost = !facts.was_serving && !self.damaged.is_empty();
         match line[0].as_str() {
             "destroy" if has("--data") && (facts.is_current || is_lost) && (facts.is_wanted || is_lost) => {
