@@ -117,7 +117,7 @@ pub(crate) fn judged(
 
     draft.add_moves();
     draft.check_restarts_outside_the_inventory();
-    draft.check_quorum_loss(recovery);
+    draft.check_quorum_loss();
     draft.check_keep_old_in_recovery(recovery);
     draft.compare_files();
     draft.add_file_steps();
@@ -306,7 +306,7 @@ impl<'a> Draft<'a> {
 
     /// Only `--gone` may give up a majority. Forgotten members may hold acknowledged writes, and may go on as an ensemble of
     /// their own.
-    fn check_quorum_loss(&mut self, recovery: &Recovery) {
+    fn check_quorum_loss(&mut self) {
         self.plan.may_lose_writes |= self.seen.change.gives_up_a_majority();
         if self.plan.may_lose_writes && self.forgotten != 0 {
             let what = "the members named by --forget may still be running, and the \
@@ -315,7 +315,7 @@ impl<'a> Draft<'a> {
             self.verdict.refuse(exit::QUORUM, [Finding::error(what, fix)]);
         } else if self.plan.may_lose_writes {
             let Goal { ensemble, allowed, .. } = self.goal;
-            let unasked = survivors::unasked(ensemble, self.views, &recovery.attempt(), &allowed.gone);
+            let unasked = survivors::unasked(ensemble, self.views, &allowed.gone);
             self.verdict.refuse(exit::QUORUM, unasked);
         }
     }

@@ -213,6 +213,8 @@ impl Change {
         let voters = match sets[..] {
             // Found a new ensemble only if it is certain that none exists.
             [] if self.model.configured() | self.unreachable == 0 => self.goal.voters,
+            // Only observers have survived.
+            [] if self.gives_up_a_majority() => self.without_gone(self.voters_to_restore()?),
             [] => return None,
             // Some lists are stale, and no reachable server could lead with a current one. A server that has the writes
             // acknowledged since then must return first.

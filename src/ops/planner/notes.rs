@@ -18,6 +18,9 @@ pub(super) fn add_postponed(goal: &Goal, views: &[NodeView], end: &Change, plan:
     for view in views {
         let (name, is_gone) = (&view.node.name, goal.allowed.gone.contains(&view.node.sid));
         match &view.facts {
+            Err(why) if view.in_inventory && is_gone => plan.later.push(format!(
+                "{name}: {why}; if its host is permanently lost, remove the node from the inventory, and repeat the command"
+            )),
             Err(why) if view.in_inventory => plan.later.push(format!("{name}: {why}")),
             // `remove` would not help, because the old inventory names the node again in the next run.
             Err(why) if !is_gone && goal.moves_away_from(view.node.sid) => plan.later.push(format!(

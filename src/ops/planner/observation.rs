@@ -30,6 +30,9 @@ impl Observation {
     pub(super) fn new(views: &[NodeView], goal: &MemberList, gone: &BTreeSet<Sid>) -> Observation {
         let mut lists: Vec<(Sid, MemberList)> =
             views.iter().filter_map(|view| Some((view.node.sid, view.members()?))).collect();
+        if let Some(before) = missed_recovery::list_before_unfinished(views, gone) {
+            lists.iter_mut().for_each(|(_, list)| list.clone_from(&before));
+        }
         let live = live_list(views, &lists);
         if let Some(live) = &live {
             // A server with an older list learns this one from the others. Lists of one version may spell hosts differently, so

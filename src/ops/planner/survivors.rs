@@ -39,12 +39,7 @@ pub(crate) fn is_contained_in_one_of(view: &NodeView, others: &[NodeView], histo
 }
 
 /// The finding against a recovery if a server that may have newer writes than the survivors is neither reachable nor declared lost.
-pub(super) fn unasked(
-    ensemble: &Ensemble,
-    views: &[NodeView],
-    attempt: &Attempt,
-    gone: &BTreeSet<Sid>,
-) -> Option<Finding> {
+pub(super) fn unasked(ensemble: &Ensemble, views: &[NodeView], gone: &BTreeSet<Sid>) -> Option<Finding> {
     let history = MemberHistory::of(&ensemble.name, views);
     let lists: Vec<MemberList> = survivors(views).filter_map(NodeView::members).collect();
     let files = cluster_files(ensemble, views);
@@ -64,11 +59,12 @@ pub(super) fn unasked(
     let names = nodes.iter().map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
     let what =
         format!("{names} cannot be reached, and may have acknowledged writes that the other survivors lack");
-    let all_gone = gone.iter().copied().chain(nodes.iter().map(|node| node.sid));
-    let fix = advice!(
-        "restore ssh access to {names}, and run the command again. To give up those writes instead, power off {names} and \
-         run `{}`",
-        attempt.command().args(gone_flags(all_gone))
+    let is_listed = nodes.iter().any(|node| ensemble.node_of(node.sid).is_some());
+    let removal = if is_listed { format!(", remove {names} from the inventory,") } else { String::new() };
+    let fix = format!(
+        "restore ssh access to {names}, and run the command again. To give up those writes instead, power off {names}{removal} \
+         and run the command again with {}",
+        gone_flags(nodes.iter().map(|node| node.sid)).join(" ")
     );
     Some(Finding::error(what, fix))
 }
@@ -96,14 +92,21 @@ pub(super) fn choose<'a>(
     is_preferred: impl Fn(Sid) -> bool,
 ) -> Result<&'a NodeView, Box<Finding>> {
     let gone = gone_flags(gone.iter().copied());
-    let refuse = |cause: String| {
+    let refuse_with = |cause: String, choice: &str| {
         let lines: String = describe(histories, views).iter().map(|line| format!("\n  {line}")).collect();
         let deploy = attempt.command().args(&gone).args(["--survivor", "NODE"]);
-        let fix = advice!(
-            "Choose the database to keep: `{}`. Any writes that are missing from that database will be lost",
-            deploy
-        );
+        let fix =
+            advice!("{choice}: `{}`. Any writes that are missing from that database will be lost", deploy);
         Box::new(Finding::error(format!("{cause}:{lines}\n"), fix))
+    };
+    let refuse = |cause: String| refuse_with(cause, "Choose the database to keep");
+    let outside_the_inventory = |view: &NodeView, cause: String| {
+        let Node { name, sid, host, .. } = &view.node;
+        let choice = format!(
+            "To keep the database of {name}, add that node to the inventory (id {sid}, host {host}, with its present ports and \
+             paths), and repeat the command. Otherwise choose one of the inventory's nodes"
+        );
+        refuse_with(cause, &choice)
     };
     let of_old_node = |view: &NodeView| {
         let deploy = attempt.deploy_of_old_nodes().filter(|_| view.is_deployed())?;
@@ -117,9 +120,10 @@ pub(super) fn choose<'a>(
     if let Some(name) = named {
         return match survivors(views).find(|view| view.node.name == name) {
             Some(chosen) if chosen.in_inventory => Ok(chosen),
-            other => Err(other.and_then(of_old_node).unwrap_or_else(|| {
-                refuse(format!("--survivor {name} is not a surviving node in the inventory"))
+            Some(other) => Err(of_old_node(other).unwrap_or_else(|| {
+                outside_the_inventory(other, format!("--survivor {name} is not in the inventory"))
             })),
+            None => Err(refuse(format!("--survivor {name} is not a surviving node in the inventory"))),
         };
     }
     let last = |view: &NodeView| histories.get(&view.node.sid)?.as_ref().ok();
@@ -136,10 +140,7 @@ pub(super) fn choose<'a>(
     if !newest.in_inventory {
         let name = &newest.node.name;
         return Err(of_old_node(newest).unwrap_or_else(|| {
-            refuse(format!(
-                "{name} has the newest data, but its database can be used only if \
-             the node is added to the inventory"
-            ))
+            outside_the_inventory(newest, format!("{name} has the newest data, but is not in the inventory"))
         }));
     }
     Ok(newest)

@@ -336,6 +336,47 @@ fn a_recovery_that_an_observer_has_missed_is_repeated_beside_a_stopped_survivor(
     }
 }
 
+/// With some subsets, no list had a quorum of servers that agreed on it, and the repeated command planned no step.
+#[test]
+fn a_recovery_is_resumed_whichever_survivors_have_missed_its_restart() {
+    for nodes in ["zk1 zk2 zk3 zk4 zk5", "zk1 zk2o zk3 zk4 zk5", "zk1o zk2o zk3 zk4 zk5"] {
+        for missed in [&[1][..], &[2], &[1, 2]] {
+            // A stopped server of the first release does not show that it cannot reconfig, so that case may need a third run.
+            for (can_reconfig, reboots) in [(true, false), (true, true), (false, false)] {
+                resume_recovery(nodes, missed, can_reconfig, reboots);
+            }
+        }
+    }
+}
+
+/// Recovers with zk1 and zk2, of which the `missed` ones are cut off for the first attempt's restart.
+fn resume_recovery(nodes: &str, missed: &'static [i64], can_reconfig: bool, reboots: bool) {
+    let world = World::new("resumed", nodes);
+    if !can_reconfig {
+        world.hosts.use_earlier_release();
+    }
+    deployed(&world);
+    world.lose(3..=5);
+    world.write(&inventory("zk1 zk2", ""));
+    let recovery = Invocation::DeployWithout(&[3, 4, 5]);
+    let hosts = world.hosts.clone();
+    let cut = move |step: &str| {
+        if step.starts_with("restart") {
+            missed.iter().for_each(|id| hosts.cut(&format!("10.0.0.{id}")));
+        }
+    };
+    world.run_in(&Context { reporter: Arc::new(Begun(cut)), ..world.context() }, &recovery).unwrap_err();
+    if reboots {
+        world.lose(1..=2);
+    }
+
+    world.hosts.heal();
+    world.lose(3..=5);
+    let case = format!("{nodes}, missed by {missed:?}, reconfig {can_reconfig}, reboots {reboots}");
+    world.run(&recovery).unwrap_or_else(|failure| panic!("{case}: {failure}"));
+    assert_eq!(world.shown(), "zk1/2 zk2/2", "{case}");
+}
+
 #[test]
 fn only_a_recorded_recovery_takes_a_node_s_member_list_away() {
     let world = World::running("unrecorded", "zk1 zk2 zk3 zk4o");

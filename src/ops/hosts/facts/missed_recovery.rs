@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::member_history::MemberHistory;
 use super::{NodeView, Service, replaces};
-use zkctl_proto::config::Member;
+use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
 
 /// The servers whose lists a recorded recovery has replaced. Without a leader there are none, so that a repeated recovery
@@ -32,7 +32,7 @@ pub(crate) fn waiting_for_lost_voters(views: &[NodeView]) -> BTreeSet<Sid> {
 /// Whether a node has survived the last recovery in the leader's `record`, and has a list from before that recovery.
 fn has_old_list(view: &NodeView, leader: &NodeView, record: &MemberHistory) -> bool {
     let Some((old, new)) = view.members().zip(leader.members()) else { return false };
-    if old.is_quorum(|sid| new.get(sid).is_some_and(Member::votes)) {
+    if keeps_a_quorum(&new, &old) {
         return false;
     }
     let cluster_id = |view: &NodeView| view.cluster_file().map(|file| file.id);
@@ -41,4 +41,29 @@ fn has_old_list(view: &NodeView, leader: &NodeView, record: &MemberHistory) -> b
         cluster_id(view) == cluster_id(leader) && !record.is_lost(&view.node) && !record.has_missed(&own);
     // A node gets the record before it restarts, so it may have the new record and the old list.
     is_survivor && (own.has_missed(record) || !replaces(&new, &old))
+}
+
+/// The list from before a recovery, if that recovery gave its own list to too few of its voters for an election. The recovery must
+/// then begin again. `gone` are the servers that the operator declares lost.
+pub(crate) fn list_before_unfinished(views: &[NodeView], gone: &BTreeSet<Sid>) -> Option<MemberList> {
+    if gone.is_empty() || views.iter().any(NodeView::says_it_leads) {
+        return None;
+    }
+    let lists = views.iter().filter_map(|view| Some((view, view.members()?)));
+    let (new, old): (Vec<_>, Vec<_>) =
+        lists.partition(|(_, list)| list.is_quorum(|sid| !gone.contains(&sid)));
+    let has_old_list = |sid: Sid| old.iter().any(|(view, _)| view.node.sid == sid);
+    let before = old.iter().map(|(_, list)| list).max_by_key(|list| list.version)?;
+    let is_stalled = |(view, list): &(&NodeView, MemberList)| {
+        let is_from_recovery = !list.is_from_reconfig()
+            && !keeps_a_quorum(list, before)
+            && !MemberHistory::of_node(view).recoveries.is_empty();
+        is_from_recovery && !list.is_quorum(|sid| !has_old_list(sid))
+    };
+    (!new.is_empty() && new.iter().all(is_stalled)).then(|| before.clone())
+}
+
+/// Whether the voters of the `new` list include a quorum of the `old` one.
+fn keeps_a_quorum(new: &MemberList, old: &MemberList) -> bool {
+    old.is_quorum(|sid| new.get(sid).is_some_and(Member::votes))
 }

@@ -2,9 +2,10 @@
 
 use super::{BREAK_PROBES, MOVE, assert_says, run_in, tell};
 use crate::operate::bad_days::day::Day;
-use crate::operate::bad_days::story::Checkout::Stale;
+use crate::operate::bad_days::story::Checkout::{Main, Stale};
 use crate::operate::bad_days::story::Disks::Both;
 use crate::operate::bad_days::story::Event::{Away, Lose, Mend};
+use crate::operate::bad_days::story::Move::{Happens, Runs};
 use crate::operate::bad_days::story::Verb;
 use crate::operate::bad_days::world::{BLOCK_SSH, PORTS, address, inventory, morning_inventory};
 
@@ -407,6 +408,66 @@ fn a_recovery_that_has_failed_on_an_observer_is_resumed() {
         expect(day, "deploy --gone 2 --gone 3 --yes", 0);
         expect(day, "status", 0);
         expect(day, &format!("get /after --server {}:2181", address(5)), 0);
+    }]);
+}
+
+/// zk1 had the new list and zk4 the old one, so each was an observer by its own list, and the repeated command planned no step.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_recovery_that_has_failed_on_the_newest_survivor_is_resumed() {
+    tell(&[|day| {
+        // No reconfig may precede the loss, so the observer is a founding member.
+        expect(day, "destroy --data --confirm prod", 0);
+        let nodes = inventory("prod", &[(1, 1), (2, 2), (3, 3), (4, 5)], PORTS[0]);
+        day.world.hosts.write("main/inventories/prod.yaml", &nodes.replace("id: 4", "id: 4, role: observer"));
+        expect(day, "deploy --yes", 0);
+        expect(day, "stop zk1 --yes", 0);
+        expect(day, &format!("create /late --server {}:2181", address(5)), 0);
+        day.happen(Away(&[2, 3]));
+        let_zk4_vote_instead_of_zk2_and_zk3(day);
+        // A mount point cannot be replaced.
+        let zoo_cfg = "/data/server/zk4/conf/zoo.cfg";
+        day.world.on(5, &format!("mount --bind {zoo_cfg} {zoo_cfg}"));
+        assert_says(&expect(day, "deploy --gone 2 --gone 3 --yes", 4), &["its files could not be written"]);
+        day.world.on(5, &format!("umount {zoo_cfg}"));
+
+        assert_says(&expect(day, "deploy --gone 2 --gone 3 --yes", 0), &["with the database of zk4"]);
+        expect(day, &format!("get /late --server {}:2181", address(1)), 0);
+    }]);
+}
+
+/// The plan had no step, because no survivor was a voter.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn an_apache_observer_goes_on_alone() {
+    tell(&[|day| {
+        expect(day, "destroy --data --confirm prod", 0);
+        let archive = day.world.apache_archive().display().to_string();
+        let engine = format!("engine: apache\napache: {{ archive: {archive}, heap: 96 }}\n");
+        let nodes =
+            inventory("prod", &[(2, 2), (3, 3), (4, 5)], PORTS[0]).replace("id: 4", "id: 4, role: observer");
+        day.world.hosts.write("main/inventories/prod.yaml", &(engine + &nodes));
+        expect(day, "deploy --yes", 0);
+        expect(day, &format!("create /late --server {}:2181", address(5)), 0);
+        day.happen(Away(&[2, 3]));
+        let_zk4_vote_instead_of_zk2_and_zk3(day);
+        expect(day, "deploy --gone 2 --gone 3 --yes", 0);
+        expect(day, "get /late", 0);
+    }]);
+}
+
+/// Seed 172100154. The plan did not say that the ensemble goes on without the writes of the second one.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn setting_a_second_ensemble_aside_announces_the_loss_of_its_writes() {
+    tell(&[|day| {
+        day.tell(&[
+            Happens(Away(&[1, 2])),
+            Runs(Main, Verb::Replace { node: 1, host: 4 }),
+            Happens(Mend),
+            Runs(Main, Verb::Deploy),
+        ]);
+        day.assert_whole();
     }]);
 }
 
