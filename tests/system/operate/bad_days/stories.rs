@@ -231,10 +231,14 @@ fn leftovers_on_the_new_host(day: &mut Day<'_>) {
 fn full_disk_and_lost_host(day: &mut Day<'_>) {
     day.tell(&[Happens(Fill(2, Log)), Happens(Away(&[3]))]);
     let said = day.expect("restart", 1);
-    // The server with the longer log wins the election, and only a leader knows why writes are refused.
-    let leads = day.world.on(1, "/data/server/zk1/bin/zkServer.sh status").contains("Mode: leader");
+    // The server with the longer log wins each election. The follower restarts first, and only a leader knows why writes are refused.
+    let first = [1, 2].into_iter().find(|id| said.contains(&format!("[1/2] restart zk{id}"))).expect(&said);
+    let leads = day
+        .world
+        .on(first, &format!("/data/server/zk{first}/bin/zkServer.sh status"))
+        .contains("Mode: leader");
     let cause = if leads { "disks are full; make room" } else { "refuses every new session" };
-    assert_says(&said, &["zk1 (192.168.10.11): it refuses writes", cause]);
+    assert_says(&said, &[&format!("zk{first} ({}): it refuses writes", address(first)), cause]);
 }
 
 /// The advice was to go on with a test cluster's database.
