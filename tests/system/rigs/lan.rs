@@ -94,6 +94,14 @@ impl Lan {
         self.filter(to, &format!("-A INPUT -s {} -j DROP", address(from)));
     }
 
+    /// Until `heal`, the servers accept connections to this port only in the other network.
+    pub(crate) fn confine_to_other(&self, port: u16) {
+        let network = address(0);
+        let rule =
+            format!("-A INPUT -d {network}/24 -p tcp --dport {port} -j REJECT --reject-with tcp-reset");
+        (1..self.places).for_each(|place| self.filter(place, &rule));
+    }
+
     /// From now on nothing arrives in the other network.
     pub(crate) fn cut_other(&self) {
         let rule = format!("-A INPUT -d {}/24 -j DROP", other_address(0));

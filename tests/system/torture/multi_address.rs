@@ -9,6 +9,10 @@ use harness::server::Server;
 use harness::wait::until;
 use std::fs;
 
+fn epoch(server: &Server) -> u32 {
+    fs::read_to_string(server.database().join("currentEpoch")).unwrap().trim().parse().unwrap()
+}
+
 fn survives(name: &str, engines: [Engine; 3]) {
     let lan = Lan::begin(3);
     let dir = fresh_dir(name);
@@ -16,6 +20,8 @@ fn survives(name: &str, engines: [Engine; 3]) {
     // The network that fails is the one that the servers try first.
     let member = |n| format!("server.{n}={}:2888:3888|{}:2888:3888\n", other_address(n), address(n));
     let members: String = (1..=3).map(member).collect();
+    // A follower may reach its leader at either address, but the cut must hit the links that are in use.
+    lan.confine_to_other(2888);
     let make = |(n, engine): (usize, Engine)| {
         let lines = format!("{common}multiAddress.enabled=true\n{members}");
         let mut server = Server::new(dir.join(n.to_string()), 2181, &lines);
@@ -33,8 +39,10 @@ fn survives(name: &str, engines: [Engine; 3]) {
     client.create("/a", b"two networks");
     client.close();
 
+    let before = epoch(&ensemble.servers[ensemble.leader()]);
+    lan.heal();
     lan.cut_other();
-    until("the leader has lost its links", || (!ensemble.all_serve()).then_some(()));
+    until("all servers are in a new epoch", || ensemble.servers.iter().all(|server| epoch(server) > before));
     ensemble.wait_serving();
     let mut client = Client::connect(&ensemble.addresses(), 0);
     client.set("/a", b"one network");
