@@ -59,11 +59,15 @@ pub(crate) struct Recovery {
     pub(crate) histories: Histories,
     /// The arguments of the command, if that is a `move`.
     pub(crate) move_arguments: Option<Vec<String>>,
+    /// Whether the command has `--allow-older`.
+    pub(crate) allows_older: bool,
 }
 
 impl Recovery {
     fn attempt(&self) -> databases::Attempt {
-        databases::Attempt { flags: self.choices.flags(), move_arguments: self.move_arguments.clone() }
+        let mut flags = self.choices.flags();
+        flags.extend(self.allows_older.then(|| "--allow-older".to_owned()));
+        databases::Attempt { flags, move_arguments: self.move_arguments.clone() }
     }
 }
 
@@ -205,7 +209,9 @@ impl<'a> Draft<'a> {
         }
         let mut attempt = recovery.attempt();
         attempt.move_arguments.iter_mut().for_each(|arguments| arguments.retain(|word| word != "--keep-old"));
-        let command = attempt.command().args(databases::gone_flags(self.goal.allowed.gone.iter().copied()));
+        let gone = databases::gone_flags(self.goal.allowed.gone.iter().copied());
+        let survivor = recovery.choices.survivor.iter().flat_map(|name| ["--survivor", name]);
+        let command = attempt.command().args(gone).args(survivor);
         let what = "the old servers cannot keep serving after this recovery, because they would keep the old member list";
         let fix = advice!("leave out --keep-old, so that the move stops the old servers: `{}`", command);
         self.verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix)]);

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use super::databases::gone_flags;
 use super::goal::Goal;
 use super::ownership::{Obstacle, Ownership};
 use crate::base::advice::{Advice, advice, zkctl};
@@ -135,7 +136,7 @@ fn other_members(goal: &Goal, view: &NodeView, views: &[NodeView]) -> Option<Fin
             "{dir} belongs to an ensemble that includes server {sid} on {host}, but \
              that server is not in the inventory"
         );
-        let fix = advice!("add that node, or {} if its host is permanently lost", deploy_without(sid));
+        let fix = advice!("add that node, or {} if its host is permanently lost", deploy_without(goal, sid));
         Finding::error(what, fix).on(node)
     })
 }
@@ -169,8 +170,12 @@ fn paths(goal: &Goal, view: &NodeView, config: &ServerConfig, refuse: &mut impl 
     }
 }
 
-fn deploy_without(gone: Sid) -> Advice {
-    zkctl!("deploy", "--gone", gone).worded(format!("deploy with --gone {gone}"))
+/// The advice to declare one more server lost.
+fn deploy_without(goal: &Goal, lost: Sid) -> Advice {
+    let mut gone = &goal.allowed.gone - &goal.allowed.forget;
+    gone.insert(lost);
+    let flags = gone_flags(gone);
+    zkctl!("deploy").args(&flags).worded(format!("deploy with {}", flags.join(" ")))
 }
 
 /// Every member that any server lists.
@@ -243,7 +248,7 @@ fn unlisted(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: 
          It cannot be stopped from here: {why}",
         member.address().host
     );
-    let fix = advice!("{}, then {}; or add the server to the inventory", fix, deploy_without(sid));
+    let fix = advice!("{}, then {}; or add the server to the inventory", fix, deploy_without(goal, sid));
     refuse(Finding::error(what, fix));
 }
 

@@ -46,8 +46,7 @@ pub(super) fn unasked(ensemble: &Ensemble, views: &[NodeView], gone: &BTreeSet<S
     let may_have_writes = |node: &&Node| {
         let is_member = lists.iter().any(|list| list.get(node.sid).is_some());
         // The old servers of `move --keep-old` receive every write, but may be in no member list.
-        let mut contacts = files.iter().filter_map(|file| file.nodes.get(&node.sid.0));
-        let is_recorded = contacts.any(|contact| contact.host == node.host);
+        let is_recorded = files.iter().any(|file| file.nodes.contains_key(&node.sid.0));
         (is_member || is_recorded || history.is_joining(node)) && !history.is_lost(node)
     };
     let unreachable = views.iter().filter(|view| view.facts.is_err()).map(|view| &view.node);
@@ -64,7 +63,7 @@ pub(super) fn unasked(ensemble: &Ensemble, views: &[NodeView], gone: &BTreeSet<S
     let fix = format!(
         "restore ssh access to {names}, and run the command again. To give up those writes instead, power off {names}{removal} \
          and run the command again with {}",
-        gone_flags(nodes.iter().map(|node| node.sid)).join(" ")
+        gone_flags(gone.iter().copied().chain(nodes.iter().map(|node| node.sid))).join(" ")
     );
     Some(Finding::error(what, fix))
 }

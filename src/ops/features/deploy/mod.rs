@@ -124,6 +124,7 @@ pub(super) async fn converge(
         }
         goal.recovery.choices = deployment.choices.clone();
         goal.recovery.move_arguments.clone_from(&deployment.move_arguments);
+        goal.recovery.allows_older = context.approver.allows_older_inventory();
         if let Some(to) = deployment.then_passwords {
             let text = deployment.inventory.text.clone();
             goal.password_switch = Some(PasswordSwitch { to, inventory: path.clone(), text });

@@ -261,6 +261,35 @@ fn a_recovery_does_not_pass_over_an_unreachable_server_that_a_move_has_kept() {
     }
 }
 
+#[test]
+fn a_kept_server_is_recognised_under_another_ssh_name() {
+    let world = World::running("kept-alias", "zk1 zk2 zk3");
+    std::fs::write(world.place.join("old.yaml"), inventory("zk1 zk2 zk3", "")).unwrap();
+    world.write(&inventory("zk4 zk5 zk6", ""));
+    world.run(&Invocation::Move(true)).unwrap();
+    world.lose(3..=6);
+    world.hosts.cut("alias");
+    world.write(&inventory("zk1 zk2 zk3", "").replace("host: 10.0.0.3", "host: alias, address: 10.0.0.3"));
+    let before = world.shown();
+    world.refuses(
+        &Invocation::DeployWithout(&[4, 5, 6]),
+        "zk3 cannot be reached, and may have acknowledged writes",
+    );
+    assert_eq!(world.shown(), before);
+}
+
+#[test]
+fn advice_to_give_up_an_observer_names_the_lost_voters_too() {
+    let world = World::running("all-flags", "zk1 zk2 zk3 zk4o");
+    world.lose(2..=4);
+    world.write(&inventory("zk1", ""));
+    for advice in ["deploy with", "run the command again with"] {
+        world.refuses(&Invocation::DeployWithout(&[2, 3]), &format!("{advice} --gone 2 --gone 3 --gone 4"));
+    }
+    world.run(&Invocation::DeployWithout(&[2, 3, 4])).unwrap();
+    assert_eq!(world.shown(), "zk1/1");
+}
+
 /// Loses zk2 and zk3, and recovers with zk1 and zk4. The observer zk4 is unreachable when it should restart.
 fn recover_without_the_observer(world: &World) {
     world.lose(2..=3);
@@ -365,7 +394,10 @@ fn resume_recovery(nodes: &str, missed: &'static [i64], can_reconfig: bool, rebo
             missed.iter().for_each(|id| hosts.cut(&format!("10.0.0.{id}")));
         }
     };
-    world.run_in(&Context { reporter: Arc::new(Begun(cut)), ..world.context() }, &recovery).unwrap_err();
+    let context = Context { reporter: Arc::new(Begun(cut)), ..world.context() };
+    let failure = world.run_in(&context, &recovery).unwrap_err();
+    let cause = format!("zk{0} (10.0.0.{0}): its files could not be written", missed[0]);
+    assert!(failure.to_string().contains(&cause), "{failure}");
     if reboots {
         world.lose(1..=2);
     }
