@@ -309,6 +309,11 @@ impl Ensemble {
 }
 
 impl Node {
+    /// Whether the inventory gives a setting this value, in upper or lower case.
+    pub(crate) fn has_setting(&self, key: &str, value: &str) -> bool {
+        self.config.get(key).is_some_and(|found| found.trim().eq_ignore_ascii_case(value))
+    }
+
     /// Its entry in the member list.
     pub fn member(&self) -> Member {
         Member {

@@ -4,7 +4,6 @@ use super::connections::Progress;
 use super::goal::Goal;
 use super::membership::Change;
 use super::model::Effect;
-use super::reconfig_obstacles::says;
 use super::render::{STANDALONE, needs_ensemble_mode};
 use super::{Plan, Step, arithmetic, differences, split};
 use crate::hosts::facts::member_history::{DeployedList, MemberHistory};
@@ -165,7 +164,7 @@ fn shut_out(views: &[NodeView]) -> Option<String> {
 
 /// A note if a step overrides the inventory's `standaloneEnabled: true`.
 fn standalone_mode_off(goal: &Goal, plan: &Plan) -> Option<String> {
-    let is_enabled = goal.ensemble.nodes.iter().any(|node| says(node, STANDALONE, "true"));
+    let is_enabled = goal.ensemble.nodes.iter().any(|node| node.has_setting(STANDALONE, "true"));
     let mut lists = plan.steps.iter().filter_map(|step| step.update()?.members.as_ref());
     (is_enabled && lists.any(needs_ensemble_mode)).then(|| {
         "zoo.cfg gets standaloneEnabled=false while there is one voter beside observers, because a server cannot start \

@@ -40,7 +40,7 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> 
              `DigestAuthenticationProvider.superDigest` in `config:` holds the digest of those credentials";
         out.push(Finding::error(what, fix));
     }
-    let is_alone = |node: &Node| says(node, "standaloneEnabled", "false");
+    let is_alone = |node: &Node| node.has_setting("standaloneEnabled", "false");
     if wanted.voters().count() < 2 && !goal.ensemble.nodes.iter().all(is_alone) {
         let what = "Apache's servers cannot be reduced to one voter while they run";
         let fix =
@@ -78,13 +78,9 @@ pub(super) fn has_dynamic_file(zoo_cfg: &str) -> bool {
     Properties::parse("", zoo_cfg).is_ok_and(|has| has.get("dynamicConfigFile").is_some())
 }
 
-pub(super) fn says(node: &Node, key: &str, value: &str) -> bool {
-    node.config.get(key).is_some_and(|found| found.trim().eq_ignore_ascii_case(value))
-}
-
 /// Whether the inventory lets a node take part in reconfigs.
 fn allows(node: &Node) -> bool {
-    says(node, "reconfigEnabled", "true")
+    node.has_setting("reconfigEnabled", "true")
 }
 
 /// Whether a server skips ACL checks. A server that is not known to run does not count against it.

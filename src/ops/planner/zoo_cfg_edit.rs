@@ -136,6 +136,13 @@ mod tests {
     }
 
     #[test]
+    fn standalone_mode_stays_off_beside_a_dynamic_file() {
+        let old = "dataDir=/var/zk\ninitLimit=10\nsyncLimit=5\ntickTime=2000\nstandaloneEnabled=false\n\
+            dynamicConfigFile=/c/zoo.cfg.dynamic.1\n";
+        assert_eq!(edited(old, &format!("{SAME}standaloneEnabled=true\n")), old);
+    }
+
+    #[test]
     fn only_lines_that_change_are_changed() {
         let wanted =
             SAME.replace("purgeInterval=0", "purgeInterval=1").replace("tickTime=2000", "tickTime=1000");

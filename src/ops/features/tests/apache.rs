@@ -132,3 +132,23 @@ fn standalone_mode_is_off_only_while_a_single_voter_has_observers() {
     assert!(deploy("zk1 zk2 zk3").contains(note));
     assert!(!deploy("zk1 zk2 zk3 zk4o").contains(note));
 }
+
+#[test]
+fn a_new_server_joins_a_standalone_one_with_standalone_mode_off() {
+    let world = World::new("apache-growing", "zk1");
+    let archive = example(&world.place, "3.9.6").display().to_string();
+    let settings =
+        format!("engine: apache\napache: {{ archive: {archive} }}\nconfig: {{ standaloneEnabled: true }}\n");
+    world.write(&inventory("zk1", &settings));
+    deployed(&world);
+
+    world.write(&inventory("zk1 zk2 zk3", &settings));
+    let files = Arc::new(Mutex::new(Vec::new()));
+    let (hosts, seen) = (world.hosts.clone(), Arc::clone(&files));
+    let read_zoo_cfg =
+        move |_: &str| seen.lock().unwrap().extend(hosts.node("zk2").and_then(|node| node.zoo_cfg));
+    let context = Context { reporter: Arc::new(lost::Begun(read_zoo_cfg)), ..world.context() };
+    world.run_in(&context, &Invocation::Deploy).unwrap();
+    let files = files.lock().unwrap();
+    assert!(files.iter().any(|text| text.contains("standaloneEnabled=false")), "{files:?}");
+}

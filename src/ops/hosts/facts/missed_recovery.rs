@@ -52,13 +52,13 @@ pub(crate) fn list_before_unfinished(views: &[NodeView], gone: &BTreeSet<Sid>) -
     let lists = views.iter().filter_map(|view| Some((view, view.members()?)));
     let (new, old): (Vec<_>, Vec<_>) =
         lists.partition(|(_, list)| list.is_quorum(|sid| !gone.contains(&sid)));
-    let has_old_list = |sid: Sid| old.iter().any(|(view, _)| view.node.sid == sid);
+    let was_missed = |sid: Sid| old.iter().any(|(view, _)| view.node.sid == sid);
     let before = old.iter().map(|(_, list)| list).max_by_key(|list| list.version)?;
     let is_stalled = |(view, list): &(&NodeView, MemberList)| {
         let is_from_recovery = !list.is_from_reconfig()
             && !keeps_a_quorum(list, before)
             && !MemberHistory::of_node(view).recoveries.is_empty();
-        is_from_recovery && !list.is_quorum(|sid| !has_old_list(sid))
+        is_from_recovery && !list.is_quorum(|sid| !was_missed(sid))
     };
     (!new.is_empty() && new.iter().all(is_stalled)).then(|| before.clone())
 }
