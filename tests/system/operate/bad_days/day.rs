@@ -1,6 +1,6 @@
 //! One day: runs the moves of a story, follows the advice of commands that fail, and asserts the rules after each command.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead as _, BufReader};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -426,6 +426,11 @@ impl<'a> Day<'a> {
         assert!(is_healthy && !self.is_over, "{}", self.transcript);
     }
 
+    /// All commands so far, with their output.
+    pub(super) fn transcript(&self) -> &str {
+        &self.transcript
+    }
+
     /// Runs one command of the main checkout, and asserts the rules.
     #[track_caller]
     pub(super) fn expect(&mut self, line: &str, code: i32) -> String {
@@ -463,10 +468,7 @@ impl<'a> Day<'a> {
         let has_traces = self.nodes().iter().any(|(node, server)| self.is_configured(node, *server));
         let is_current =
             self.is_current(dir, file) || (checkout == Checkout::Stale && self.has_morning_members());
-        let survivors = HOSTS
-            .into_iter()
-            .filter(|host| !self.damaged.contains(host) && !self.world.away.contains_key(host));
-        let with_survivors = self.stored_on(survivors);
+        let stored = BTreeMap::from(HOSTS.map(|host| (host, self.stored_on([host]))));
 
         let begun = Instant::now();
         let last_words = last_step.map(|step| format!("[{step}/"));
@@ -487,11 +489,7 @@ impl<'a> Day<'a> {
         }
 
         if is_for_target && has_begun {
-            self.forgive(
-                line,
-                &ran,
-                Forgiving { is_wanted, was_serving, has_traces, is_current, with_survivors },
-            );
+            self.forgive(line, &ran, Forgiving { is_wanted, was_serving, has_traces, is_current, stored });
         }
         self.check_bystander()?;
         let is_unharmed =
@@ -542,8 +540,12 @@ impl<'a> Day<'a> {
             |host: &usize| ran.said.contains(&format!("{} was given up by a recovery", address(*host)));
         if HOSTS.iter().any(is_given_up) {
             // The writes of a second ensemble must still stay on its disks.
-            self.owed = &self.owed & &self.stored_on(HOSTS.into_iter().filter(|host| !is_given_up(host)));
+            let before = facts.stored_on(|host| !is_given_up(host));
+            let after = self.stored_on(HOSTS.into_iter().filter(|host| !is_given_up(host)));
+            self.owed = &self.owed & &(&before | &after);
         }
+        let with_survivors =
+            facts.stored_on(|host| !self.damaged.contains(host) && !self.world.away.contains_key(host));
         let is_lost = !facts.was_serving && !self.damaged.is_empty();
         match line[0].as_str() {
             "destroy" if has("--data") && (facts.is_current || is_lost) && (facts.is_wanted || is_lost) => {
@@ -552,14 +554,14 @@ impl<'a> Day<'a> {
             // The writes stay on the disks. Advice must not take back what a serving ensemble has acknowledged.
             "restore" if facts.is_wanted || !facts.was_serving => self.owed.retain(|number| *number == 0),
             _ if ran.said.contains("writes that reached only those voters are lost") => {
-                let rest = if has("--survivor") { Writes::from([0]) } else { facts.with_survivors };
+                let rest = if has("--survivor") { Writes::from([0]) } else { with_survivors };
                 self.owed = &self.owed & &rest;
                 self.kept = &self.kept & &rest;
             }
             "deploy"
                 if is_lost && has("--set-aside") && ran.said.contains("creates a new, empty ensemble") =>
             {
-                let has_database = self.owed.is_subset(&facts.with_survivors);
+                let has_database = self.owed.is_subset(&with_survivors);
                 self.is_over = !has_database;
             }
             // Nothing on the inventory's hosts shows that there was an ensemble.
@@ -675,8 +677,14 @@ struct Forgiving {
     has_traces: bool,
     /// The command's inventory was the main one's.
     is_current: bool,
-    /// The writes on the hosts that are there, and whose disks no event has touched.
-    with_survivors: Writes,
+    /// The writes on each host's disks.
+    stored: BTreeMap<usize, Writes>,
+}
+
+impl Forgiving {
+    fn stored_on(&self, counts: impl Fn(&usize) -> bool) -> Writes {
+        self.stored.iter().filter(|(host, _)| counts(host)).flat_map(|(_, writes)| writes).copied().collect()
+    }
 }
 
 /// Runs a command, and kills it when it prints `last_words`.

@@ -1,6 +1,7 @@
 //! Bad days that were reported or found. `Day::expect` and `Day::tell` assert the explorer's rules after each command.
 
 mod second_ensembles;
+mod survivors;
 
 use std::fs;
 
@@ -30,6 +31,14 @@ fn assert_says(said: &str, parts: &[&str]) {
 fn run_in(day: &Day<'_>, checkout: &str, line: &str) -> (i32, String) {
     let output = day.world.command(checkout, &line.split(' ').collect::<Vec<_>>()).output().unwrap();
     (output.status.code().unwrap(), String::from_utf8_lossy(&output.stderr).into_owned())
+}
+
+/// Like `Day::expect`, but without the day's rules, which assume one ensemble.
+#[track_caller]
+fn expect(day: &Day<'_>, line: &str, wanted: i32) -> String {
+    let (code, said) = run_in(day, "main", line);
+    assert_eq!(code, wanted, "{line}: {said}");
+    said
 }
 
 /// As if an earlier release had deployed the ensemble.
@@ -696,6 +705,8 @@ fn a_recovery_in_a_move_does_not_keep_the_old_servers() {
         let recovery = format!("{MOVE} --gone 1 --gone 2");
         let said = day.expect(&format!("{recovery} --keep-old"), 8);
         assert_says(&said, &["leave out --keep-old", "nothing was changed"]);
+        let said = day.expect(&format!("{recovery} --keep-old --survivor zk6 --allow-older"), 8);
+        assert_says(&said, &["--allow-older --gone 1 --gone 2 --survivor zk6`"]);
         day.expect(&recovery, 0);
         day.assert_whole();
     }]);
