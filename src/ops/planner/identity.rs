@@ -232,7 +232,7 @@ fn unlisted(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: 
         }
         // `remove` needs a node that is still in the inventory's file.
         Some((Err(gone), _)) if goal.ensemble.removed.iter().all(|node| node.sid != sid) => {
-            (gone.reason.clone(), format!("unless its host is permanently lost, {by_hand}").into())
+            (gone.reason.clone(), format!("make sure that its host stays off, or {by_hand}").into())
         }
         Some((Err(gone), name)) => (
             gone.reason.clone(),

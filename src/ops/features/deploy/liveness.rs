@@ -10,11 +10,29 @@ use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Finding;
 use crate::features::check::{Dial, HostReport, Reach, dial, read};
+use crate::hosts::facts::member_history::MemberHistory;
 use crate::hosts::facts::{Lack, NodeView, Service, acknowledges_writes};
 use crate::hosts::transport::{Output, by_host};
 use crate::inventory::Node;
 use crate::runner::job::Job;
 use zkctl_proto::ids::Sid;
+
+/// The `gone` servers, without those that serve in the recovered ensemble. A recovery restarts the nodes that have lost only their
+/// disks, and the same command must be able to resume it afterwards.
+pub(super) fn still_gone(job: &Job<'_>, views: &[NodeView], gone: &BTreeSet<Sid>) -> BTreeSet<Sid> {
+    let mut gone = gone.clone();
+    let newest = MemberHistory::of(&job.ensemble.name, views);
+    for (view, record) in MemberHistory::of_each(&job.ensemble.name, views) {
+        let is_recovered = !record.recoveries.is_empty() && !record.has_missed(&newest);
+        let has_rejoined = view.in_inventory && is_recovered && view.acknowledges_writes();
+        if has_rejoined && gone.remove(&view.node.sid) {
+            let Node { name, sid, .. } = &view.node;
+            job.context
+                .note(format!("--gone {sid} is ignored, because {name} serves in the recovered ensemble"));
+        }
+    }
+    gone
+}
 
 /// Fails if the server runs or can be started. If ssh does not reach its host, the other hosts probe its ports; if none of them
 /// can, that fails too.

@@ -118,7 +118,8 @@ pub(super) async fn converge(
     let job = &inputs.job;
     let path = deployment.path.clone();
     let outcome = runner::run(job, deployment.verb, options.dry_run, |views: &Vec<NodeView>| {
-        let mut goal = inputs.goal(options.allowed.clone(), views);
+        let gone = liveness::still_gone(job, views, &options.allowed.gone);
+        let mut goal = inputs.goal(AllowedChanges { gone: gone.clone(), ..options.allowed.clone() }, views);
         if let Some(failure) = goal.certificate_failure {
             return Err(failure);
         }
@@ -129,7 +130,7 @@ pub(super) async fn converge(
             let text = deployment.inventory.text.clone();
             goal.password_switch = Some(PasswordSwitch { to, inventory: path.clone(), text });
         }
-        Ok(Converge { job, options, deployment, ensemble: Arc::clone(&job.ensemble), goal, has_begun: false })
+        Ok(Converge { job, gone, deployment, ensemble: Arc::clone(&job.ensemble), goal, has_begun: false })
     });
     let outcome = outcome.await?;
     if !options.dry_run && outcome.refused.is_none() {
@@ -184,7 +185,8 @@ fn lacks_server(view: &NodeView) -> bool {
 /// A deployment under way.
 struct Converge<'a> {
     job: &'a Job<'a>,
-    options: &'a ConvergeOptions,
+    /// The servers of `--gone` that have not rejoined.
+    gone: BTreeSet<Sid>,
     deployment: Deployment,
     /// The job's ensemble, with the settings that steps have written into the inventory since.
     ensemble: Arc<Ensemble>,
@@ -268,7 +270,7 @@ impl Operation for Converge<'_> {
     }
 
     async fn look_closer(&mut self, views: &Vec<NodeView>) {
-        if !self.options.allowed.gone.is_empty() {
+        if !self.gone.is_empty() {
             let prepared = prepare(&self.goal.state, &self.goal.recovery.choices, views);
             self.goal.recovery.histories = histories::read(self.job, &prepared.views).await;
         }
@@ -284,7 +286,7 @@ impl Operation for Converge<'_> {
         let job = self.job;
         let Deployment { inventory, origin, new_node, old_server, .. } = &self.deployment;
         let prepared = prepare(&self.goal.state, &self.goal.recovery.choices, views).views;
-        for view in prepared.iter().filter(|view| self.options.allowed.gone.contains(&view.node.sid)) {
+        for view in prepared.iter().filter(|view| self.gone.contains(&view.node.sid)) {
             refuse_if_alive(job, &prepared, &view.node).await?;
         }
         let new = views.iter().find(|view| Some(&view.node.name) == new_node.as_ref());
@@ -298,7 +300,7 @@ impl Operation for Converge<'_> {
         }
         let preflight = Preflight { job, inventory, origin, goal: &self.goal, is_check: false };
         let mut verdict = preflight.verdict(views).await;
-        let gone = &self.options.allowed.gone;
+        let gone = &self.gone;
         verdict.refuse(exit::QUORUM, leader_without_quorum(&prepared, gone));
         let plan = (!gone.is_empty()).then(|| self.plan(views));
         if let Some(recovery) = plan.filter(|plan| plan.may_lose_writes) {

@@ -279,6 +279,17 @@ fn a_kept_server_is_recognised_under_another_ssh_name() {
 }
 
 #[test]
+fn a_serving_node_is_not_given_up() {
+    let world = World::running("serving", "zk1 zk2 zk3");
+    world.refuses(&Invocation::DeployWithout(&[1]), "zk1 cannot be treated as permanently lost");
+
+    let world = recovered("serving-recovered");
+    assert!(world.run(&Invocation::DeployWithout(&[1])).unwrap().plan.is_empty());
+    assert!(world.told().contains("--gone 1 is ignored"));
+    assert_eq!(world.shown(), "zk1/1");
+}
+
+#[test]
 fn advice_to_give_up_an_observer_names_the_lost_voters_too() {
     let world = World::running("all-flags", "zk1 zk2 zk3 zk4o");
     world.lose(2..=4);

@@ -426,6 +426,13 @@ impl<'a> Day<'a> {
         assert!(is_healthy && !self.is_over, "{}", self.transcript);
     }
 
+    /// Kills a command of the main checkout when it begins this step.
+    #[track_caller]
+    pub(super) fn interrupt(&mut self, line: &str, step: usize) {
+        let ran = self.run(Checkout::Main, &words(line), Some(step), true);
+        assert_eq!(ran.unwrap_or_else(|violation| panic!("{violation}")).code, None, "{}", self.transcript);
+    }
+
     /// All commands so far, with their output.
     pub(super) fn transcript(&self) -> &str {
         &self.transcript

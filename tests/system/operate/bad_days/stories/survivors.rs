@@ -1,8 +1,9 @@
-//! Recoveries with several survivors, of which some are observers, are outside the inventory, or miss a step.
+//! Recoveries that are resumed, and those whose survivors are observers or are outside the inventory.
 
 use super::{assert_says, expect, tell};
 use crate::operate::bad_days::day::Day;
-use crate::operate::bad_days::story::Event::Away;
+use crate::operate::bad_days::story::Disks::{self, Both, Data, Log};
+use crate::operate::bad_days::story::Event::{Away, Lose};
 use crate::operate::bad_days::world::{BLOCK_SSH, PORTS, address, inventory};
 
 /// While a learner still served, the survivors were not compared, and the stale voter went on.
@@ -118,6 +119,21 @@ fn a_recovery_that_has_failed_on_the_newest_survivor_is_resumed() {
         assert_says(&expect(day, "deploy --gone 2 --gone 3 --yes", 0), &["with the database of zk4"]);
         expect(day, &format!("get /late --server {}:2181", address(1)), 0);
     }]);
+}
+
+/// The repeated command refused `--gone` for the servers that its first run had restarted.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_recovery_from_lost_disks_is_resumed_by_the_same_command() {
+    fn resume(day: &mut Day<'_>, disks: Disks, step: usize) {
+        let recovery = "deploy --gone 2 --gone 3";
+        day.happen(Lose(&[2, 3], disks));
+        day.interrupt(recovery, step);
+        day.expect(recovery, 0);
+        day.assert_whole();
+        assert_says(&day.expect(recovery, 0), &["--gone 2 is ignored", "nothing to change"]);
+    }
+    tell(&[|day| resume(day, Both, 2), |day| resume(day, Data, 2), |day| resume(day, Log, 3)]);
 }
 
 /// The plan had no step, because no survivor was a voter.
