@@ -37,6 +37,10 @@ impl Drop for Route {
     }
 }
 
+pub(crate) fn has_route(host: &str, port: u16) -> bool {
+    ROUTES.lock().unwrap_or_else(PoisonError::into_inner).contains_key(&(host.to_owned(), port))
+}
+
 /// Connects to a server by its route, or else directly.
 pub(super) async fn dial(host: &str, port: u16) -> io::Result<Stream> {
     let route = ROUTES.lock().unwrap_or_else(PoisonError::into_inner).get(&(host.to_owned(), port)).cloned();

@@ -90,6 +90,16 @@ pub(super) fn crowded(servers: &[String]) -> Failure {
         .next("`ss -tnp` shows which local programs hold connections; stop one of those programs, or raise maxClientCnxns")
 }
 
+pub(super) fn closed_behind_ssh(servers: &[String]) -> Failure {
+    let what = format!(
+        "connections through ssh to {} are closed at once; the servers may be stopped",
+        servers.join(", ")
+    );
+    Failure::new(exit::PARTIAL, what).state("no request was sent to any server").next(
+        "`zkctl status` shows whether they are stopped or have reached maxClientCnxns, and `zkctl start` starts them",
+    )
+}
+
 /// These servers run, and too few others do.
 pub(super) fn no_quorum(servers: &[String]) -> Failure {
     let (servers, run) =

@@ -13,6 +13,7 @@ use super::execute::{Walk, execute};
 use super::failure::{Failure, exit};
 use super::reply::{Reply, as_json};
 use super::{messages, words};
+use crate::routes::has_route;
 use crate::{
     Authentication, Client, ClientError, Event, Events, Link, Options, Sasl, ServerList, WordError,
     four_letter_word,
@@ -447,7 +448,12 @@ pub async fn why_no_session(list: &ServerList, options: &Options) -> Option<Fail
             _ => {}
         }
     }
-    if !crowded.is_empty() {
+    if list.servers.iter().any(|(host, port)| has_route(host, *port)) {
+        // ssh accepts a connection before it has reached the port, and closes it if no server listens there.
+        if leaderless.is_empty() && !crowded.is_empty() {
+            return Some(messages::closed_behind_ssh(&crowded));
+        }
+    } else if !crowded.is_empty() {
         return Some(messages::crowded(&crowded));
     }
     (!leaderless.is_empty()).then(|| messages::no_quorum(&leaderless))

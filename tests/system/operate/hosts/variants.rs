@@ -581,6 +581,8 @@ const VARIANTS: &[Variant] = &[
         steps: &[
             DEPLOY,
             Run("zkctl shell ls /", 0, &["going through ssh", "[zookeeper]"]),
+            Run("zkctl stop --yes; zkctl shell ls /", 4, &["the servers may be stopped", "!`ss -tnp`"]),
+            Run("zkctl start", 0, &[]),
             Run(
                 "sed -i 's/^/no-port-forwarding /' zk1.authorized; zkctl shell ls /",
                 4,
