@@ -160,7 +160,9 @@ fn can_be_repaired(config: &ServerConfig) -> bool {
 fn with_repair(config: &ServerConfig, error: &storage::RecoveryError) -> String {
     let storage::RecoveryError::Corrupt { file, .. } = error else { return error.to_string() };
     let (data, txlog) = (&config.data_dir, &config.data_log_dir);
-    format!("{error} {txlog}/version-2/{file} --data-dir {data} && rm {data}/version-2/{UNTRUSTED}")
+    format!(
+        "{error}: zkctl txnlog repair {txlog}/version-2/{file} --data-dir {data} && rm {data}/version-2/{UNTRUSTED}"
+    )
 }
 
 /// Reads the database back. If other servers can replace what is corrupt, sets the corrupt files aside. Also returns

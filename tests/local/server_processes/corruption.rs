@@ -54,6 +54,8 @@ fn a_damaged_record_below_the_durable_mark() {
         assert_eq!(ended.code, Some(exit_code::DAMAGED.into()), "{}", ended.said);
         let refusal = ended.refusal();
         assert!(refusal.contains(&name) && refusal.contains("corrupt at offset"), "{refusal}");
+        let repair = format!("zkctl txnlog repair {} --data-dir ", server.database().join(&name).display());
+        assert!(refusal.contains(&repair), "{refusal}");
     }
 }
 
