@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
+use crate::base::advice::{advice, zkctl};
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Severity, Verdict};
 use crate::engine::release_numbers;
@@ -233,6 +234,11 @@ impl<'a> Handling<'a> {
                 what.into(),
                 "first specify Apache ZooKeeper's `unit`, `script` or `start` command under `service`",
             )]);
+        }
+        if self.takes_over() && !self.view.under_systemd() {
+            let what = "zkctl's server will not start after a reboot, because it does not run under systemd";
+            let fix = advice!("run `{}` after each reboot", zkctl!("start", name));
+            verdict.warn([Finding::warning(what, fix).on(name)]);
         }
         verdict.refuse(exit::PREFLIGHT, self.lacking_command().map(|finding| finding.on(name)));
         let units = found.dependants.join(", ");

@@ -132,9 +132,9 @@ fn of_process(server: &Server, is_supervised: bool) -> Vec<Finding> {
                      NAME }`".into()
                 }
                 (false, true) => advice!("`{}` writes a systemd unit for the server", zkctl!("deploy")),
-                (_, false) => "configure the host to run `zkServer.sh start` when it boots".into(),
+                (_, false) => "make sure that a boot script starts the server, for example with `zkServer.sh start`".into(),
             };
-            out.push(Finding::error("nothing starts the server after a reboot", fix));
+            out.push(Finding::error("no systemd unit or supervisor starts the server after a reboot", fix));
         }
         (Some(unit), Some(false)) if !process.user_unit => {
             let what = format!("the server does not start after a reboot: {unit} is not enabled");

@@ -115,7 +115,8 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
     let given = owner::settle(node)?;
     if given > 0 {
         let user = node.user.as_deref().unwrap_or_default();
-        changed.push(format!("gave {given} files and directories to {user}"));
+        let entries = if given == 1 { "file or directory" } else { "files and directories" };
+        changed.push(format!("gave {given} {entries} to {user}"));
     }
     Ok(changed)
 }

@@ -59,7 +59,7 @@ fn an_apache_ensemble_is_imported_from_one_host() {
     world.zkctl("import 192.168.10.126 192.168.10.127 192.168.10.128").expect(0);
 
     // With one of zkctl's servers among them it is imported, too.
-    world.zkctl("migrate --to zkctl zk2 --yes").expect(0);
+    world.zkctl("migrate --to zkctl zk2 --yes").expect(0).says("run `zkctl start zk2` after each reboot");
     let done = world.zkctl("import 192.168.10.126 -i inventories/mixed.yaml").expect(0);
     let text = world.read("inventories/mixed.yaml");
     assert!(text.contains("{ name: zk2, id: 2, host: 192.168.10.127, engine: zkctl }"), "{text}");
