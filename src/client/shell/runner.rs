@@ -442,7 +442,9 @@ pub async fn why_no_session(list: &ServerList, options: &Options) -> Option<Fail
                 leaderless.push(server)
             }
             Ok(Err(ReportError::Empty)) if is_plain => crowded.push(server),
-            Err(WordError::Other(error)) if is_plain && error.kind() == ErrorKind::ConnectionReset => {
+            Err(WordError::Other(error))
+                if is_plain && matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe) =>
+            {
                 crowded.push(server)
             }
             _ => {}
