@@ -509,7 +509,7 @@ fn unlisted_remark(view: &NodeView, live: Option<&MemberList>) -> Finding {
         ),
         (false, true) => Finding::warning(
             "it serves without a vote and is not in the inventory",
-            advice!("`{}` stops it permanently", zkctl!("deploy")),
+            advice!("once its clients have moved, `{}` stops it permanently", zkctl!("deploy")),
         ),
         (false, false) => Finding::warning(
             "it has left the ensemble",
