@@ -160,8 +160,10 @@ fn can_be_repaired(config: &ServerConfig) -> bool {
 fn with_repair(config: &ServerConfig, error: &storage::RecoveryError) -> String {
     let storage::RecoveryError::Corrupt { file, .. } = error else { return error.to_string() };
     let (data, txlog) = (&config.data_dir, &config.data_log_dir);
+    // A deployed host does not have zkctl in its PATH.
+    let zkctl = std::env::current_exe().map_or_else(|_| "zkctl".into(), |path| path.display().to_string());
     format!(
-        "{error}: zkctl txnlog repair {txlog}/version-2/{file} --data-dir {data} && rm {data}/version-2/{UNTRUSTED}"
+        "{error}: {zkctl} txnlog repair {txlog}/version-2/{file} --data-dir {data} && rm {data}/version-2/{UNTRUSTED}"
     )
 }
 

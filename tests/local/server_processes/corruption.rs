@@ -54,9 +54,21 @@ fn a_damaged_record_below_the_durable_mark() {
         assert_eq!(ended.code, Some(exit_code::DAMAGED.into()), "{}", ended.said);
         let refusal = ended.refusal();
         assert!(refusal.contains(&name) && refusal.contains("corrupt at offset"), "{refusal}");
-        let repair = format!("zkctl txnlog repair {} --data-dir ", server.database().join(&name).display());
-        assert!(refusal.contains(&repair), "{refusal}");
     }
+}
+
+#[test]
+fn the_printed_repair_command_runs_without_zkctl_in_the_path() {
+    let mut ensemble = written_with("printed-repair", "preAllocSize=0\n");
+    let server = &mut ensemble.servers[0];
+    flip(server, "log.");
+    let ended = server.start_and_fail();
+    let (_, command) = ended.refusal().split_once("before the corruption: ").unwrap();
+    assert!(command.starts_with('/'), "{command}");
+    let output = std::process::Command::new("sh").args(["-c", command]).output().unwrap();
+    assert!(output.status.success(), "{command}: {output:?}");
+    server.start();
+    server.wait_serving();
 }
 
 /// What is left is served only when the operator has accepted the loss.
