@@ -25,6 +25,8 @@ pub(super) const HOSTS: [usize; 5] = [1, 2, 3, 4, 5];
 pub(super) const PORTS: [u16; 2] = [2181, 2281];
 pub(super) const MAIN: &str = "inventories/prod.yaml";
 const BYSTANDER_PORT: u16 = 3181;
+/// The bystander numbers its writes from here on. It shares disks with the target, so equal numbers would hide a lost write.
+const BYSTANDER_NUMBERS: u32 = 500_000;
 
 const SETTINGS: &str = "service: { manager: process }\nconfig: { preAllocSize: 64, tickTime: 500, admin.enableServer: false, zkctl.disk.softMb: 8, zkctl.disk.hardMb: 4 }\n";
 const PATHS: &str =
@@ -101,7 +103,7 @@ pub(super) struct World {
     apache_archives: OnceLock<[PathBuf; 2]>,
     /// The bystander's processes and files when it was deployed.
     bystander: String,
-    /// How many writes the bystander's writer has tried, and those that were acknowledged.
+    /// The number of the bystander's last write, and the writes that were acknowledged.
     pub(super) bystanders_writes: u32,
     pub(super) bystander_owes: BTreeSet<u32>,
 }
@@ -124,7 +126,7 @@ impl World {
             bystander,
             morning: Vec::new(),
             apache_archives: OnceLock::new(),
-            bystanders_writes: 0,
+            bystanders_writes: BYSTANDER_NUMBERS,
             bystander_owes,
         };
         let disks = "for n in 1 2; do mkdir -p /data/volume$n /data/disk$n; mount -t tmpfs -o size=200m disk /data/volume$n; \
