@@ -162,9 +162,10 @@ fn with_repair(config: &ServerConfig, error: &storage::RecoveryError) -> String 
     let (data, txlog) = (&config.data_dir, &config.data_log_dir);
     // A deployed host does not have zkctl in its PATH.
     let zkctl = std::env::current_exe().map_or_else(|_| "zkctl".into(), |path| path.display().to_string());
-    format!(
-        "{error}: {zkctl} txnlog repair {txlog}/version-2/{file} --data-dir {data} && rm {data}/version-2/{UNTRUSTED}"
-    )
+    let log = format!("{txlog}/version-2/{file}");
+    let repair = shell_words::join([&zkctl, "txnlog", "repair", &log, "--data-dir", data]);
+    let accept_loss = shell_words::join(["rm", &format!("{data}/version-2/{UNTRUSTED}")]);
+    format!("{error}. In a shell of root or of the server's user, run: {repair} && {accept_loss}")
 }
 
 /// Reads the database back. If other servers can replace what is corrupt, sets the corrupt files aside. Also returns

@@ -59,12 +59,12 @@ fn a_damaged_record_below_the_durable_mark() {
 
 #[test]
 fn the_printed_repair_command_runs_without_zkctl_in_the_path() {
-    let mut ensemble = written_with("printed-repair", "preAllocSize=0\n");
+    let mut ensemble = written_with("printed repair's", "preAllocSize=0\n");
     let server = &mut ensemble.servers[0];
     flip(server, "log.");
     let ended = server.start_and_fail();
-    let (_, command) = ended.refusal().split_once("before the corruption: ").unwrap();
-    assert!(command.starts_with('/'), "{command}");
+    let (_, command) = ended.refusal().split_once("user, run: ").unwrap();
+    assert!(command.trim_start_matches('\'').starts_with('/'), "{command}");
     let output = std::process::Command::new("sh").args(["-c", command]).output().unwrap();
     assert!(output.status.success(), "{command}: {output:?}");
     server.start();
