@@ -226,7 +226,7 @@ fn unlisted(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: 
         Some((Err(why), name)) if goal.moves_away_from(sid) => {
             let what = format!("it must leave the ensemble, but {why}");
             let fix = format!(
-                "bring the host back; if it is permanently lost, run the command again with --gone {sid}"
+                "bring the host back; if it is permanently lost, add --gone {sid} to the command and run it again"
             );
             return refuse(Finding::error(what, fix).on(name));
         }

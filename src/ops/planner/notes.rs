@@ -23,7 +23,7 @@ pub(super) fn add_postponed(goal: &Goal, views: &[NodeView], end: &Change, plan:
             Err(why) if view.in_inventory => plan.later.push(format!("{name}: {why}")),
             // `remove` would not help, because the old inventory names the node again in the next run.
             Err(why) if !is_gone && goal.moves_away_from(view.node.sid) => plan.later.push(format!(
-                "{name}: it must be stopped permanently, but {why}; if its host is permanently lost, run the command again with --gone {}",
+                "{name}: it must be stopped permanently, but {why}; if its host is permanently lost, add --gone {} to the command and run it again",
                 view.node.sid
             )),
             Err(why) if !is_gone => plan.later.push(format!(

@@ -53,7 +53,7 @@ fn with_tls_the_old_servers_of_a_move_keep_their_clients() {
     writer.end();
 
     world.cut("zk2", true);
-    world.zkctl(MOVE).expect(1).says("run the command again with --gone 2");
+    world.zkctl(MOVE).expect(1).says("add --gone 2 to the command and run it again");
     world.zkctl(&format!("{MOVE} --gone 2")).expect(0);
     world.zkctl("status").expect(0).says("healthy: 1 of 1 voters serve");
     let members = world.zkctl("get /zookeeper/config").expect(0).both();
