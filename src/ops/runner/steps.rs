@@ -114,6 +114,7 @@ impl<'a> Run<'a> {
         if let Some(goal) = &executor.goal {
             if agreed.may_lose_writes {
                 history.recoveries.push(facts::new_id());
+                history.recovered_without = goal.allowed.gone.iter().map(|sid| sid.0).collect();
             }
             history.give_up_joining(&goal.allowed.gone, &executor.ensemble);
             history.note_losses(&executor.ensemble, views, agreed.may_lose_writes, |sid, contact| {

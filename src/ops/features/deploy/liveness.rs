@@ -17,15 +17,16 @@ use crate::inventory::Node;
 use crate::runner::job::Job;
 use zkctl_proto::ids::Sid;
 
-/// The `gone` servers, without those that serve in the recovered ensemble. A recovery restarts the nodes that have lost only their
-/// disks, and the same command must be able to resume it afterwards.
+/// The `gone` servers, without those that the last recovery has given up and that serve again. A recovery restarts the nodes that
+/// have lost only their disks, and the same command must be able to resume it afterwards.
 pub(super) fn still_gone(job: &Job<'_>, views: &[NodeView], gone: &BTreeSet<Sid>) -> BTreeSet<Sid> {
     let mut gone = gone.clone();
-    let newest = MemberHistory::of(&job.ensemble.name, views);
-    for (view, record) in MemberHistory::of_each(&job.ensemble.name, views) {
-        let is_recovered = !record.recoveries.is_empty() && !record.has_missed(&newest);
-        let has_rejoined = view.in_inventory && is_recovered && view.acknowledges_writes();
-        if has_rejoined && gone.remove(&view.node.sid) {
+    let records = MemberHistory::oldest_first(&job.ensemble.name, views);
+    let Some((_, newest)) = records.last() else { return gone };
+    for (view, record) in &records {
+        let was_given_up = newest.recovered_without.contains(&view.node.sid.0);
+        let serves_again = view.in_inventory && !record.has_missed(newest) && view.acknowledges_writes();
+        if was_given_up && serves_again && gone.remove(&view.node.sid) {
             let Node { name, sid, .. } = &view.node;
             job.context
                 .note(format!("--gone {sid} is ignored, because {name} serves in the recovered ensemble"));

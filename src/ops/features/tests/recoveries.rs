@@ -4,7 +4,8 @@ use std::sync::atomic::Ordering;
 
 use super::lost::Begun;
 use super::*;
-use crate::hosts::facts::{ClusterFile, missed_recovery};
+use crate::hosts::agent::protocol::NodeFacts;
+use crate::hosts::facts::{ClusterFile, given_up, missed_recovery};
 use crate::runner::job::Job;
 
 const START: Invocation = Invocation::Control(Verb::Start, &[]);
@@ -280,13 +281,52 @@ fn a_kept_server_is_recognised_under_another_ssh_name() {
 
 #[test]
 fn a_serving_node_is_not_given_up() {
-    let world = World::running("serving", "zk1 zk2 zk3");
-    world.refuses(&Invocation::DeployWithout(&[1]), "zk1 cannot be treated as permanently lost");
+    for world in [World::running("serving", "zk1 zk2 zk3"), recovered("serving-recovered")] {
+        world.refuses(&Invocation::DeployWithout(&[1]), "zk1 cannot be treated as permanently lost");
+    }
+}
 
-    let world = recovered("serving-recovered");
-    assert!(world.run(&Invocation::DeployWithout(&[1])).unwrap().plan.is_empty());
-    assert!(world.told().contains("--gone 1 is ignored"));
-    assert_eq!(world.shown(), "zk1/1");
+#[test]
+fn a_repeated_recovery_ignores_only_its_own_ids() {
+    let world = World::running("rejoined", "zk1 zk2 zk3");
+    for name in ["zk2", "zk3"] {
+        world.hosts.change(name, |facts| *facts = NodeFacts::default());
+    }
+    let recovery = Invocation::DeployWithout(&[2, 3]);
+    world.run(&recovery).unwrap();
+    assert!(world.run(&recovery).unwrap().plan.is_empty());
+    assert!(world.told().contains("--gone 2 is ignored"));
+    world.refuses(&Invocation::DeployWithout(&[1, 3]), "zk1 cannot be treated as permanently lost");
+    assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
+}
+
+/// The records name the lost hosts differently from the inventory: for ssh alone, or also for the other servers.
+#[test]
+fn lost_nodes_are_not_started_under_other_names() {
+    for prefix in ["\"host\": \"", ""] {
+        let world = recovered("lost-alias");
+        let rename = |text: &str| {
+            [2, 3].iter().fold(text.to_owned(), |text, id| {
+                text.replace(&format!("{prefix}10.0.0.{id}"), &format!("{prefix}alias{id}"))
+            })
+        };
+        let file = record(&world).unwrap();
+        let text = rename(&std::fs::read_to_string(&file).unwrap());
+        assert!(text.contains("alias2"), "{text}");
+        std::fs::write(&file, &text).unwrap();
+        world.hosts.change("zk1", |facts| facts.cluster_file = Some(text));
+        world.write(&inventory("zk1 zk2 zk3", ""));
+        // The refusal beside a reachable survivor needs facts about directories, which simulated hosts lack.
+        let context = world.context();
+        let (job, _) = Job::open(&context, &[]).unwrap();
+        assert_eq!(given_up("prod", &world.block_on(job.facts())), [Sid(2), Sid(3)].into());
+
+        world.hosts.cut("10.0.0.1");
+        for command in [Invocation::Control(Verb::Start, &["zk2", "zk3"]), START, Invocation::Deploy] {
+            world.refuses(&command, "the ensemble was recovered without zk2, zk3");
+            assert_eq!(world.shown(), "zk1/1");
+        }
+    }
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! The member lists that were deployed to a cluster, the servers that it has given up, and those that have begun to join it.
-//! Each node keeps them in its cluster file, under `deployed`, `lost`, `joining` and `recoveries`.
+//! Each node keeps them in its cluster file, under `deployed`, `lost`, `joining`, `recoveries` and `recovered_without`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -85,6 +85,9 @@ pub(crate) struct MemberHistory {
     /// apart two recoveries from different survivors.
     #[serde(default)]
     pub(crate) recoveries: Vec<String>,
+    /// The ids that `--gone` named in the last recovery. Unlike `lost`, this keeps the nodes that have joined again.
+    #[serde(default)]
+    pub(crate) recovered_without: Vec<i64>,
 }
 
 impl MemberHistory {
@@ -258,10 +261,19 @@ impl MemberHistory {
             joining: &'a BTreeMap<i64, RecordedServer>,
             #[serde(skip_serializing_if = "<[_]>::is_empty")]
             recoveries: &'a [String],
+            #[serde(skip_serializing_if = "<[_]>::is_empty")]
+            recovered_without: &'a [i64],
         }
-        let MemberHistory { deployed, lost, joining, recoveries } = self;
+        let MemberHistory { deployed, lost, joining, recoveries, recovered_without } = self;
         // Serializing strings, numbers and lists cannot fail.
-        let text = serde_json::to_string_pretty(&Both { file, deployed, lost, joining, recoveries });
+        let text = serde_json::to_string_pretty(&Both {
+            file,
+            deployed,
+            lost,
+            joining,
+            recoveries,
+            recovered_without,
+        });
         text.map(|text| text + "\n").unwrap_or_default()
     }
 }

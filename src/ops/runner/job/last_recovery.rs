@@ -113,6 +113,13 @@ impl LastRecovery {
         !is_known && !self.survivors.iter().all(has_answered)
     }
 
+    /// Whether this node may be a lost server. Its id is enough, because the inventory may have another name for its host.
+    fn may_have_lost(&self, view: &NodeView) -> bool {
+        let has_lost_id = self.history.lost.iter().any(|server| Sid(server.id) == view.node.sid);
+        let is_survivor = self.survivors.iter().any(|node| shows(view, node));
+        self.history.is_lost(&view.node) || (has_lost_id && !is_survivor)
+    }
+
     /// Whether `--gone` names every survivor. Its id must mean the same host in the facts, because that host is the one that is probed.
     fn is_given_up(&self, gone: &BTreeSet<Sid>, views: &[NodeView]) -> bool {
         let is_gone = |node: &Node| gone.contains(&node.sid) && views.iter().any(|view| shows(view, node));
@@ -154,9 +161,8 @@ fn finding_of(
     }
     let is_started =
         |node: &Node| plan.steps.iter().any(|step| step.starts() && step.nodes.contains(&node.name));
-    let nodes = views.iter().map(|view| &view.node);
-    let given_up = nodes.filter(|node| is_started(node) && recovery.history.is_lost(node));
-    let given_up = given_up.map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
+    let given_up = views.iter().filter(|view| is_started(&view.node) && recovery.may_have_lost(view));
+    let given_up = given_up.map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(", ");
     if given_up.is_empty() {
         return None;
     }
