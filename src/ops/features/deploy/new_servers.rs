@@ -102,8 +102,16 @@ fn unseen_nodes(job: &Job<'_>, views: &[NodeView], of_move: Vec<Node>) -> Vec<No
             nodes.extend(server.node(&job.ensemble));
         }
     }
-    nodes.retain(|node| !views.iter().any(|view| view.node.sid == node.sid && view.node.host == node.host));
+    nodes.retain(|node| !views.iter().any(|view| shows(view, node)));
     nodes
+}
+
+/// Whether these are the facts of the `new` server. If the inventory has another ssh name for its host, the server's own cluster file
+/// tells it apart from a predecessor with the same id and address.
+fn shows(view: &NodeView, new: &Node) -> bool {
+    let own_contact = view.cluster_file().and_then(|mut file| file.nodes.remove(&new.sid.0));
+    let is_renamed = view.node.address == new.address && own_contact.is_some_and(|own| own.host == new.host);
+    view.node.sid == new.sid && (view.node.host == new.host || is_renamed)
 }
 
 /// The facts of those `nodes` that are, or may be, deployed in the cluster of `views`.

@@ -4,6 +4,7 @@ use super::{assert_says, expect, tell};
 use crate::operate::bad_days::day::Day;
 use crate::operate::bad_days::story::Disks::{self, Both, Data, Log};
 use crate::operate::bad_days::story::Event::{Away, Lose};
+use crate::operate::bad_days::story::Verb;
 use crate::operate::bad_days::world::{BLOCK_SSH, PORTS, address, inventory};
 
 /// While a learner still served, the survivors were not compared, and the stale voter went on.
@@ -134,6 +135,28 @@ fn a_recovery_from_lost_disks_is_resumed_by_the_same_command() {
         assert_says(&day.expect(recovery, 0), &["--gone 2 is ignored", "nothing to change"]);
     }
     tell(&[|day| resume(day, Both, 2), |day| resume(day, Data, 2), |day| resume(day, Log, 3)]);
+}
+
+/// The recovery took the two names for two servers, and asked for the inventory that it already had.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn a_recovery_continues_with_a_new_server_under_another_ssh_name() {
+    tell(&[|day| {
+        day.expect("lead zk1", 0);
+        day.begin_change(Verb::Add(5), &[5], PORTS[0]);
+        day.expect("stop zk3", 0);
+        day.happen(Lose(&[1, 2], Both));
+        let rename = format!(r#"s/"host": "{}"/"host": "former-name"/"#, address(5));
+        for (host, node) in [(3, "zk3"), (5, "zk4")] {
+            let file = format!("/data/server/{node}/conf/zkctl-cluster.json");
+            assert_says(
+                &day.world.on(host, &format!("sed -i '{rename}' {file}; cat {file}")),
+                &["former-name"],
+            );
+        }
+        day.expect("deploy --gone 1 --gone 2", 0);
+        day.assert_whole();
+    }]);
 }
 
 /// The plan had no step, because no survivor was a voter.
