@@ -15,7 +15,7 @@ use crate::hosts::transport::{Command, FactsTimeout, Fleet, Output, by_host};
 use crate::inventory::{Ensemble, Node};
 use crate::planner::causes::degrade;
 use crate::planner::status::Status;
-use crate::runner::job::Context;
+use crate::runner::job::{Context, last_recovery};
 
 /// How many of the members' hosts try the lost servers' ports.
 const WITNESSES_MAX: usize = 3;
@@ -32,6 +32,9 @@ pub(crate) async fn second_ensemble(
     ensemble: &Ensemble,
     views: &[NodeView],
 ) -> Option<Finding> {
+    if let Some(finding) = last_recovery::second_ensemble(&context.directory, ensemble, views) {
+        return Some(finding);
+    }
     let history = MemberHistory::of(&ensemble.name, views);
     // Without a leader in sight, a new server may be this ensemble's own leader.
     let has_leader =

@@ -85,15 +85,39 @@ fn a_stopped_majority_is_not_started_beside_a_server_that_serves_without_it() {
     assert!(status.summary.contains(cause) && !status.summary.contains("zkctl start"), "{}", status.summary);
 }
 
-#[test]
-fn check_reports_a_second_ensemble_once() {
-    let world = recovered("reported-once");
+/// The survivor zk1 is unreachable, and a project without the record has started zk2 and zk3. The inventory is the old one.
+fn with_second_ensemble(name: &str) -> World {
+    let world = recovered(name);
     world.run(&Invocation::Control(Verb::Stop, &[])).unwrap();
-    std::fs::remove_file(record(&world).unwrap()).unwrap();
+    let (file, hidden) = (record(&world).unwrap(), world.place.join("hidden"));
+    std::fs::rename(&file, &hidden).unwrap();
     world.hosts.cut("10.0.0.1");
     world.write(&inventory("zk1 zk2 zk3", ""));
     world.run(&Invocation::Control(Verb::Start, &["zk2", "zk3"])).unwrap();
+    std::fs::rename(hidden, file).unwrap();
+    world
+}
 
+#[test]
+fn a_second_ensemble_is_reported_and_not_extended_while_the_survivor_is_unreachable() {
+    let world = with_second_ensemble("abandoned");
+    let cause = "recovered without zk2, zk3, which came back and formed a second ensemble";
+    let summary = || world.block_on(show(&world.context(), &[])).unwrap().summary;
+    assert!(summary().contains("DANGER") && summary().contains(cause), "{}", summary());
+    let findings = world.block_on(check(&world.context(), &[])).unwrap().findings;
+    assert_eq!(findings.iter().filter(|finding| finding.what.contains(cause)).count(), 1, "{findings:?}");
+    let started = world.run(&Invocation::Control(Verb::Start, &["zk2", "zk3"])).unwrap();
+    assert!(started.status.unwrap().summary.contains(cause));
+    world.refuses(&add("zk4", 4, Role::Observer), cause);
+    assert_eq!(world.shown(), "zk2/3 zk3/3");
+
+    std::fs::remove_file(record(&world).unwrap()).unwrap();
+    assert!(!summary().contains("DANGER"), "{}", summary());
+}
+
+#[test]
+fn check_reports_a_second_ensemble_once() {
+    let world = with_second_ensemble("reported-once");
     world.hosts.heal();
     world.hosts.open_client_ports();
     world.write(&inventory("zk1", ""));

@@ -9,7 +9,7 @@ use super::Job;
 use crate::base::durable;
 use crate::base::finding::Finding;
 use crate::hosts::facts::member_history::MemberHistory;
-use crate::hosts::facts::{ClusterFile, NodeView, cluster_id};
+use crate::hosts::facts::{ClusterFile, NodeView, Service, cluster_id};
 use crate::inventory::{Ensemble, Node, create_state_dir, state_dir};
 use crate::planner::Plan;
 use crate::planner::separate_quorums::idle_quorum;
@@ -67,6 +67,29 @@ impl Record {
         Ok(Some(LastRecovery { survivors: nodes.filter(|node| !history.is_lost(node)).collect(), history }))
     }
 
+    fn second_ensemble(&self, unconfirmed: &LastRecovery, views: &[NodeView]) -> Option<Finding> {
+        let serving = unconfirmed.lost_names(views, |view| matches!(view.service(), Service::As(_)))?;
+        // A leader that ssh cannot reach may be that of the recovered ensemble.
+        let has_leader = views.iter().any(|view| view.facts.is_ok() && view.says_it_leads());
+        has_leader.then(|| self.against(unconfirmed, &serving, "came back and formed"))
+    }
+
+    /// The finding against a second ensemble of the `lost` nodes. `verb` says whether it exists yet.
+    fn against(&self, recovery: &LastRecovery, lost: &str, verb: &str) -> Finding {
+        let survivors = recovery.survivors.iter().map(|node| format!("{} on {}", node.name, node.host));
+        let what = format!(
+            "the ensemble was recovered without {lost}, which {verb} a second ensemble. The recovered ensemble ({}) \
+             is unreachable, or is not the one that the inventory describes",
+            survivors.collect::<Vec<_>>().join(", ")
+        );
+        let fix = format!(
+            "use the current inventory, and check that ssh reaches its hosts. If the recovered ensemble no longer exists, or if you \
+             have stopped it to give up its writes, remove {}",
+            self.path.display()
+        );
+        Finding::error(what, fix)
+    }
+
     fn unreadable(&self, why: &str) -> Finding {
         let what = format!(
             "{} cannot be read ({why}), so zkctl cannot tell which nodes the last recovery has given up",
@@ -120,6 +143,13 @@ impl LastRecovery {
         self.history.is_lost(&view.node) || (has_lost_id && !is_survivor)
     }
 
+    /// The names of the lost nodes for which `matters` holds, if there are any.
+    fn lost_names(&self, views: &[NodeView], matters: impl Fn(&NodeView) -> bool) -> Option<String> {
+        let lost = views.iter().filter(|view| matters(view) && self.may_have_lost(view));
+        let names: Vec<&str> = lost.map(|view| view.node.name.as_str()).collect();
+        (!names.is_empty()).then(|| names.join(", "))
+    }
+
     /// Whether `--gone` names every survivor. Its id must mean the same host in the facts, because that host is the one that is probed.
     fn is_given_up(&self, gone: &BTreeSet<Sid>, views: &[NodeView]) -> bool {
         let is_gone = |node: &Node| gone.contains(&node.sid) && views.iter().any(|view| shows(view, node));
@@ -131,8 +161,8 @@ fn shows(view: &NodeView, node: &Node) -> bool {
     view.node.sid == node.sid && view.node.host == node.host
 }
 
-/// The finding if the plan starts a node that the last recovery has given up, and no survivor could be asked. `gone` are the
-/// servers that a new recovery declares lost.
+/// The finding if no survivor of the last recovery could be asked, and the plan starts a node that was given up, or a server in an
+/// ensemble of such nodes. `gone` are the servers that a new recovery declares lost.
 pub(crate) fn finding(
     job: &Job<'_>,
     plan: &Plan,
@@ -161,23 +191,20 @@ fn finding_of(
     }
     let is_started =
         |node: &Node| plan.steps.iter().any(|step| step.starts() && step.nodes.contains(&node.name));
-    let given_up = views.iter().filter(|view| is_started(&view.node) && recovery.may_have_lost(view));
-    let given_up = given_up.map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(", ");
-    if given_up.is_empty() {
-        return None;
-    }
-    let survivors = recovery.survivors.iter().map(|node| format!("{} on {}", node.name, node.host));
-    let what = format!(
-        "the ensemble was recovered without {given_up}, which could form a second ensemble. The recovered ensemble ({}) \
-         is unreachable, or is not the one that the inventory describes",
-        survivors.collect::<Vec<_>>().join(", ")
-    );
-    let fix = format!(
-        "use the current inventory, and check that ssh reaches its hosts. If the recovered ensemble no longer exists, or if you \
-         have stopped it to give up its writes, remove {}",
-        record.path.display()
-    );
-    Some(Finding::error(what, fix))
+    let Some(started) = recovery.lost_names(views, |view| is_started(&view.node)) else {
+        return record.second_ensemble(&recovery, views);
+    };
+    Some(record.against(&recovery, &started, "could form"))
+}
+
+/// The finding if nodes that the last recovery has given up serve under a leader that knows nothing of that recovery, and no survivor
+/// could be asked.
+pub(crate) fn second_ensemble(directory: &Path, ensemble: &Ensemble, views: &[NodeView]) -> Option<Finding> {
+    let id = cluster_id(&ensemble.name, views)?;
+    Record::all(directory, ensemble, &id).iter().find_map(|record| {
+        let recovery = record.read(ensemble).ok().flatten();
+        record.second_ensemble(&recovery.filter(|it| it.is_unconfirmed(&ensemble.name, views))?, views)
+    })
 }
 
 /// Updates the records from the facts with which a command has ended. A command that may have seen only lost nodes changes none.
