@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::archive::unpack;
 use super::fetch;
-use super::source::{Listed, choose, last_txn, needed, serves};
+use super::source::{Listed, choose, last_txn, needed, serves, without_lost_nodes};
 use super::store::Stage;
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::failure::{Failure, exit};
@@ -462,6 +462,7 @@ async fn of_any_node<T>(
     let (job, _) = Job::open(context, &[])?;
     let views = survey(&job).await;
     job.refuse_other_cluster(&views).await?;
+    let views = without_lost_nodes(&job, &views);
     let found = async {
         let mut reasons = String::new();
         for NodeView { node, .. } in candidates(&views) {
@@ -529,6 +530,7 @@ pub async fn logs_of_ensemble(context: &Context, since: Option<i64>) -> Result<H
     let (job, _) = Job::open(context, &[])?;
     let views = survey(&job).await;
     job.refuse_other_cluster(&views).await?;
+    let views = without_lost_nodes(&job, &views);
     let copied = async {
         let (mut histories, mut reasons) = (Vec::new(), String::new());
         for view @ NodeView { node, .. } in candidates(&views) {

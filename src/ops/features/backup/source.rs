@@ -1,7 +1,8 @@
 //! Chooses the node and the files that a backup copies. Pure.
 
 use crate::hosts::agent::Mode;
-use crate::hosts::facts::{NodeView, Service};
+use crate::hosts::facts::{NodeView, Service, given_up};
+use crate::runner::job::Job;
 use zkctl_proto::format::files::{SnapshotName, parse};
 use zkctl_proto::zxid::Zxid;
 
@@ -19,6 +20,20 @@ pub fn choose(views: &[NodeView]) -> Option<&NodeView> {
     let here = views.iter().filter(|view| view.in_inventory && rank(view).is_some());
     // `max_by_key` takes the last of equals; prefer the first.
     here.rev().max_by_key(rank)
+}
+
+/// Leaves out the nodes that a recovery has given up, with a warning. They lack the later writes, whatever their zxids are.
+pub(super) fn without_lost_nodes(job: &Job<'_>, views: &[NodeView]) -> Vec<NodeView> {
+    let given_up = given_up(&job.ensemble.name, views);
+    let (lost, kept): (Vec<_>, Vec<_>) =
+        views.iter().cloned().partition(|view| given_up.contains(&view.node.sid));
+    for view in lost.iter().filter(|view| view.in_inventory) {
+        job.context.warning(format!(
+            "the data of {} is not used, because the ensemble was recovered without that node; check that the inventory is current",
+            view.node.name
+        ));
+    }
+    kept
 }
 
 /// Whether a node's server serves, so that its files have every acknowledged write.

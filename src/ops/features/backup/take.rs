@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::fetch::{self, Fetched, fetch};
 use super::manifest::{Manifest, VERSION};
-use super::source::{choose, last_txn, older, serves};
+use super::source::{choose, last_txn, older, serves, without_lost_nodes};
 use crate::base::advice::{advice, zkctl};
 use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
@@ -49,13 +49,17 @@ pub async fn backup_with(
     // After a write through each server, each has every txn acknowledged earlier.
     job.refuse_other_cluster(&job.settled_facts().await).await?;
     let views = job.facts().await;
-    let source = source(&job.ensemble.name, node, &views);
+    let current = without_lost_nodes(&job, &views);
+    let source = match node {
+        Some(name) => named_source(&job.ensemble.name, name, &views),
+        None => best_source(&current),
+    };
     let hangs = views.iter().filter_map(NodeView::hang).map(|finding| finding.to_string());
     for missing in hangs.chain(views.iter().filter_map(NodeView::why_unknown)).filter(|_| source.is_ok()) {
         context.warning(missing);
     }
     let copied = match &source {
-        Ok(view) => copy(&job, view, last_txn(&views), (stage, read)).await,
+        Ok(view) => copy(&job, view, last_txn(&current), (stage, read)).await,
         Err(failure) => Err(failure.clone()),
     };
     let history = match (&source, &copied) {
@@ -71,28 +75,28 @@ pub async fn backup_with(
     Ok(Manifest { version: VERSION, cluster, node, taken, epoch, contents, files: Default::default() })
 }
 
-fn source<'a>(cluster: &str, node: Option<&str>, views: &'a [NodeView]) -> Result<&'a NodeView, Failure> {
-    let Some(name) = node else {
-        return choose(views).ok_or_else(|| {
-            let unasked: Vec<String> = views.iter().filter_map(NodeView::why_unknown).collect();
-            if unasked.len() * 2 > views.len() {
-                let what =
-                    format!("too few servers could be asked for the newest data\n{}", unasked.join("\n"));
-                return Failure::new(exit::PARTIAL, what)
-                    .advise(advice!("`{}` shows the cause", zkctl!("check")));
-            }
-            let next = advice!(
-                "`{}` shows each server's state; `{}` reads the files of a server that is down",
-                zkctl!("status"),
-                zkctl!("backup", "NODE", "--to", "DIR")
-            );
-            Failure::new(
-                exit::NO_QUORUM,
-                "no server is serving clients, so zkctl cannot tell which one has the newest data",
-            )
-            .advise(next)
-        });
-    };
+fn best_source(views: &[NodeView]) -> Result<&NodeView, Failure> {
+    choose(views).ok_or_else(|| {
+        let unasked: Vec<String> = views.iter().filter_map(NodeView::why_unknown).collect();
+        if unasked.len() * 2 > views.len() {
+            let what = format!("too few servers could be asked for the newest data\n{}", unasked.join("\n"));
+            return Failure::new(exit::PARTIAL, what)
+                .advise(advice!("`{}` shows the cause", zkctl!("check")));
+        }
+        let next = advice!(
+            "`{}` shows each server's state; `{}` reads the files of a server that is down",
+            zkctl!("status"),
+            zkctl!("backup", "NODE", "--to", "DIR")
+        );
+        Failure::new(
+            exit::NO_QUORUM,
+            "no server is serving clients, so zkctl cannot tell which one has the newest data",
+        )
+        .advise(next)
+    })
+}
+
+fn named_source<'a>(cluster: &str, name: &str, views: &'a [NodeView]) -> Result<&'a NodeView, Failure> {
     let view = views.iter().find(|view| view.node.name == name);
     let view = view.ok_or_else(|| Failure::new(exit::FAILED, format!("nothing is known of {name}")))?;
     match &view.facts {

@@ -63,13 +63,15 @@ async fn addresses(servers: &[(String, u16)]) -> Vec<SocketAddr> {
     found.into_iter().flatten().flatten().flatten().collect()
 }
 
-/// Fails if the hosts show that the inventory's nodes are those of another cluster. A host that ssh does not reach shows nothing.
+/// Fails if the hosts show that the inventory's nodes are those of another cluster, or include servers that a recovery has given
+/// up. A host that ssh does not reach shows nothing.
 pub async fn refuse_other_cluster(context: &Context) -> Result<(), Failure> {
     let Some(ensemble) = ensemble(context, None).await else { return Ok(()) };
     let unattended = Context { transport: Arc::new(OptionalSsh), ..context.clone() };
     let job = Job::new(&unattended, ensemble);
     let views = facts::gather(&job.fleet, &job.ensemble, false, FactsTimeout::InAll(ACCEPT)).await;
     job.refuse_other_cluster(&views).await?;
+    job.refuse_lost_servers(&views).await?;
     job.end(Ok(())).await
 }
 

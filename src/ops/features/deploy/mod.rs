@@ -31,7 +31,7 @@ use crate::planner::step::PasswordSwitch;
 use crate::planner::{Action, DatabaseChoices, Plan, Step};
 use crate::runner::event::Question;
 use crate::runner::executor::{AGAIN, Executor, keeps_locks};
-use crate::runner::job::{Context, Job, Outcome, older_inventory, read, unfinished_move};
+use crate::runner::job::{Context, Job, Outcome, last_recovery, older_inventory, read, unfinished_move};
 use crate::runner::returned::second_ensemble;
 use crate::runner::{self, Operation, reachable_nodes, second_start};
 use zkctl_proto::config::{MemberList, Role};
@@ -318,7 +318,10 @@ impl Operation for Converge<'_> {
         let lost = MemberHistory::of(&job.ensemble.name, views).lost;
         // A repeated recovery must not succeed while the servers that it calls lost are running.
         let is_repeated = lost.iter().any(|server| gone.contains(&Sid(server.id)));
-        if is_repeated && second.as_ref().is_some_and(|finding| finding.severity == Severity::Error) {
+        if let Some(finding) = last_recovery::second_ensemble(&job.context.directory, &job.ensemble, views) {
+            // Even an empty plan would make the second ensemble's inventory the default.
+            verdict.refuse(exit::PREFLIGHT, [finding]);
+        } else if is_repeated && second.as_ref().is_some_and(|finding| finding.severity == Severity::Error) {
             verdict.refuse(exit::QUORUM, second);
         } else {
             verdict.warn(second);

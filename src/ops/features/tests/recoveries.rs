@@ -109,6 +109,7 @@ fn a_second_ensemble_is_reported_and_not_extended_while_the_survivor_is_unreacha
     let started = world.run(&Invocation::Control(Verb::Start, &["zk2", "zk3"])).unwrap();
     assert!(started.status.unwrap().summary.contains(cause));
     world.refuses(&add("zk4", 4, Role::Observer), cause);
+    world.refuses(&Invocation::Deploy, cause);
     assert_eq!(world.shown(), "zk2/3 zk3/3");
 
     std::fs::remove_file(record(&world).unwrap()).unwrap();

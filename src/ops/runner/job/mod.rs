@@ -16,12 +16,14 @@ pub(crate) use goal::{archive, goal, program, renderer};
 
 use super::event::{Approval, Approver, Event, Question, Reporter};
 use crate::base::failure::{Failure, exit};
-use crate::hosts::facts::{self, NodeView};
+use crate::base::finding::Refusal;
+use crate::hosts::facts::{self, NodeView, Service};
 use crate::hosts::transport::{FactsTimeout, Fleet, Transport};
 use crate::inventory::{self, Ensemble, Inventory, InventoryProblem, Node, locate};
 use crate::planner::ownership::{Obstacle, Ownership};
+use crate::planner::separate_quorums::left_a_recovered_ensemble;
 use crate::planner::status::Status;
-use crate::planner::{Plan, view};
+use crate::planner::{Plan, refusals, view};
 use zkctl_proto::config::nearest;
 
 /// The environment of a command.
@@ -176,12 +178,28 @@ impl Job<'_> {
         Ok((Job::new(context, ensemble), nodes))
     }
 
-    /// Fails, and closes the connections, if these facts show that the inventory's nodes are those of another cluster.
+    /// Fails, and closes the connections, if these facts show that the inventory's nodes are those of another cluster, or that all
+    /// reachable nodes were given up by a recovery.
     pub(crate) async fn refuse_other_cluster(&self, views: &[NodeView]) -> Result<(), Failure> {
         let named = views.iter().filter(|view| view.in_inventory);
         let ownership = Ownership::new(&self.ensemble.name, views);
-        let refusals = ownership.refusals(named, |obstacle| obstacle == Obstacle::OtherCluster);
-        match Failure::refused(&refusals) {
+        self.end_if_refused(&ownership.refusals(named, |obstacle| obstacle == Obstacle::OtherCluster))
+            .await?;
+        let given_up = last_recovery::second_ensemble(&self.context.directory, &self.ensemble, views)
+            .or_else(|| left_a_recovered_ensemble(&self.ensemble.name, views));
+        self.end_if_refused(&refusals(given_up, exit::PREFLIGHT)).await
+    }
+
+    /// Fails, and closes the connections, if a client of the inventory's servers may reach one that a recovery has given up.
+    pub(crate) async fn refuse_lost_servers(&self, views: &[NodeView]) -> Result<(), Failure> {
+        let serving =
+            views.iter().filter(|view| view.in_inventory && matches!(view.service(), Service::As(_)));
+        let ownership = Ownership::new(&self.ensemble.name, views);
+        self.end_if_refused(&ownership.refusals(serving, |obstacle| obstacle == Obstacle::GivenUp)).await
+    }
+
+    async fn end_if_refused(&self, refusals: &[Refusal]) -> Result<(), Failure> {
+        match Failure::refused(refusals) {
             Some(failure) => self.end(Err(failure)).await,
             None => Ok(()),
         }

@@ -151,6 +151,35 @@ fn recover_and_let_the_majority_return(day: &mut Day<'_>) {
     assert_says(&expect(day, "deploy --gone 2 --gone 3 --yes", 5), &["leads a second ensemble"]);
 }
 
+/// `backup` copied a follower of the second ensemble, and `--keep` then deleted the good backups.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn an_old_inventory_does_not_lead_to_the_data_of_a_second_ensemble() {
+    const BACKUP: &str = "backup --to . --keep 1 -i old.yaml";
+    const EXPORT: &str = "data export /deleted --before-delete -i old.yaml";
+    const COPY: &str = "data copy /acknowledged-000000 /copy --yes -i old.yaml";
+    tell(&[|day| {
+        recover_and_let_the_majority_return(day);
+        day.world.hosts.write("main/old.yaml", &morning_inventory());
+        expect(day, "create /deleted", 0);
+        expect(day, "delete /deleted", 0);
+        for line in [BACKUP, EXPORT] {
+            assert_says(&expect(day, line, 0), &["the data of zk2 is not used"]);
+        }
+        let backup = day.world.newest_backup("main").unwrap();
+        assert_says(&expect(day, COPY, 8), &["was recovered without this node"]);
+
+        day.world.on(1, BLOCK_SSH);
+        for line in [BACKUP, EXPORT, COPY, "deploy --yes -i old.yaml"] {
+            assert_says(&expect(day, line, 8), &["came back and formed a second ensemble"]);
+        }
+        day.world.on(1, "nft delete table inet off");
+        expect(day, "stop zk2 zk3 --force --yes -i old.yaml", 0);
+        expect(day, &format!("restore {backup} --confirm prod"), 0);
+        expect(day, "get /recovered", 0);
+    }]);
+}
+
 /// The planner trusted the member lists of the returned nodes, and gave them back to the survivor.
 #[test]
 #[ignore = "restarts servers many times: make soak-bad-days"]
