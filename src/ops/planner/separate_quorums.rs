@@ -112,10 +112,30 @@ pub(crate) fn left_a_recovered_ensemble(cluster: &str, views: &[NodeView]) -> Op
     (!records.is_empty()).then(|| Finding::error(what, fix))
 }
 
+/// The finding against a backup if a node that ssh cannot reach leads beside a reachable leader, and is not known to be lost.
+pub(crate) fn second_leader(cluster: &str, views: &[NodeView]) -> Option<Finding> {
+    let history = MemberHistory::of(cluster, views);
+    let reachable = &views.iter().find(|view| view.facts.is_ok() && view.says_it_leads())?.node;
+    let other = &views.iter().find(|view| leads_without_ssh(view) && !history.is_lost(&view.node))?.node;
+    let what = format!(
+        "{} and {} both act as leaders, so zkctl cannot tell which one has the current data",
+        reachable.name, other.name
+    );
+    let host = &other.host;
+    let fix = advice!(
+        "get the current inventory, and restore ssh access to {host}. To copy one node's data regardless, run `{}`",
+        zkctl!("backup", "NODE", "--to", "DIR")
+    );
+    Some(Finding::error(what, fix))
+}
+
+fn leads_without_ssh(view: &NodeView) -> bool {
+    matches!(mode_without_ssh(view), Some(Mode::Leader | Mode::Standalone))
+}
+
 /// The finding against a recovery if a node that ssh cannot reach leads an ensemble.
 pub(crate) fn leading_without_ssh(views: &[NodeView]) -> Option<Finding> {
-    let leads = |view: &&NodeView| matches!(mode_without_ssh(view), Some(Mode::Leader | Mode::Standalone));
-    let node = &views.iter().find(leads)?.node;
+    let node = &views.iter().find(|view| leads_without_ssh(view))?.node;
     let what = format!(
         "{} leads an ensemble at {}:{}, so this recovery would create a second ensemble",
         node.name, node.address, node.client_port

@@ -52,7 +52,7 @@ pub(crate) async fn against_recovery(
 }
 
 /// The facts, with what the unreachable nodes answer on their client ports.
-async fn with_client_ports(job: &Job<'_>, views: &[NodeView]) -> Vec<NodeView> {
+pub(crate) async fn with_client_ports(job: &Job<'_>, views: &[NodeView]) -> Vec<NodeView> {
     let unreachable = views.iter().filter(|view| view.facts.is_err()).map(|view| view.node.clone()).collect();
     let client_ports = ClientPorts::ask(&job.context.transport, unreachable).await;
     let mut views = views.to_vec();

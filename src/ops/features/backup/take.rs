@@ -12,8 +12,10 @@ use crate::base::failure::{Failure, exit};
 use crate::hosts::facts::NodeView;
 use crate::inventory::Node;
 use crate::planner::ownership::Ownership;
+use crate::planner::separate_quorums::second_leader;
 use crate::runner::event::Event;
-use crate::runner::job::{Context, Job};
+use crate::runner::job::{Context, Job, last_recovery};
+use crate::runner::second_start::with_client_ports;
 use zkctl_proto::format::contents::{Contents, Digest};
 use zkctl_proto::zxid::{Epoch, Zxid};
 
@@ -49,10 +51,11 @@ pub async fn backup_with(
     // After a write through each server, each has every txn acknowledged earlier.
     job.refuse_other_cluster(&job.settled_facts().await).await?;
     let views = job.facts().await;
+    last_recovery::remember_for_old_inventory(&job, &views);
     let current = without_lost_nodes(&job, &views);
     let source = match node {
         Some(name) => named_source(&job.ensemble.name, name, &views),
-        None => best_source(&current),
+        None => best_source(&job, &current).await,
     };
     let hangs = views.iter().filter_map(NodeView::hang).map(|finding| finding.to_string());
     for missing in hangs.chain(views.iter().filter_map(NodeView::why_unknown)).filter(|_| source.is_ok()) {
@@ -75,7 +78,10 @@ pub async fn backup_with(
     Ok(Manifest { version: VERSION, cluster, node, taken, epoch, contents, files: Default::default() })
 }
 
-fn best_source(views: &[NodeView]) -> Result<&NodeView, Failure> {
+async fn best_source<'a>(job: &Job<'_>, views: &'a [NodeView]) -> Result<&'a NodeView, Failure> {
+    if let Some(finding) = second_leader(&job.ensemble.name, &with_client_ports(job, views).await) {
+        return Err(Failure::listing(exit::PREFLIGHT, [&finding]));
+    }
     choose(views).ok_or_else(|| {
         let unasked: Vec<String> = views.iter().filter_map(NodeView::why_unknown).collect();
         if unasked.len() * 2 > views.len() {

@@ -207,6 +207,14 @@ pub(crate) fn second_ensemble(directory: &Path, ensemble: &Ensemble, views: &[No
     })
 }
 
+/// Like `remember`, but only if the inventory still lists a lost node. A scheduled backup runs in a project that sees no other command.
+pub(crate) fn remember_for_old_inventory(job: &Job<'_>, views: &[NodeView]) {
+    let history = MemberHistory::of(&job.ensemble.name, views);
+    if !history.recoveries.is_empty() && job.ensemble.nodes.iter().any(|node| history.is_lost(node)) {
+        remember(job, views);
+    }
+}
+
 /// Updates the records from the facts with which a command has ended. A command that may have seen only lost nodes changes none.
 pub(crate) fn remember(job: &Job<'_>, views: &[NodeView]) {
     let Some((view, newest)) = MemberHistory::oldest_first(&job.ensemble.name, views).pop() else { return };

@@ -173,6 +173,17 @@ fn an_old_inventory_does_not_lead_to_the_data_of_a_second_ensemble() {
         for line in [BACKUP, EXPORT, COPY, "deploy --yes -i old.yaml"] {
             assert_says(&expect(day, line, 8), &["came back and formed a second ensemble"]);
         }
+
+        // This project has no record until one of its backups reaches the survivor.
+        day.world.hosts.write("stale/old.yaml", &morning_inventory());
+        for cause in ["both act as leaders", "came back and formed a second ensemble"] {
+            let (code, said) = run_in(day, "stale", BACKUP);
+            assert!(code == 8 && said.contains(cause), "{said}");
+            day.world.on(1, "nft delete table inet off");
+            assert_eq!(run_in(day, "stale", BACKUP).0, 0);
+            day.world.on(1, BLOCK_SSH);
+        }
+
         day.world.on(1, "nft delete table inet off");
         expect(day, "stop zk2 zk3 --force --yes -i old.yaml", 0);
         expect(day, &format!("restore {backup} --confirm prod"), 0);
