@@ -461,7 +461,7 @@ async fn of_any_node<T>(
 ) -> Result<(String, T), Failure> {
     let (job, _) = Job::open(context, &[])?;
     let views = survey(&job).await;
-    job.refuse_other_cluster(&views).await?;
+    job.refuse_other_ensemble(&views).await?;
     let views = without_lost_nodes(&job, &views);
     let found = async {
         let mut reasons = String::new();
@@ -529,7 +529,7 @@ async fn of_node(
 pub async fn logs_of_ensemble(context: &Context, since: Option<i64>) -> Result<History<'static>, Failure> {
     let (job, _) = Job::open(context, &[])?;
     let views = survey(&job).await;
-    job.refuse_other_cluster(&views).await?;
+    job.refuse_other_ensemble(&views).await?;
     let views = without_lost_nodes(&job, &views);
     let copied = async {
         let (mut histories, mut reasons) = (Vec::new(), String::new());

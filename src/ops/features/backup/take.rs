@@ -49,9 +49,9 @@ pub async fn backup_with(
     let (job, _) = Job::open(context, &named)?;
     let taken = utc_now();
     // After a write through each server, each has every txn acknowledged earlier.
-    job.refuse_other_cluster(&job.settled_facts().await).await?;
+    last_recovery::remember_for_old_inventory(&job, &job.settled_facts().await);
     let views = job.facts().await;
-    last_recovery::remember_for_old_inventory(&job, &views);
+    job.refuse_other_ensemble(&views).await?;
     let current = without_lost_nodes(&job, &views);
     let source = match node {
         Some(name) => named_source(&job.ensemble.name, name, &views),

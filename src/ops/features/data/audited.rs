@@ -70,7 +70,7 @@ pub async fn refuse_other_cluster(context: &Context) -> Result<(), Failure> {
     let unattended = Context { transport: Arc::new(OptionalSsh), ..context.clone() };
     let job = Job::new(&unattended, ensemble);
     let views = facts::gather(&job.fleet, &job.ensemble, false, FactsTimeout::InAll(ACCEPT)).await;
-    job.refuse_other_cluster(&views).await?;
+    job.refuse_other_ensemble(&views).await?;
     job.refuse_lost_servers(&views).await?;
     job.end(Ok(())).await
 }

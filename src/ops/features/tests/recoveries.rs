@@ -4,6 +4,8 @@ use std::sync::atomic::Ordering;
 
 use super::lost::Begun;
 use super::*;
+use crate::features::backup::backup;
+use crate::features::backup::history::logs_of_ensemble;
 use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::facts::{ClusterFile, given_up, missed_recovery};
 use crate::runner::job::Job;
@@ -114,6 +116,62 @@ fn a_second_ensemble_is_reported_and_not_extended_while_the_survivor_is_unreacha
 
     std::fs::remove_file(record(&world).unwrap()).unwrap();
     assert!(!summary().contains("DANGER"), "{}", summary());
+}
+
+/// Simulated hosts have no files to copy, so a backup that is not refused fails later, with another exit code.
+fn try_backup(world: &World, node: Option<&str>) -> Failure {
+    let (context, stage) = (world.context(), world.place.join("stage"));
+    world.block_on(backup(&context, node, &stage, |_| Err("no database".into()))).unwrap_err()
+}
+
+fn try_history(world: &World) -> Failure {
+    world.block_on(logs_of_ensemble(&world.context(), None)).map(drop).unwrap_err()
+}
+
+#[track_caller]
+fn assert_data_is_refused(world: &World, cause: &str) {
+    for failure in [try_backup(world, None), try_backup(world, Some("zk2")), try_history(world)] {
+        assert!(failure.exit == exit::PREFLIGHT && failure.to_string().contains(cause), "{failure}");
+    }
+}
+
+#[test]
+fn the_data_of_a_lost_node_is_refused_without_a_reachable_leader() {
+    let world = with_second_ensemble("no-leader");
+    world.hosts.cut("10.0.0.3");
+    assert_data_is_refused(&world, "The recovered ensemble (zk1 on 10.0.0.1) is unreachable");
+    world.hosts.change("zk2", |facts| facts.process = None);
+    assert_data_is_refused(&world, "have missed the last recovery");
+
+    std::fs::remove_file(record(&world).unwrap()).unwrap();
+    assert_eq!(try_backup(&world, Some("zk2")).exit, exit::FAILED);
+}
+
+#[test]
+fn a_damaged_record_refuses_data_only_while_a_node_is_unreachable() {
+    let world = with_second_ensemble("damaged-for-backup");
+    std::fs::write(record(&world).unwrap(), "{").unwrap();
+    assert_data_is_refused(&world, "cannot be read");
+    world.hosts.heal();
+    assert_eq!(try_backup(&world, Some("zk1")).exit, exit::FAILED);
+}
+
+#[test]
+fn a_backup_saves_the_record_if_the_lost_hosts_have_other_names() {
+    let world = recovered("other-names-for-backup");
+    std::fs::remove_file(record(&world).unwrap()).unwrap();
+    world.write(&inventory("zk1 zk2 zk3", "").replace("10.0.0.2", "b.test").replace("10.0.0.3", "c.test"));
+    try_backup(&world, None);
+    assert!(record(&world).is_some());
+}
+
+#[test]
+fn history_is_not_requested_from_a_lost_host_that_is_slow_to_answer() {
+    let world = recovered("slow-lost-host");
+    world.write(&inventory("zk1 zk2 zk3", ""));
+    world.hosts.cut("10.0.0.2");
+    let tried = try_history(&world).to_string();
+    assert!(tried.contains("zk1:") && !tried.contains("zk2:"), "{tried}");
 }
 
 #[test]

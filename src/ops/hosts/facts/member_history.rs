@@ -141,6 +141,17 @@ impl MemberHistory {
         self.lost.iter().any(|server| server.is(node) || has_its_directory(&server.contact))
     }
 
+    /// Like `is_lost`, but the id is enough, because an inventory may have another name for the host.
+    pub(crate) fn may_be_lost(&self, node: &Node) -> bool {
+        self.is_lost(node) || self.lost.iter().any(|server| server.id == node.sid.0)
+    }
+
+    /// Whether the node has the host or the address of a server that a recovery has given up.
+    pub(crate) fn was_recovered_without(&self, node: &Node) -> bool {
+        let has_lost_place = self.lost.iter().any(|server| server.has_place_of(node));
+        !self.recoveries.is_empty() && (self.is_lost(node) || has_lost_place)
+    }
+
     /// The ids of the joining servers that `--gone` gives up.
     pub(crate) fn joining_among(&self, gone: &BTreeSet<Sid>, ensemble: &Ensemble) -> Vec<i64> {
         let has_left = |sid: Sid| gone.contains(&sid) && ensemble.node_of(sid).is_none();

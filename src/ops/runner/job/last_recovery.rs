@@ -76,10 +76,28 @@ impl Record {
 
     /// The finding against a second ensemble of the `lost` nodes. `verb` says whether it exists yet.
     fn against(&self, recovery: &LastRecovery, lost: &str, verb: &str) -> Finding {
+        let danger = format!("the ensemble was recovered without {lost}, which {verb} a second ensemble");
+        self.no_survivor(recovery, &danger)
+    }
+
+    /// The finding against using the data of the reachable nodes.
+    fn outdated_data(&self, ensemble: &Ensemble, views: &[NodeView]) -> Option<Finding> {
+        let recovery = match self.read(ensemble) {
+            Ok(recovery) => recovery.filter(|it| it.is_unconfirmed(&ensemble.name, views))?,
+            Err(why) => {
+                let all_answered = MemberHistory::of_each(&ensemble.name, views).len() == views.len();
+                // A directory that this user may not enter is no sign of a recovery.
+                return (self.path.exists() && !all_answered).then(|| self.unreadable(&why));
+            }
+        };
+        let danger = "the reachable nodes have missed the last recovery, so their data may be outdated";
+        self.second_ensemble(&recovery, views).or_else(|| Some(self.no_survivor(&recovery, danger)))
+    }
+
+    fn no_survivor(&self, recovery: &LastRecovery, danger: &str) -> Finding {
         let survivors = recovery.survivors.iter().map(|node| format!("{} on {}", node.name, node.host));
         let what = format!(
-            "the ensemble was recovered without {lost}, which {verb} a second ensemble. The recovered ensemble ({}) \
-             is unreachable, or is not the one that the inventory describes",
+            "{danger}. The recovered ensemble ({}) is unreachable, or is not the one that the inventory describes",
             survivors.collect::<Vec<_>>().join(", ")
         );
         let fix = format!(
@@ -136,11 +154,9 @@ impl LastRecovery {
         !is_known && !self.survivors.iter().all(has_answered)
     }
 
-    /// Whether this node may be a lost server. Its id is enough, because the inventory may have another name for its host.
+    /// Whether this node may be a lost server, and is not known to have replaced one.
     fn may_have_lost(&self, view: &NodeView) -> bool {
-        let has_lost_id = self.history.lost.iter().any(|server| Sid(server.id) == view.node.sid);
-        let is_survivor = self.survivors.iter().any(|node| shows(view, node));
-        self.history.is_lost(&view.node) || (has_lost_id && !is_survivor)
+        self.history.may_be_lost(&view.node) && !self.survivors.iter().any(|node| shows(view, node))
     }
 
     /// The names of the lost nodes for which `matters` holds, if there are any.
@@ -207,10 +223,16 @@ pub(crate) fn second_ensemble(directory: &Path, ensemble: &Ensemble, views: &[No
     })
 }
 
+/// The finding against using the nodes' data if no survivor of the last recovery could be asked. It does not matter whether the
+/// reachable nodes serve, or who leads them.
+pub(crate) fn outdated_data(job: &Job<'_>, views: &[NodeView]) -> Option<Finding> {
+    Record::of(job, views).iter().find_map(|record| record.outdated_data(&job.ensemble, views))
+}
+
 /// Like `remember`, but only if the inventory still lists a lost node. A scheduled backup runs in a project that sees no other command.
 pub(crate) fn remember_for_old_inventory(job: &Job<'_>, views: &[NodeView]) {
     let history = MemberHistory::of(&job.ensemble.name, views);
-    if !history.recoveries.is_empty() && job.ensemble.nodes.iter().any(|node| history.is_lost(node)) {
+    if !history.recoveries.is_empty() && job.ensemble.nodes.iter().any(|node| history.may_be_lost(node)) {
         remember(job, views);
     }
 }

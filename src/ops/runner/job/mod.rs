@@ -179,13 +179,13 @@ impl Job<'_> {
     }
 
     /// Fails, and closes the connections, if these facts show that the inventory's nodes are those of another cluster, or that all
-    /// reachable nodes were given up by a recovery.
-    pub(crate) async fn refuse_other_cluster(&self, views: &[NodeView]) -> Result<(), Failure> {
+    /// reachable nodes have missed a recovery.
+    pub(crate) async fn refuse_other_ensemble(&self, views: &[NodeView]) -> Result<(), Failure> {
         let named = views.iter().filter(|view| view.in_inventory);
         let ownership = Ownership::new(&self.ensemble.name, views);
         self.end_if_refused(&ownership.refusals(named, |obstacle| obstacle == Obstacle::OtherCluster))
             .await?;
-        let given_up = last_recovery::second_ensemble(&self.context.directory, &self.ensemble, views)
+        let given_up = last_recovery::outdated_data(self, views)
             .or_else(|| left_a_recovered_ensemble(&self.ensemble.name, views));
         self.end_if_refused(&refusals(given_up, exit::PREFLIGHT)).await
     }
