@@ -5,7 +5,8 @@ use std::io::{self, IsTerminal as _, Write as _};
 
 use super::prelude::*;
 use zkctl_ops::features::backup::manifest::Manifest;
-use zkctl_ops::features::backup::store::{self, Stage, oldest_snapshot, purge_beside};
+use zkctl_ops::features::backup::retention::Present;
+use zkctl_ops::features::backup::store::{self, Purged, Stage, oldest_snapshot, purge_beside};
 use zkctl_ops::features::backup::{backup_here_with, backup_with};
 use zkctl_ops::features::kubernetes::Release;
 use zkctl_ops::runner::event::Event;
@@ -82,12 +83,12 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
     fs::create_dir_all(&dir).map_err(|e| Failure::new(exit::FAILED, format!("{}: {e}", dir.display())))?;
     let stage = Stage::new(&dir)?;
     let read = |dir: &Path| Database::read(dir, Until::End).map(|database| database.contents().clone());
-    let manifest = match container(context).filter(|_| wanted.node.is_none()) {
+    let (manifest, present) = match container(context).filter(|_| wanted.node.is_none()) {
         Some((zoo_cfg, cluster)) => {
             let (manifest, doubt) =
                 backup_here_with(&zoo_cfg, &cluster, (&stage.0, read), wanted.history).await?;
             doubt.into_iter().for_each(|text| context.reporter.report(&Event::Warning(text)));
-            manifest
+            (manifest, Present::All)
         }
         None => backup_with(context, wanted.node.as_deref(), (&stage.0, read), wanted.history).await?,
     };
@@ -99,8 +100,16 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
         return Ok(0);
     }
     let file = stage.publish(&archive, &dir)?;
-    let removed =
-        wanted.keep.map_or(Ok(Vec::new()), |keep| purge_beside(&file, &manifest.cluster, keep as usize))?;
+    let Purged { removed, spared } = match wanted.keep {
+        Some(keep) => purge_beside(&file, &manifest.cluster, keep as usize, &present)?,
+        None => Purged::default(),
+    };
+    for (node, old) in spared {
+        context.reporter.report(&Event::Warning(format!(
+            "{} was not deleted, because it is the last backup of {node}, and that node is unavailable",
+            old.display()
+        )));
+    }
     if screen.json {
         print_json(&json!({ "schema": 1, "file": file, "backup": manifest, "removed": removed }));
         return Ok(0);

@@ -112,14 +112,16 @@ pub(crate) fn left_a_recovered_ensemble(cluster: &str, views: &[NodeView]) -> Op
     (!records.is_empty()).then(|| Finding::error(what, fix))
 }
 
-/// The finding against a backup if a node that ssh cannot reach leads beside a reachable leader, and is not known to be lost.
+/// The finding against using the data if a node that ssh cannot reach leads beside another leader, and is not known to be lost.
 pub(crate) fn second_leader(cluster: &str, views: &[NodeView]) -> Option<Finding> {
     let history = MemberHistory::of(cluster, views);
-    let reachable = &views.iter().find(|view| view.facts.is_ok() && view.says_it_leads())?.node;
-    let other = &views.iter().find(|view| leads_without_ssh(view) && !history.is_lost(&view.node))?.node;
+    let mut without_ssh = views.iter().filter(|view| leads_without_ssh(view) && !history.is_lost(&view.node));
+    let reachable = views.iter().find(|view| view.facts.is_ok() && view.says_it_leads());
+    let first = &reachable.or_else(|| without_ssh.next())?.node;
+    let other = &without_ssh.next()?.node;
     let what = format!(
         "{} and {} both act as leaders, so zkctl cannot tell which one has the current data",
-        reachable.name, other.name
+        first.name, other.name
     );
     let host = &other.host;
     let fix = advice!(

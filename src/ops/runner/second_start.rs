@@ -6,7 +6,7 @@ use super::job::{Job, last_recovery};
 use super::returned::second_ensemble;
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Severity, Verdict};
-use crate::hosts::facts::{ClientPorts, NodeView};
+use crate::hosts::facts::NodeView;
 use crate::planner::separate_quorums::{
     idle_quorum, leading_without_ssh, left_a_recovered_ensemble, serving_without_its_voters,
 };
@@ -31,7 +31,7 @@ async fn against_new_quorum(job: &Job<'_>, views: &[NodeView]) -> Option<Finding
         return Some(finding);
     }
     let (asked, returned) = tokio::join!(
-        with_client_ports(job, views),
+        job.with_client_ports(views),
         second_ensemble(job.context, &job.fleet, &job.ensemble, views),
     );
     serving_without_its_voters(&asked).or(returned.filter(|finding| finding.severity == Severity::Error))
@@ -46,16 +46,7 @@ pub(crate) async fn against_recovery(
 ) -> Option<Finding> {
     let recorded = last_recovery::finding(job, plan, views, gone);
     match recorded.or_else(|| left_a_recovered_ensemble(&job.ensemble.name, views)) {
-        None => leading_without_ssh(&with_client_ports(job, views).await),
+        None => leading_without_ssh(&job.with_client_ports(views).await),
         found => found,
     }
-}
-
-/// The facts, with what the unreachable nodes answer on their client ports.
-pub(crate) async fn with_client_ports(job: &Job<'_>, views: &[NodeView]) -> Vec<NodeView> {
-    let unreachable = views.iter().filter(|view| view.facts.is_err()).map(|view| view.node.clone()).collect();
-    let client_ports = ClientPorts::ask(&job.context.transport, unreachable).await;
-    let mut views = views.to_vec();
-    client_ports.add_to(&mut views);
-    views
 }

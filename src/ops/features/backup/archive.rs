@@ -159,6 +159,13 @@ fn extract(archive: impl Read, to: Option<&Path>) -> Result<Manifest, ArchiveErr
     }
 }
 
+/// The manifest, if the archive begins with one. The rest is neither read nor verified.
+pub(super) fn manifest_of(archive: impl Read) -> Option<Manifest> {
+    let mut archive = tar::Archive::new(GzDecoder::new(archive));
+    let mut first = archive.entries().ok()?.next()?.ok()?;
+    read_manifest(MANIFEST, &mut first).ok()
+}
+
 fn read_manifest(path: &str, entry: &mut impl Read) -> Result<Manifest, ArchiveError> {
     if path != MANIFEST {
         return Err(ArchiveError::NoBackup(format!("it does not begin with {MANIFEST}")));

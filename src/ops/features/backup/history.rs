@@ -452,6 +452,15 @@ async fn survey(job: &Job<'_>) -> Vec<NodeView> {
     views
 }
 
+/// The facts of the nodes whose history may be used. Fails if zkctl cannot tell which nodes have the current data.
+async fn current_nodes(job: &Job<'_>) -> Result<Vec<NodeView>, Failure> {
+    let views = survey(job).await;
+    job.refuse_other_ensemble(&views).await?;
+    let views = without_lost_nodes(job, &views);
+    job.refuse_second_leader(&views).await?;
+    Ok(views)
+}
+
 /// What `read` makes of the files of the first node for which it succeeds, with that node's name. It gets the ensemble's last txn.
 async fn of_any_node<T>(
     context: &Context,
@@ -460,9 +469,7 @@ async fn of_any_node<T>(
     read: impl AsyncFn(History<'_>, Option<Zxid>) -> Result<T, String>,
 ) -> Result<(String, T), Failure> {
     let (job, _) = Job::open(context, &[])?;
-    let views = survey(&job).await;
-    job.refuse_other_ensemble(&views).await?;
-    let views = without_lost_nodes(&job, &views);
+    let views = current_nodes(&job).await?;
     let found = async {
         let mut reasons = String::new();
         for NodeView { node, .. } in candidates(&views) {
@@ -528,9 +535,7 @@ async fn of_node(
 /// (milliseconds since 1970).
 pub async fn logs_of_ensemble(context: &Context, since: Option<i64>) -> Result<History<'static>, Failure> {
     let (job, _) = Job::open(context, &[])?;
-    let views = survey(&job).await;
-    job.refuse_other_ensemble(&views).await?;
-    let views = without_lost_nodes(&job, &views);
+    let views = current_nodes(&job).await?;
     let copied = async {
         let (mut histories, mut reasons) = (Vec::new(), String::new());
         for view @ NodeView { node, .. } in candidates(&views) {

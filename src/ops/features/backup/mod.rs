@@ -9,6 +9,7 @@ mod local;
 pub mod manifest;
 pub mod restorable;
 mod restore;
+pub mod retention;
 pub mod source;
 pub mod store;
 mod take;

@@ -1,5 +1,6 @@
 //! Backups on the operator's machine: the staging directory, writing an archive, and deleting old ones.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter};
 use std::path::{Path, PathBuf};
@@ -7,6 +8,7 @@ use std::time::Duration;
 
 use super::archive::{pack, unpack};
 use super::manifest::Manifest;
+use super::retention::Present;
 use crate::base::durable::{self, Access, PendingFile};
 use crate::base::failure::{Failure, exit};
 use crate::base::support::names_in;
@@ -86,13 +88,21 @@ fn write_archive(stage: &Path, name: &str, manifest: Manifest, archive: &Path) -
 
 /// Deletes all but the newest `keep` backups of a cluster.
 pub fn purge(dir: &Path, cluster: &str, keep: usize) -> Result<Vec<PathBuf>, Failure> {
-    purge_up_to(dir, cluster, keep, None)
+    purge_up_to(dir, cluster, keep, None, &Present::All).map(|purged| purged.removed)
+}
+
+/// What became of the backups beyond the number to keep.
+#[derive(Default)]
+pub struct Purged {
+    pub removed: Vec<PathBuf>,
+    /// The last backups of missing nodes, by the nodes' names.
+    pub spared: BTreeMap<String, PathBuf>,
 }
 
 /// Like `purge`, after the backup `new` was written. Files that are dated later neither count nor are deleted: a clock was wrong.
-pub fn purge_beside(new: &Path, cluster: &str, keep: usize) -> Result<Vec<PathBuf>, Failure> {
+pub fn purge_beside(new: &Path, cluster: &str, keep: usize, present: &Present) -> Result<Purged, Failure> {
     let name = new.file_name().unwrap_or_default().to_string_lossy();
-    purge_up_to(durable::directory(new), cluster, keep.max(1), Some(&name))
+    purge_up_to(durable::directory(new), cluster, keep.max(1), Some(&name), present)
 }
 
 fn purge_up_to(
@@ -100,7 +110,8 @@ fn purge_up_to(
     cluster: &str,
     keep: usize,
     newest: Option<&str>,
-) -> Result<Vec<PathBuf>, Failure> {
+    present: &Present,
+) -> Result<Purged, Failure> {
     let is_time = |text: &str| {
         let digit = |at: usize, byte: u8| if at == 8 { byte == b'T' } else { byte.is_ascii_digit() };
         text.len() == 15 && text.bytes().enumerate().all(|(at, byte)| digit(at, byte))
@@ -113,10 +124,14 @@ fn purge_up_to(
     });
     all.retain(|name| newest.is_none_or(|newest| name.as_str() <= newest));
     all.sort();
-    all.truncate(all.len().saturating_sub(keep));
-    let old: Vec<PathBuf> = all.iter().map(|name| dir.join(name)).collect();
-    old.iter().try_for_each(fs::remove_file).map_err(io)?;
-    Ok(old)
+    let all: Vec<PathBuf> = all.iter().map(|name| dir.join(name)).collect();
+    let old = &all[..all.len().saturating_sub(keep)];
+    let mut spared = present.last_of_the_missing(&all);
+    spared.retain(|_, file| old.contains(file));
+    let is_spared = |file: &PathBuf| spared.values().any(|kept| kept == file);
+    let removed: Vec<PathBuf> = old.iter().filter(|file| !is_spared(file)).cloned().collect();
+    removed.iter().try_for_each(fs::remove_file).map_err(io)?;
+    Ok(Purged { removed, spared })
 }
 
 /// Unpacks the backup `file` (`-` for stdin) into `stage`, where `read` reads its database. If that reads it `whole`, its contents
@@ -191,7 +206,26 @@ mod tests {
         let [old, new, future] =
             ["20261221", "20261222", "20990101"].map(|day| dir.join(format!("prod-{day}T040000Z.tar.gz")));
         [&old, &new, &future].iter().for_each(|file| fs::write(file, "").unwrap());
-        assert_eq!(purge_beside(&new, "prod", 1).unwrap(), [old]);
+        assert_eq!(purge_beside(&new, "prod", 1, &Present::All).unwrap().removed, [old]);
         assert!(new.exists() && future.exists());
+    }
+
+    #[test]
+    fn the_last_backup_of_a_missing_node_stays_until_all_nodes_are_present() {
+        let dir = crate::base::scratch::dir("keep-missing");
+        fs::create_dir(dir.join("version-2")).unwrap();
+        let [first, last_of_zk1, of_zk3, new] =
+            [(1, "zk1"), (2, "zk1"), (3, "zk3"), (4, "zk2")].map(|(day, node)| {
+                let file = dir.join(format!("prod-2026120{day}T040000Z.tar.gz"));
+                write_archive(&dir, "prod", Manifest { node: node.into(), ..Manifest::example() }, &file)
+                    .unwrap();
+                file
+            });
+        let without_zk1 = Present::Only(vec!["zk2".into(), "zk3".into()]);
+        let purged = purge_beside(&new, "prod", 3, &without_zk1).unwrap();
+        assert_eq!((purged.removed, purged.spared.len()), (vec![first], 0));
+        let purged = purge_beside(&new, "prod", 1, &without_zk1).unwrap();
+        assert_eq!((purged.removed, &purged.spared["zk1"]), (vec![of_zk3], &last_of_zk1));
+        assert_eq!(purge_beside(&new, "prod", 1, &Present::All).unwrap().removed, [last_of_zk1]);
     }
 }

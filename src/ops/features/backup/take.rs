@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::fetch::{self, Fetched, fetch};
 use super::manifest::{Manifest, VERSION};
+use super::retention::Present;
 use super::source::{choose, last_txn, older, serves, without_lost_nodes};
 use crate::base::advice::{advice, zkctl};
 use crate::base::clock::utc_now;
@@ -12,10 +13,8 @@ use crate::base::failure::{Failure, exit};
 use crate::hosts::facts::NodeView;
 use crate::inventory::Node;
 use crate::planner::ownership::Ownership;
-use crate::planner::separate_quorums::second_leader;
 use crate::runner::event::Event;
 use crate::runner::job::{Context, Job, last_recovery};
-use crate::runner::second_start::with_client_ports;
 use zkctl_proto::format::contents::{Contents, Digest};
 use zkctl_proto::zxid::{Epoch, Zxid};
 
@@ -35,7 +34,7 @@ pub async fn backup(
     stage: &Path,
     read: Read,
 ) -> Result<Manifest, Failure> {
-    backup_with(context, node, (stage, read), false).await
+    backup_with(context, node, (stage, read), false).await.map(|(manifest, _)| manifest)
 }
 
 /// Like `backup`. `with_history` adds the older snapshots and logs that the host keeps.
@@ -44,7 +43,7 @@ pub async fn backup_with(
     node: Option<&str>,
     (stage, read): (&Path, Read),
     with_history: bool,
-) -> Result<Manifest, Failure> {
+) -> Result<(Manifest, Present), Failure> {
     let named: Vec<String> = node.iter().map(|name| (*name).to_owned()).collect();
     let (job, _) = Job::open(context, &named)?;
     let taken = utc_now();
@@ -75,13 +74,13 @@ pub async fn backup_with(
     history.map_err(|why| no_history(&why))?;
     let ((epoch, contents), node) = (copied?, source?.node.name.clone());
     let cluster = job.ensemble.name.clone();
-    Ok(Manifest { version: VERSION, cluster, node, taken, epoch, contents, files: Default::default() })
+    let manifest =
+        Manifest { version: VERSION, cluster, node, taken, epoch, contents, files: Default::default() };
+    Ok((manifest, Present::of(&current)))
 }
 
 async fn best_source<'a>(job: &Job<'_>, views: &'a [NodeView]) -> Result<&'a NodeView, Failure> {
-    if let Some(finding) = second_leader(&job.ensemble.name, &with_client_ports(job, views).await) {
-        return Err(Failure::listing(exit::PREFLIGHT, [&finding]));
-    }
+    job.refuse_second_leader(views).await?;
     choose(views).ok_or_else(|| {
         let unasked: Vec<String> = views.iter().filter_map(NodeView::why_unknown).collect();
         if unasked.len() * 2 > views.len() {

@@ -64,7 +64,7 @@ async fn addresses(servers: &[(String, u16)]) -> Vec<SocketAddr> {
 }
 
 /// Fails if the hosts show that the inventory's nodes are those of another cluster, or include servers that a recovery has given
-/// up. A host that ssh does not reach shows nothing.
+/// up. A host that ssh does not reach shows only whether its server leads.
 pub async fn refuse_other_cluster(context: &Context) -> Result<(), Failure> {
     let Some(ensemble) = ensemble(context, None).await else { return Ok(()) };
     let unattended = Context { transport: Arc::new(OptionalSsh), ..context.clone() };
@@ -72,6 +72,7 @@ pub async fn refuse_other_cluster(context: &Context) -> Result<(), Failure> {
     let views = facts::gather(&job.fleet, &job.ensemble, false, FactsTimeout::InAll(ACCEPT)).await;
     job.refuse_other_ensemble(&views).await?;
     job.refuse_lost_servers(&views).await?;
+    job.refuse_second_leader(&views).await?;
     job.end(Ok(())).await
 }
 

@@ -13,6 +13,7 @@ use super::steps::Log;
 use crate::base::durable;
 use crate::base::failure::{Failure, exit};
 use crate::features::backup::archive::unpack;
+use crate::features::backup::retention::Present;
 use crate::features::backup::store::{Stage, archive_name, purge_beside};
 
 /// A pod sends nothing until it has copied its database and read it back.
@@ -44,7 +45,7 @@ pub fn back_up(release: &Release, dir: &Path, keep: usize, log: Log) -> Result<(
     let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let (file, contents) = (stage.publish(&archive, dir)?, &manifest.contents);
     log(&format!("{}: {} znodes, up to zxid {}", name(&file), contents.znodes, contents.last_zxid));
-    for old in purge_beside(&file, &manifest.cluster, keep)? {
+    for old in purge_beside(&file, &manifest.cluster, keep, &Present::All)?.removed {
         log(&format!("removed {}", name(&old)));
     }
     Ok(())

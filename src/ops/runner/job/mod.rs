@@ -17,11 +17,11 @@ pub(crate) use goal::{archive, goal, program, renderer};
 use super::event::{Approval, Approver, Event, Question, Reporter};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Refusal;
-use crate::hosts::facts::{self, NodeView, Service};
+use crate::hosts::facts::{self, ClientPorts, NodeView, Service};
 use crate::hosts::transport::{FactsTimeout, Fleet, Transport};
 use crate::inventory::{self, Ensemble, Inventory, InventoryProblem, Node, locate};
 use crate::planner::ownership::{Obstacle, Ownership};
-use crate::planner::separate_quorums::left_a_recovered_ensemble;
+use crate::planner::separate_quorums::{left_a_recovered_ensemble, second_leader};
 use crate::planner::status::Status;
 use crate::planner::{Plan, refusals, view};
 use zkctl_proto::config::nearest;
@@ -198,6 +198,12 @@ impl Job<'_> {
         self.end_if_refused(&ownership.refusals(serving, |obstacle| obstacle == Obstacle::GivenUp)).await
     }
 
+    /// Fails, and closes the connections, if a node that ssh cannot reach answers on its client port as a second leader.
+    pub(crate) async fn refuse_second_leader(&self, views: &[NodeView]) -> Result<(), Failure> {
+        let finding = second_leader(&self.ensemble.name, &self.with_client_ports(views).await);
+        self.end_if_refused(&refusals(finding, exit::PREFLIGHT)).await
+    }
+
     async fn end_if_refused(&self, refusals: &[Refusal]) -> Result<(), Failure> {
         match Failure::refused(refusals) {
             Some(failure) => self.end(Err(failure)).await,
@@ -208,6 +214,16 @@ impl Job<'_> {
     /// The current facts, without a test write.
     pub(crate) async fn facts(&self) -> Vec<NodeView> {
         facts::gather(&self.fleet, &self.ensemble, false, FactsTimeout::ForAnswers(facts::ANSWER)).await
+    }
+
+    /// The facts, with what the unreachable nodes answer on their client ports.
+    pub(crate) async fn with_client_ports(&self, views: &[NodeView]) -> Vec<NodeView> {
+        let unreachable =
+            views.iter().filter(|view| view.facts.is_err()).map(|view| view.node.clone()).collect();
+        let client_ports = ClientPorts::ask(&self.context.transport, unreachable).await;
+        let mut views = views.to_vec();
+        client_ports.add_to(&mut views);
+        views
     }
 
     /// The facts, after waiting some seconds for a running election.

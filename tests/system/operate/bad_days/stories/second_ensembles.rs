@@ -176,9 +176,20 @@ fn an_old_inventory_does_not_lead_to_the_data_of_a_second_ensemble() {
 
         // This project has no record until one of its backups reaches the survivor.
         day.world.hosts.write("stale/old.yaml", &morning_inventory());
+        let (code, said) = run_in(day, "stale", "backup zk2 --to ../main --keep 1 -i old.yaml");
+        assert!(code == 0 && said.contains("is the last backup of zk1"), "{said}");
+        for host in [2, 3] {
+            day.world.on(host, BLOCK_SSH);
+        }
+        assert_says(&run_in(day, "stale", COPY).1, &["both act as leaders"]);
+        for host in [2, 3] {
+            day.world.on(host, "nft delete table inet off");
+        }
         for cause in ["both act as leaders", "came back and formed a second ensemble"] {
-            let (code, said) = run_in(day, "stale", BACKUP);
-            assert!(code == 8 && said.contains(cause), "{said}");
+            for line in [BACKUP, EXPORT, COPY, "recover /deleted --yes -i old.yaml"] {
+                let (code, said) = run_in(day, "stale", line);
+                assert!(code == 8 && said.contains(cause), "{line}: {said}");
+            }
             day.world.on(1, "nft delete table inet off");
             assert_eq!(run_in(day, "stale", BACKUP).0, 0);
             day.world.on(1, BLOCK_SSH);
