@@ -50,7 +50,8 @@ pub mod ops {
             pub use zkctl_ops::features::backup::source::{Listed, needed};
         }
         pub mod store {
-            pub use zkctl_ops::features::backup::store::{Stage, in_background, open, purge};
+            pub use zkctl_ops::features::backup::retention::purge;
+            pub use zkctl_ops::features::backup::store::{Stage, in_background, open};
         }
     }
     pub mod certificates {

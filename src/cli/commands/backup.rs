@@ -5,9 +5,9 @@ use std::io::{self, IsTerminal as _, Write as _};
 
 use super::prelude::*;
 use zkctl_ops::features::backup::manifest::Manifest;
-use zkctl_ops::features::backup::retention::Present;
-use zkctl_ops::features::backup::store::{self, Purged, Stage, oldest_snapshot, purge_beside};
-use zkctl_ops::features::backup::{backup_here_with, backup_with};
+use zkctl_ops::features::backup::retention::{Origin, Present, Purged, purge_beside};
+use zkctl_ops::features::backup::store::{self, Stage, oldest_snapshot};
+use zkctl_ops::features::backup::{Copied, backup_here_with, backup_with};
 use zkctl_ops::features::kubernetes::Release;
 use zkctl_ops::runner::event::Event;
 use zkctl_proto::format::contents::{Contents, Digest};
@@ -40,7 +40,7 @@ pub(super) struct Backup {
     /// The directory to write the backup to; - for standard output
     #[arg(long, value_name = "DIR", required = true)]
     to: Option<PathBuf>,
-    /// Delete all but the newest N backups of this cluster in DIR afterwards
+    /// Delete all but the newest N backups of this cluster in DIR afterwards; the last backup of an unavailable node is spared
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     keep: Option<u32>,
     /// Include all snapshots and txn logs that the host keeps, so that earlier points in time can be restored
@@ -83,17 +83,17 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
     fs::create_dir_all(&dir).map_err(|e| Failure::new(exit::FAILED, format!("{}: {e}", dir.display())))?;
     let stage = Stage::new(&dir)?;
     let read = |dir: &Path| Database::read(dir, Until::End).map(|database| database.contents().clone());
-    let (manifest, present) = match container(context).filter(|_| wanted.node.is_none()) {
+    let Copied { manifest, host, present } = match container(context).filter(|_| wanted.node.is_none()) {
         Some((zoo_cfg, cluster)) => {
             let (manifest, doubt) =
                 backup_here_with(&zoo_cfg, &cluster, (&stage.0, read), wanted.history).await?;
             doubt.into_iter().for_each(|text| context.reporter.report(&Event::Warning(text)));
-            (manifest, Present::All)
+            Copied { manifest, host: None, present: Present::All }
         }
         None => backup_with(context, wanted.node.as_deref(), (&stage.0, read), wanted.history).await?,
     };
     let summary = summary(&manifest, oldest_snapshot(&stage.0));
-    let archive = stage.pack(&manifest).await?;
+    let archive = store::pack_stage(&stage, &manifest, host).await?;
     if to_stdout {
         store::in_background(move || copy_out(&archive)).await?;
         err(&format!("{summary}the backup is on standard output\n"));
@@ -104,11 +104,8 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
         Some(keep) => purge_beside(&file, &manifest.cluster, keep as usize, &present)?,
         None => Purged::default(),
     };
-    for (node, old) in spared {
-        context.reporter.report(&Event::Warning(format!(
-            "{} was not deleted, because it is the last backup of {node}, and that node is unavailable",
-            old.display()
-        )));
+    for (old, origin) in spared {
+        context.reporter.report(&Event::Warning(why_spared(&old, origin)));
     }
     if screen.json {
         print_json(&json!({ "schema": 1, "file": file, "backup": manifest, "removed": removed }));
@@ -119,6 +116,17 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
         out(&format!("removed {}\n", old.display()));
     }
     Ok(0)
+}
+
+fn why_spared(file: &Path, origin: Option<Origin>) -> String {
+    let why = match origin {
+        Some(Origin { node, host: Some(host) }) => {
+            format!("it is the last backup of {node} on {host}, and that node is unavailable")
+        }
+        Some(_) => "a node is unavailable, and the backup does not record which host it came from".into(),
+        None => "it cannot be read, and it may be the last backup of a node that is unavailable".into(),
+    };
+    format!("{} was not deleted, because {why}", file.display())
 }
 
 /// The zoo.cfg of the server in this container, and the name for its backups, unless an inventory is named.

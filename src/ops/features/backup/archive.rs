@@ -13,7 +13,7 @@ use thiserror::Error;
 
 use crate::base::checksum::copy;
 use crate::base::support::names_in;
-use crate::features::backup::manifest::{Manifest, VERSION};
+use crate::features::backup::manifest::{Manifest, StoredManifest, VERSION};
 use zkctl_proto::format::files::{SnapshotName, parse};
 
 const MANIFEST: &str = "backup.json";
@@ -50,6 +50,16 @@ fn is_kept(name: &str) -> bool {
 
 /// Writes the database in `dir/version-2` as an archive whose directory is called `name`. Fills in the manifest's files.
 pub fn pack(dir: &Path, name: &str, manifest: Manifest, out: impl Write) -> Result<(), ArchiveError> {
+    pack_with_host(dir, name, manifest, None, out)
+}
+
+pub(super) fn pack_with_host(
+    dir: &Path,
+    name: &str,
+    manifest: Manifest,
+    host: Option<String>,
+    out: impl Write,
+) -> Result<(), ArchiveError> {
     let version_2 = dir.join("version-2");
     let mut files = BTreeMap::new();
     for file in at(&version_2, names_in(&version_2))?.into_iter().filter(|name| is_kept(name)) {
@@ -57,8 +67,8 @@ pub fn pack(dir: &Path, name: &str, manifest: Manifest, out: impl Write) -> Resu
         let sum = File::open(&path).and_then(|mut from| copy(&mut from, &mut io::sink()));
         files.insert(format!("version-2/{file}"), at(&path, sum)?);
     }
-    let manifest = Manifest { files, ..manifest };
-    let mut text = serde_json::to_vec_pretty(&manifest).map_err(|e| ArchiveError::NoBackup(e.to_string()))?;
+    let stored = StoredManifest { manifest: Manifest { files, ..manifest }, host };
+    let mut text = serde_json::to_vec_pretty(&stored).map_err(|e| ArchiveError::NoBackup(e.to_string()))?;
     text.push(b'\n');
     let now = crate::base::clock::unix_seconds();
     let mut archive = tar::Builder::new(GzEncoder::new(out, Compression::fast()));
@@ -70,7 +80,7 @@ pub fn pack(dir: &Path, name: &str, manifest: Manifest, out: impl Write) -> Resu
         archive.append_data(&mut header, format!("{name}/{path}"), from)
     };
     at(Path::new(MANIFEST), add(MANIFEST, text.len() as u64, &mut text.as_slice()))?;
-    for (path, sum) in &manifest.files {
+    for (path, sum) in &stored.manifest.files {
         let from = dir.join(path);
         let added = File::open(&from).and_then(|mut file| add(path, sum.bytes, &mut file));
         at(&from, added)?;
@@ -160,10 +170,10 @@ fn extract(archive: impl Read, to: Option<&Path>) -> Result<Manifest, ArchiveErr
 }
 
 /// The manifest, if the archive begins with one. The rest is neither read nor verified.
-pub(super) fn manifest_of(archive: impl Read) -> Option<Manifest> {
+pub(super) fn manifest_of(archive: impl Read) -> Option<StoredManifest> {
     let mut archive = tar::Archive::new(GzDecoder::new(archive));
-    let mut first = archive.entries().ok()?.next()?.ok()?;
-    read_manifest(MANIFEST, &mut first).ok()
+    let first = archive.entries().ok()?.next()?.ok()?;
+    serde_json::from_reader(first.take(MANIFEST_MAX)).ok()
 }
 
 fn read_manifest(path: &str, entry: &mut impl Read) -> Result<Manifest, ArchiveError> {

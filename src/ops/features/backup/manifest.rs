@@ -26,6 +26,16 @@ pub struct Manifest {
     pub files: BTreeMap<String, FileSum>,
 }
 
+/// The keys of `backup.json`. A new field in [`Manifest`] would break the programs that construct one.
+#[derive(Serialize, Deserialize)]
+pub(super) struct StoredManifest {
+    #[serde(flatten)]
+    pub(super) manifest: Manifest,
+    /// The node's host in the inventory. Backups from containers, and from releases up to 0.3.0, have none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) host: Option<String>,
+}
+
 /// An epoch as a number.
 mod epoch {
     use super::Epoch;

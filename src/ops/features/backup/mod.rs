@@ -19,4 +19,4 @@ mod tests;
 pub use crate::planner::step::WriteSnapshot as Write;
 pub use local::{backup_here, backup_here_with};
 pub use restore::{restore, restore_named};
-pub use take::{Read, backup, backup_with};
+pub use take::{Copied, Read, backup, backup_with};

@@ -1,14 +1,12 @@
-//! Backups on the operator's machine: the staging directory, writing an archive, and deleting old ones.
+//! Backups on the operator's machine: the staging directory, and writing and opening an archive.
 
-use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::archive::{pack, unpack};
+use super::archive::{pack_with_host, unpack};
 use super::manifest::Manifest;
-use super::retention::Present;
 use crate::base::durable::{self, Access, PendingFile};
 use crate::base::failure::{Failure, exit};
 use crate::base::support::names_in;
@@ -50,10 +48,7 @@ impl Stage {
 
     /// Packs the database that was copied here into an archive, named for cluster and time. Returns its path.
     pub async fn pack(&self, manifest: &Manifest) -> Result<PathBuf, Failure> {
-        let name = archive_name(manifest);
-        let (stage, manifest, archive) =
-            (self.0.clone(), manifest.clone(), self.0.join(format!("{name}.tar.gz")));
-        in_background(move || write_archive(&stage, &name, manifest, &archive).map(|()| archive)).await
+        pack_stage(self, manifest, None).await
     }
 
     /// Moves the archive durably into `dir`, and removes the stage. Returns the archive's new path.
@@ -70,68 +65,38 @@ impl Drop for Stage {
     }
 }
 
+/// Like [`Stage::pack`], and records the host that the database came from.
+pub async fn pack_stage(
+    stage: &Stage,
+    manifest: &Manifest,
+    host: Option<String>,
+) -> Result<PathBuf, Failure> {
+    let name = archive_name(manifest);
+    let archive = stage.0.join(format!("{name}.tar.gz"));
+    let (dir, manifest) = (stage.0.clone(), manifest.clone());
+    in_background(move || write_archive(&dir, &name, manifest, host, &archive).map(|()| archive)).await
+}
+
 /// The name of a backup, without its extension.
 pub(crate) fn archive_name(manifest: &Manifest) -> String {
     format!("{}-{}", manifest.cluster, manifest.taken.replace([':', '-'], ""))
 }
 
 /// Writes an archive, and reads it back.
-fn write_archive(stage: &Path, name: &str, manifest: Manifest, archive: &Path) -> Result<(), Failure> {
+fn write_archive(
+    stage: &Path,
+    name: &str,
+    manifest: Manifest,
+    host: Option<String>,
+    archive: &Path,
+) -> Result<(), Failure> {
     let io = |e: io::Error| failed(format!("{}: {e}", archive.display()));
     // A reader of the archive sees all znodes, regardless of their ACLs.
     let pending = PendingFile::new(archive, Access::PRIVATE).map_err(io)?;
-    pack(stage, name, manifest, BufWriter::new(pending.file())).map_err(failed)?;
+    pack_with_host(stage, name, manifest, host, BufWriter::new(pending.file())).map_err(failed)?;
     pending.replace().map_err(io)?;
     unpack(BufReader::new(File::open(archive).map_err(io)?), None).map_err(failed)?;
     Ok(())
-}
-
-/// Deletes all but the newest `keep` backups of a cluster.
-pub fn purge(dir: &Path, cluster: &str, keep: usize) -> Result<Vec<PathBuf>, Failure> {
-    purge_up_to(dir, cluster, keep, None, &Present::All).map(|purged| purged.removed)
-}
-
-/// What became of the backups beyond the number to keep.
-#[derive(Default)]
-pub struct Purged {
-    pub removed: Vec<PathBuf>,
-    /// The last backups of missing nodes, by the nodes' names.
-    pub spared: BTreeMap<String, PathBuf>,
-}
-
-/// Like `purge`, after the backup `new` was written. Files that are dated later neither count nor are deleted: a clock was wrong.
-pub fn purge_beside(new: &Path, cluster: &str, keep: usize, present: &Present) -> Result<Purged, Failure> {
-    let name = new.file_name().unwrap_or_default().to_string_lossy();
-    purge_up_to(durable::directory(new), cluster, keep.max(1), Some(&name), present)
-}
-
-fn purge_up_to(
-    dir: &Path,
-    cluster: &str,
-    keep: usize,
-    newest: Option<&str>,
-    present: &Present,
-) -> Result<Purged, Failure> {
-    let is_time = |text: &str| {
-        let digit = |at: usize, byte: u8| if at == 8 { byte == b'T' } else { byte.is_ascii_digit() };
-        text.len() == 15 && text.bytes().enumerate().all(|(at, byte)| digit(at, byte))
-    };
-    let io = |e: io::Error| failed(format!("{}: {e}", dir.display()));
-    let mut all = names_in(dir).map_err(io)?;
-    all.retain(|name| {
-        let time = name.strip_prefix(cluster).and_then(|rest| rest.strip_prefix('-'));
-        time.and_then(|rest| rest.strip_suffix("Z.tar.gz")).is_some_and(is_time)
-    });
-    all.retain(|name| newest.is_none_or(|newest| name.as_str() <= newest));
-    all.sort();
-    let all: Vec<PathBuf> = all.iter().map(|name| dir.join(name)).collect();
-    let old = &all[..all.len().saturating_sub(keep)];
-    let mut spared = present.last_of_the_missing(&all);
-    spared.retain(|_, file| old.contains(file));
-    let is_spared = |file: &PathBuf| spared.values().any(|kept| kept == file);
-    let removed: Vec<PathBuf> = old.iter().filter(|file| !is_spared(file)).cloned().collect();
-    removed.iter().try_for_each(fs::remove_file).map_err(io)?;
-    Ok(Purged { removed, spared })
 }
 
 /// Unpacks the backup `file` (`-` for stdin) into `stage`, where `read` reads its database. If that reads it `whole`, its contents
@@ -178,54 +143,4 @@ pub async fn in_background<T: Send + 'static>(
 
 fn failed(why: impl ToString) -> Failure {
     Failure::new(exit::FAILED, why.to_string())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_oldest_backups_of_the_same_cluster_go() {
-        let dir = crate::base::scratch::dir("keep");
-        let names = [
-            "prod-20261221T040000Z.tar.gz",
-            "prod-20261222T040000Z.tar.gz",
-            "prod-20261223T040000Z.tar.gz",
-            "prod-eu-20261201T040000Z.tar.gz",
-            "prod-keep-this.tar.gz",
-        ];
-        names.iter().for_each(|name| fs::write(dir.join(name), "").unwrap());
-        assert_eq!(purge(&dir, "prod", 3).unwrap(), [""; 0].map(PathBuf::from));
-        assert_eq!(purge(&dir, "prod", 2).unwrap(), [dir.join(names[0])]);
-        assert_eq!(fs::read_dir(&*dir).unwrap().count(), 4);
-    }
-
-    #[test]
-    fn a_file_dated_in_the_future_does_not_displace_the_new_backup() {
-        let dir = crate::base::scratch::dir("keep-future");
-        let [old, new, future] =
-            ["20261221", "20261222", "20990101"].map(|day| dir.join(format!("prod-{day}T040000Z.tar.gz")));
-        [&old, &new, &future].iter().for_each(|file| fs::write(file, "").unwrap());
-        assert_eq!(purge_beside(&new, "prod", 1, &Present::All).unwrap().removed, [old]);
-        assert!(new.exists() && future.exists());
-    }
-
-    #[test]
-    fn the_last_backup_of_a_missing_node_stays_until_all_nodes_are_present() {
-        let dir = crate::base::scratch::dir("keep-missing");
-        fs::create_dir(dir.join("version-2")).unwrap();
-        let [first, last_of_zk1, of_zk3, new] =
-            [(1, "zk1"), (2, "zk1"), (3, "zk3"), (4, "zk2")].map(|(day, node)| {
-                let file = dir.join(format!("prod-2026120{day}T040000Z.tar.gz"));
-                write_archive(&dir, "prod", Manifest { node: node.into(), ..Manifest::example() }, &file)
-                    .unwrap();
-                file
-            });
-        let without_zk1 = Present::Only(vec!["zk2".into(), "zk3".into()]);
-        let purged = purge_beside(&new, "prod", 3, &without_zk1).unwrap();
-        assert_eq!((purged.removed, purged.spared.len()), (vec![first], 0));
-        let purged = purge_beside(&new, "prod", 1, &without_zk1).unwrap();
-        assert_eq!((purged.removed, &purged.spared["zk1"]), (vec![of_zk3], &last_of_zk1));
-        assert_eq!(purge_beside(&new, "prod", 1, &Present::All).unwrap().removed, [last_of_zk1]);
-    }
 }

@@ -34,7 +34,15 @@ pub async fn backup(
     stage: &Path,
     read: Read,
 ) -> Result<Manifest, Failure> {
-    backup_with(context, node, (stage, read), false).await.map(|(manifest, _)| manifest)
+    backup_with(context, node, (stage, read), false).await.map(|copied| copied.manifest)
+}
+
+/// Describes a database that was copied into a stage.
+pub struct Copied {
+    pub manifest: Manifest,
+    /// The host that it came from, if an inventory names one.
+    pub host: Option<String>,
+    pub present: Present,
 }
 
 /// Like `backup`. `with_history` adds the older snapshots and logs that the host keeps.
@@ -43,7 +51,7 @@ pub async fn backup_with(
     node: Option<&str>,
     (stage, read): (&Path, Read),
     with_history: bool,
-) -> Result<(Manifest, Present), Failure> {
+) -> Result<Copied, Failure> {
     let named: Vec<String> = node.iter().map(|name| (*name).to_owned()).collect();
     let (job, _) = Job::open(context, &named)?;
     let taken = utc_now();
@@ -72,11 +80,12 @@ pub async fn backup_with(
     };
     job.fleet.close().await;
     history.map_err(|why| no_history(&why))?;
-    let ((epoch, contents), node) = (copied?, source?.node.name.clone());
+    let ((epoch, contents), source) = (copied?, &source?.node);
+    let node = source.name.clone();
     let cluster = job.ensemble.name.clone();
     let manifest =
         Manifest { version: VERSION, cluster, node, taken, epoch, contents, files: Default::default() };
-    Ok((manifest, Present::of(&current)))
+    Ok(Copied { manifest, host: Some(source.host.clone()), present: Present::of(&current) })
 }
 
 async fn best_source<'a>(job: &Job<'_>, views: &'a [NodeView]) -> Result<&'a NodeView, Failure> {

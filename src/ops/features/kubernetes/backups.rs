@@ -13,8 +13,8 @@ use super::steps::Log;
 use crate::base::durable;
 use crate::base::failure::{Failure, exit};
 use crate::features::backup::archive::unpack;
-use crate::features::backup::retention::Present;
-use crate::features::backup::store::{Stage, archive_name, purge_beside};
+use crate::features::backup::retention::{Present, purge_beside};
+use crate::features::backup::store::{Stage, archive_name};
 
 /// A pod sends nothing until it has copied its database and read it back.
 const SILENCE: Duration = Duration::from_secs(3600);

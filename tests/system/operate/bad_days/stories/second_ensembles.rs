@@ -177,11 +177,15 @@ fn an_old_inventory_does_not_lead_to_the_data_of_a_second_ensemble() {
         // This project has no record until one of its backups reaches the survivor.
         day.world.hosts.write("stale/old.yaml", &morning_inventory());
         let (code, said) = run_in(day, "stale", "backup zk2 --to ../main --keep 1 -i old.yaml");
-        assert!(code == 0 && said.contains("is the last backup of zk1"), "{said}");
+        assert!(
+            code == 0 && said.contains(&format!("is the last backup of zk1 on {}", address(1))),
+            "{said}"
+        );
         for host in [2, 3] {
             day.world.on(host, BLOCK_SSH);
         }
-        assert_says(&run_in(day, "stale", COPY).1, &["both act as leaders"]);
+        let (code, said) = run_in(day, "stale", COPY);
+        assert!(code == 8 && said.contains("both act as leaders"), "{said}");
         for host in [2, 3] {
             day.world.on(host, "nft delete table inet off");
         }
