@@ -261,9 +261,21 @@ fn no_acknowledged_write_is_lost_to_a_power_cut() {
     ledger::record("power cuts", "", counts);
 }
 
+/// Whether `cut` loses unsynced data. Other tests run `sync`, which flushes every file system of the machine, and a cut
+/// just after that has nothing to take. Such a cut is repeated.
+fn can_lose(cut: fn(&mut PowerSwitch) -> bool) -> bool {
+    const TRIES: u32 = 5;
+    let mut switch = PowerSwitch::new();
+    (0..TRIES).any(|_| cut(&mut switch))
+}
+
 /// The instrument itself: what was not synced is gone, and what was is there.
 #[test]
 fn a_power_cut_takes_what_was_not_synced() {
+    assert!(can_lose(cut_loses_unsynced_files), "unsynced data survived every cut");
+}
+
+fn cut_loses_unsynced_files(switch: &mut PowerSwitch) -> bool {
     let dir = fresh_dir("switch");
     let mut image = Image::fresh(dir.join("ext4"), dir.join("at"), 64 << 20);
     let synced = File::create(image.at().join("synced")).unwrap();
@@ -272,30 +284,35 @@ fn a_power_cut_takes_what_was_not_synced() {
     File::open(image.at()).unwrap().sync_all().unwrap();
     synced.write_all_at(b"lost", 4).unwrap();
     fs::write(image.at().join("unsynced"), b"lost").unwrap();
-    PowerSwitch::new().off(&[image.at()]);
+    switch.off(&[image.at()]);
     assert!(synced.sync_data().is_err(), "a file system without power takes nothing more");
     drop(synced);
     image.unmount();
     image.mount();
     let kept = fs::read(image.at().join("synced")).unwrap();
-    assert!(kept.starts_with(b"kept") && !kept.ends_with(b"lost"), "{kept:?}");
-    assert!(!image.at().join("unsynced").exists());
+    assert!(kept.starts_with(b"kept"), "{kept:?}");
+    let is_lost = !kept.ends_with(b"lost") && !image.at().join("unsynced").exists();
     image.unmount();
     let _ = fs::remove_dir_all(dir);
+    is_lost
 }
 
 /// The proof proves something: servers that are told not to sync lose what they acknowledged, and the
 /// check that finds nothing lost above finds it.
 #[test]
 fn servers_that_do_not_sync_lose_writes_to_a_power_cut() {
+    assert!(can_lose(cut_loses_unsynced_writes), "nothing was lost without a single sync");
+}
+
+fn cut_loses_unsynced_writes(switch: &mut PowerSwitch) -> bool {
     let mut disks = DiskEnsemble::three("no-sync", "forceSync=no\n");
     let writers = Writers::start(&disks.ensemble.addresses(), WRITERS);
     writers.wait_for(200);
     let written = writers.end();
     let victims = [0, 1, 2];
-    disks.cut(&mut PowerSwitch::new(), &victims);
+    disks.cut(switch, &victims);
     disks.restart(&victims);
     disks.wait_serving();
     let tree = dump(&mut Client::of(disks.ensemble.servers[0].address()));
-    assert!(written.iter().any(|w| w.is_missing_in(&tree)), "nothing was lost without a single sync");
+    written.iter().any(|w| w.is_missing_in(&tree))
 }
