@@ -68,6 +68,53 @@ pub fn current_file(directory: &Path) -> PathBuf {
     directory.join(".zkctl/current")
 }
 
+/// The file that says where the project was when `current_file` was written. Releases up to 0.3.0 did not write it.
+fn origin_file(project: &Path) -> PathBuf {
+    project.join(".zkctl/current.origin")
+}
+
+fn read_path(file: &Path) -> Option<PathBuf> {
+    fs::read_to_string(file).ok().map(|text| PathBuf::from(text.trim_end_matches('\n')))
+}
+
+fn write_path(file: &Path, path: &Path) -> io::Result<()> {
+    if read_path(file).is_some_and(|old| old == path) {
+        return Ok(());
+    }
+    crate::base::durable::rewrite(file, format!("{}\n", path.display()))
+}
+
+/// The inventory that was last deployed from the project, given the path that was `recorded` then. A copied or moved project uses
+/// its own file, because the original's may describe another ensemble. The error says what is wrong with the recorded path.
+fn last_deployed(project: &Path, recorded: &Path) -> Result<PathBuf, String> {
+    let path = match read_path(&origin_file(project)) {
+        Some(origin) => {
+            recorded.strip_prefix(origin).map_or_else(|_| recorded.to_owned(), |it| project.join(it))
+        }
+        None if may_be_a_copy(project, recorded) => {
+            return Err(format!(
+                "{}, which belongs to another project, of which this directory may be a copy",
+                recorded.display()
+            ));
+        }
+        None => recorded.to_owned(),
+    };
+    if path.is_file() { Ok(path) } else { Err(format!("{}, which does not exist", path.display())) }
+}
+
+/// Whether `inventory` belongs to another project that has deployed, although `project` has inventories of its own.
+fn may_be_a_copy(project: &Path, inventory: &Path) -> bool {
+    if fs::canonicalize(project).is_ok_and(|project| inventory.starts_with(project)) {
+        return false;
+    }
+    let other = inventory.ancestors().find(|dir| current_file(dir).exists());
+    let Some(place) = other.and_then(|other| inventory.strip_prefix(other).ok()) else { return false };
+    let own = candidates(project).into_iter().chain([project.join(place)]);
+    // One of them may be a symlink to `inventory`.
+    let own: Vec<PathBuf> = own.filter_map(|file| fs::canonicalize(file).ok()).collect();
+    !own.is_empty() && own.iter().all(|file| file != inventory)
+}
+
 /// Finds the inventory to act on.
 pub fn locate(
     directory: &Path,
@@ -83,16 +130,14 @@ pub fn locate(
     let project = project(directory);
     let from_here = |path: PathBuf| path.strip_prefix(directory).map(Path::to_owned).unwrap_or(path);
     let current = current_file(project);
-    if let Ok(text) = fs::read_to_string(&current) {
-        let path = PathBuf::from(text.trim_end_matches('\n'));
-        if path.is_file() {
-            return Ok((from_here(path), Why::Current));
-        }
+    if let Some(recorded) = read_path(&current) {
         let current = current.strip_prefix(directory).unwrap_or(&current).display();
-        return Err(NotLocated(format!(
-            "{current} names {}, which does not exist; name an inventory with -i, or remove {current}",
-            path.display()
-        )));
+        return match last_deployed(project, &recorded) {
+            Ok(path) => Ok((from_here(path), Why::Current)),
+            Err(what) => Err(NotLocated(format!(
+                "{current} names {what}; name an inventory with -i, or remove {current}"
+            ))),
+        };
     }
     let mut found: Vec<PathBuf> = candidates(project).into_iter().map(from_here).collect();
     match found.len() {
@@ -138,11 +183,83 @@ fn candidates(directory: &Path) -> Vec<PathBuf> {
 /// Records the inventory's absolute path as the project's current inventory.
 pub fn remember(directory: &Path, inventory: &Path) -> io::Result<()> {
     let absolute = fs::canonicalize(inventory)?;
-    let file = current_file(project(directory));
+    let project = project(directory);
     create_state_dir(directory)?;
-    let text = format!("{}\n", absolute.display());
-    if fs::read_to_string(&file).is_ok_and(|old| old == text) {
-        return Ok(());
+    // The origin comes last: beside the old path, a new origin would lead a copied project to the original's inventory.
+    write_path(&current_file(project), &absolute)?;
+    write_path(&origin_file(project), &fs::canonicalize(project)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PROD: &str = "inventories/prod.yaml";
+
+    /// A project from which its only inventory has been deployed.
+    fn deployed(project: PathBuf) -> PathBuf {
+        fs::create_dir_all(project.join("inventories")).unwrap();
+        fs::write(project.join(PROD), "").unwrap();
+        remember(&project, &project.join(PROD)).unwrap();
+        project
     }
-    crate::base::durable::rewrite(&file, text)
+
+    fn copy(project: &Path, name: &str) -> PathBuf {
+        let copy = project.with_file_name(name);
+        assert!(
+            std::process::Command::new("cp").arg("-a").args([project, &copy]).status().unwrap().success()
+        );
+        copy
+    }
+
+    fn used_in(project: &Path) -> Result<PathBuf, String> {
+        locate(project, None, None).map(|(path, _)| path).map_err(|error| error.0)
+    }
+
+    #[test]
+    fn a_copied_or_moved_project_uses_its_own_inventory() {
+        let dir = crate::base::scratch::dir("locate-copy");
+        let original = deployed(dir.join("original"));
+        let staging = copy(&original, "staging");
+        assert_eq!(used_in(&staging), Ok(PROD.into()));
+
+        fs::rename(staging.join(PROD), staging.join("inventories/staging.yaml")).unwrap();
+        assert!(
+            used_in(&staging).unwrap_err().contains("staging/inventories/prod.yaml, which does not exist")
+        );
+
+        fs::rename(&original, dir.join("moved")).unwrap();
+        assert_eq!(used_in(&dir.join("moved")), Ok(PROD.into()));
+    }
+
+    #[test]
+    fn an_inventory_that_was_deployed_from_outside_its_project_stays_the_default() {
+        let dir = crate::base::scratch::dir("locate-outside");
+        let (here, there) = (deployed(dir.join("here")), deployed(dir.join("there")));
+        let outside = fs::canonicalize(there.join(PROD)).unwrap();
+        remember(&here, &outside).unwrap();
+        assert_eq!(used_in(&here), Ok(outside.clone()));
+        assert_eq!(used_in(&copy(&here, "copy")), Ok(outside.clone()));
+
+        fs::remove_file(origin_file(&here)).unwrap();
+        fs::remove_file(here.join(PROD)).unwrap();
+        assert_eq!(used_in(&here), Ok(outside.clone()), "as an earlier release has recorded it");
+        std::os::unix::fs::symlink(&outside, here.join(PROD)).unwrap();
+        assert_eq!(used_in(&here), Ok(outside));
+    }
+
+    #[test]
+    fn a_copy_of_an_earlier_releases_project_must_name_its_inventory() {
+        let dir = crate::base::scratch::dir("locate-earlier");
+        let original = deployed(dir.join("original"));
+        fs::remove_file(origin_file(&original)).unwrap();
+        assert_eq!(original.join(used_in(&original).unwrap()), original.join(PROD));
+
+        let staging = copy(&original, "staging");
+        assert!(used_in(&staging).unwrap_err().contains("belongs to another project"));
+        fs::rename(staging.join(PROD), staging.join("inventories/staging.yaml")).unwrap();
+        assert!(used_in(&staging).unwrap_err().contains("belongs to another project"));
+        fs::remove_file(current_file(&staging)).unwrap();
+        assert_eq!(used_in(&staging), Ok("inventories/staging.yaml".into()));
+    }
 }
