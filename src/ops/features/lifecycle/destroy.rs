@@ -60,7 +60,12 @@ impl Operation for Destroy<'_> {
         (!plan.is_empty()).then(|| Question::certain(format!("This removes {subject}{kept}."), cluster))
     }
 
-    fn announce(&self, _: &Context, _: &Plan) {}
+    fn announce(&self, context: &Context, plan: &Plan) {
+        if plan.refusals.is_empty() && plan.is_empty() && plan.later.is_empty() {
+            let nor_data = if self.data { ", and none has a database" } else { "" };
+            context.note(format!("nothing to remove: none of these nodes is deployed{nor_data}"));
+        }
+    }
 
     /// The plan has steps for as long as a server runs or one of its files is there.
     fn verify(&self, _: &Vec<NodeView>) -> Result<(), Failure> {
