@@ -94,7 +94,7 @@ pub(crate) fn prepare(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]
 
 pub(super) fn note_on_setting_aside(view: &NodeView) -> String {
     format!(
-        "{} starts without the database in {}; that database is kept there as version-2.set-aside-TIME",
+        "{} starts without a database; any old database in {} is kept there as version-2.set-aside-TIME",
         view.place(),
         view.database_dirs()
     )

@@ -61,7 +61,7 @@ impl Executor {
                     self.failure_on(&view.node, "its configuration could not be set aside", why)
                 })?;
             }
-            let text = format!("the old database is kept next to the new one, as {aside}");
+            let text = format!("any old database is kept next to the new one, as {aside}");
             self.reporter.report(&Event::Done { node: view.node.name.clone(), text });
         }
         Ok(())
