@@ -158,6 +158,7 @@ fn an_old_inventory_does_not_lead_to_the_data_of_a_second_ensemble() {
     const BACKUP: &str = "backup --to . --keep 1 -i old.yaml";
     const EXPORT: &str = "data export /deleted --before-delete -i old.yaml";
     const COPY: &str = "data copy /acknowledged-000000 /copy --yes -i old.yaml";
+    const IMPORT: &str = "data import saved.zk --to /imported --yes -i old.yaml";
     tell(&[|day| {
         recover_and_let_the_majority_return(day);
         day.world.hosts.write("main/old.yaml", &morning_inventory());
@@ -167,10 +168,13 @@ fn an_old_inventory_does_not_lead_to_the_data_of_a_second_ensemble() {
             assert_says(&expect(day, line, 0), &["the data of zk2 is not used"]);
         }
         let backup = day.world.newest_backup("main").unwrap();
-        assert_says(&expect(day, COPY, 8), &["was recovered without this node"]);
+        expect(day, "data export /recovered --to saved.zk", 0);
+        for line in [COPY, IMPORT] {
+            assert_says(&expect(day, line, 8), &["was recovered without this node"]);
+        }
 
         day.world.on(1, BLOCK_SSH);
-        for line in [BACKUP, EXPORT, COPY, "deploy --yes -i old.yaml"] {
+        for line in [BACKUP, EXPORT, COPY, IMPORT, "deploy --yes -i old.yaml"] {
             assert_says(&expect(day, line, 8), &["came back and formed a second ensemble"]);
         }
 
