@@ -96,7 +96,7 @@ For comparison, a server that replies without storing or replicating anything (`
 
 ## Light load
 
-The three servers keep their data on disk.
+These figures were measured on three servers, with their data on disk.
 
 {beside_apache(results, light)}
 ## Start and failover
@@ -104,7 +104,7 @@ The three servers keep their data on disk.
 {beside_apache(results, starts)}
 ## Large trees
 
-A single server keeps its data on disk.
+These figures were measured on one standalone server, with its data on disk.
 
 {trees(results)}
 ## Commands over ssh
