@@ -46,7 +46,7 @@ Exit codes
   0 done   1 failed   2 wrong usage, or no inventory   3 the inventory is wrong
   4 some hosts failed or cannot be reached   5 the quorum would be lost
   6 another operator holds the lock   7 changes are pending (--exit-code)
-  8 a host must be fixed first   9 declined, or --yes is needed
+  8 a check found a problem to fix   9 declined, or --yes is needed
   130 interrupted
   ls, get, set, create, delete: 12 no such znode, 13 exists or version mismatch
   status: 0 healthy, 4 unknown, 10 degraded, 11 no quorum

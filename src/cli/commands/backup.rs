@@ -123,7 +123,9 @@ fn why_spared(file: &Path, origin: Option<Origin>) -> String {
         Some(Origin { node, host: Some(host) }) => {
             format!("it is the last backup of {node} on {host}, and that node is unavailable")
         }
-        Some(_) => "a node is unavailable, and the backup does not record which host it came from".into(),
+        Some(_) => {
+            "it does not record its host, and it may be the last backup of a node that is unavailable".into()
+        }
         None => "it cannot be read, and it may be the last backup of a node that is unavailable".into(),
     };
     format!("{} was not deleted, because {why}", file.display())

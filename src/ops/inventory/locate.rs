@@ -93,7 +93,7 @@ fn last_deployed(project: &Path, recorded: &Path) -> Result<PathBuf, String> {
         }
         None if may_be_a_copy(project, recorded) => {
             return Err(format!(
-                "{}, which belongs to another project, of which this directory may be a copy",
+                "{}, which belongs to another project. This directory may be a copy of that project",
                 recorded.display()
             ));
         }

@@ -102,8 +102,8 @@ impl<'a> Ownership<'a> {
         {
             return Some(conflict(Obstacle::ForeignDatabase, what));
         }
-        let what = "the ensemble was recovered without this node, which could form a second ensemble with its old \
-                    database and member list";
+        let what = "the ensemble was recovered without this node. The node still has its old database and member list, so it \
+                    could form a second ensemble";
         self.is_given_up(view).then(|| conflict(Obstacle::GivenUp, what.to_owned()))
     }
 

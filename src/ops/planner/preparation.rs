@@ -60,8 +60,8 @@ pub(crate) fn prepare(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]
         };
         if is_set_aside && obstacle == Some(Obstacle::GivenUp) {
             preparation.notes.push(format!(
-                "{} was given up by a recovery. Any writes that it has accepted since, as part of a second ensemble, will \
-                 no longer be served",
+                "{} was declared lost when the ensemble was recovered. If it has since accepted writes as part of a second \
+                 ensemble, clients will no longer see those writes",
                 view.place()
             ));
         }
@@ -164,8 +164,9 @@ pub(super) fn conflicts(goal: &Goal, choices: &DatabaseChoices, views: &[NodeVie
                 view.node.sid
             ).into(),
             Obstacle::ForeignDatabase => advice!(
-                "mount the right disk. If a stopped ensemble uses that directory, correct the inventory. \
-                 To rename that database and start without it, {}{adoption}",
+                "if the wrong disk is mounted, mount the right one. If the directory belongs to another ensemble that is \
+                 stopped, give this node a different directory in the inventory. To rename that database and start \
+                 without it, {}{adoption}",
                 with_set_aside(choices, &foreign)
             ),
         })

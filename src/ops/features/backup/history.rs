@@ -343,7 +343,8 @@ impl<'a> History<'a> {
         let first = logs.first().and_then(|log| first_zxid(log)).ok_or("there are no txn logs")?;
         let removal = changes.removal();
         let removal = removal.ok_or_else(|| {
-            format!("its txn logs start at zxid {first} and contain no deletion of {top} itself")
+            format!("its txn logs start at zxid {first} and contain no deletion of {top} itself; deletions of znodes \
+                 below it do not count")
         })?;
         let gap = unlogged.into_iter().chain(newest.filter(|_| newest > last));
         if let Some(zxid) = gap.filter(|zxid| zxid.counter() > 0 && *zxid > removal.before()).min() {

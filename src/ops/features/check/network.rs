@@ -108,7 +108,9 @@ fn wrong_name(node: &Node, found: &[IpAddr], home: &CheckedHost, own: bool, alon
         return Some(Finding::error(what, fix));
     }
     let why = match (own, is_local(first)) {
-        (true, true) => "the other servers could not reach this node's server",
+        (true, true) => {
+            "the server would listen only on its own host, where the other servers cannot reach it"
+        }
         (true, false) => "the node's host does not have that address, so the server could not listen on it",
         (false, true) => "that is the host itself",
         (false, false) => "its host does not have that address",

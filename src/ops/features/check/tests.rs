@@ -139,7 +139,7 @@ const ONE_THING_WRONG: &[(&str, &str, &str)] = &[
     (
         "name zk2 fe80::2%eth0 10.0.0.2 ",
         "name zk2 127.0.1.1 10.0.0.2 ",
-        "Error zk2: `two`, the address of zk2, resolves to 127.0.1.1 there: the other servers could not reach this node's server | in \
+        "Error zk2: `two`, the address of zk2, resolves to 127.0.1.1 there: the server would listen only on its own host, where the other servers cannot reach it | in \
          /etc/hosts there or in DNS, map `two` to the IP address that other hosts use (it has 10.0.0.2)",
     ),
     (

@@ -94,8 +94,7 @@ pub(super) fn working_quorum(views: &[NodeView]) -> Option<Finding> {
     let what = format!(
         "{name} has just acknowledged a write, so a quorum is still running, and this recovery would create a second ensemble"
     );
-    let fix =
-        "restore ssh access to the other hosts. To give them up instead, power them off and run this again";
+    let fix = "restore ssh access to the other hosts. To continue without those hosts instead, power them off and run this again";
     Some(Finding::error(what, fix))
 }
 

@@ -190,8 +190,8 @@ const MEND_VOTERS: &str = "run `helm upgrade` or `helm rollback` with hooks enab
 
 fn without_vote(release: &Release, members: &MemberList) -> String {
     format!(
-        "this pod serves clients but is not a voter, so it does not help {} survive a failure; voters: {}. Unless a \
-         change of replicas is under way, {MEND_VOTERS}",
+        "this pod serves clients but is not a voter, so it adds no fault tolerance to {} (voters: {}). This is \
+         expected while the number of replicas is being changed. Otherwise, {MEND_VOTERS}",
         release.name,
         members.voters().count()
     )

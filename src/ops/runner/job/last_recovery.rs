@@ -101,8 +101,7 @@ impl Record {
             survivors.collect::<Vec<_>>().join(", ")
         );
         let fix = format!(
-            "use the current inventory, and check that ssh reaches its hosts. If the recovered ensemble no longer exists, or if you \
-             have stopped it to give up its writes, remove {}",
+            "use the current inventory, and check that ssh reaches its hosts. If the recovered ensemble no longer exists, or if you have stopped it and no longer need its data, remove {}",
             self.path.display()
         );
         Finding::error(what, fix)
@@ -110,7 +109,7 @@ impl Record {
 
     fn unreadable(&self, why: &str) -> Finding {
         let what = format!(
-            "{} cannot be read ({why}), so zkctl cannot tell which nodes the last recovery has given up",
+            "{} cannot be read ({why}), so zkctl cannot tell which nodes were declared lost in the last recovery",
             self.path.display()
         );
         let fix = "make sure that the inventory is current and that ssh reaches its hosts, and then remove the file. \

@@ -544,7 +544,7 @@ impl<'a> Day<'a> {
     fn forgive(&mut self, line: &[String], ran: &Ran, facts: Forgiving) {
         let has = |flag: &str| line.iter().any(|word| word == flag);
         let is_given_up =
-            |host: &usize| ran.said.contains(&format!("{} was given up by a recovery", address(*host)));
+            |host: &usize| ran.said.contains(&format!("{} was declared lost when", address(*host)));
         if HOSTS.iter().any(is_given_up) {
             // The writes of a second ensemble must still stay on its disks.
             let before = facts.stored_on(|host| !is_given_up(host));

@@ -136,7 +136,7 @@ fn on_apache(settings: &Settings, release: Release) -> Vec<Difference> {
                 "does not enforce this limit"
             }
             _ if DIRECTED_STORES.contains(&key) && !value.is_empty() => {
-                "ignores this setting, which changes who can connect"
+                "ignores this setting although it controls who can connect"
             }
             _ => return None,
         };

@@ -389,7 +389,10 @@ fn setting_a_second_ensemble_aside_announces_the_loss_of_its_writes() {
             Happens(Mend),
             Runs(Main, Verb::Deploy),
         ]);
-        assert_says(day.transcript(), &["as part of a second ensemble, will no longer be served"]);
+        assert_says(
+            day.transcript(),
+            &["as part of a second ensemble, clients will no longer see those writes"],
+        );
         day.assert_whole();
     }]);
 }
