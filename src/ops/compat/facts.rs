@@ -215,7 +215,7 @@ mod tests {
         for json in ["", r#"{"truncated":["/d"#, r#"{"full_tree":"big"}"#] {
             let row = status(&goal(INVENTORY).ensemble, &sent(json)).nodes.remove(0);
             assert_eq!(row.state, NodeState::Unknown, "{json}");
-            assert!(row.remark.unwrap().starts_with("the facts are corrupt: "), "{json}");
+            assert!(row.remark.unwrap().starts_with("the host's status report cannot be parsed: "), "{json}");
         }
     }
 }

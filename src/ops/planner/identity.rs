@@ -237,7 +237,7 @@ fn unlisted(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: 
         Some((Err(gone), name)) => (
             gone.reason.clone(),
             advice!(
-                "if its host is permanently lost, run: {}; otherwise {by_hand}",
+                "if its host is permanently lost, run `{}`. Otherwise, {by_hand}",
                 zkctl!("remove", name, "--gone")
             ),
         ),
@@ -248,7 +248,11 @@ fn unlisted(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: 
          It cannot be stopped from here: {why}",
         member.address().host
     );
-    let fix = advice!("{}, then {}; or add the server to the inventory", fix, deploy_without(goal, sid));
+    let fix = advice!(
+        "{}, then {}. To keep the server as a member instead, add the server to the inventory",
+        fix,
+        deploy_without(goal, sid)
+    );
     refuse(Finding::error(what, fix));
 }
 

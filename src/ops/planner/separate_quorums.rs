@@ -100,8 +100,8 @@ pub(crate) fn left_a_recovered_ensemble(cluster: &str, views: &[NodeView]) -> Op
     let node = &views.iter().find(knows_more)?.node;
     let names = records.iter().map(|(view, _)| view.node.name.as_str()).collect::<Vec<_>>().join(", ");
     let what = format!(
-        "the ensemble was recovered without {names}, which could form a second ensemble. {} has since been removed from the \
-         recovered ensemble, which may still run on other hosts",
+        "the ensemble was recovered without {names}. The nodes that were left out could form a second ensemble. \
+         {} has since been removed from the recovered ensemble, but that ensemble may still be running on other hosts",
         node.name
     );
     let fix = format!(

@@ -111,7 +111,9 @@ fn wrong_name(node: &Node, found: &[IpAddr], home: &CheckedHost, own: bool, alon
         (true, true) => {
             "the server would listen only on its own host, where the other servers cannot reach it"
         }
-        (true, false) => "the node's host does not have that address, so the server could not listen on it",
+        (true, false) => {
+            "that IP address does not belong to the node's host, so the server cannot listen on it"
+        }
         (false, true) => "that is the host itself",
         (false, false) => "its host does not have that address",
     };

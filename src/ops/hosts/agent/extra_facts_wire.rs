@@ -46,7 +46,8 @@ impl ExtraFacts {
     pub(crate) fn take_from(facts: &mut NodeFacts) -> Result<ExtraFacts, String> {
         let Some(json) = facts.apache_files.remove(ENTRY) else { return Ok(ExtraFacts::default()) };
         let Record { truncated, full_tree, is_unlimited, old_unit, storage, vitals } =
-            serde_json::from_str(&json).map_err(|error| format!("the facts are corrupt: {error}"))?;
+            serde_json::from_str(&json)
+                .map_err(|error| format!("the host's status report cannot be parsed: {error}"))?;
         let full_tree = full_tree.map(|[bytes, limit]| FullTree { bytes, limit, is_enforced: !is_unlimited });
         Ok(ExtraFacts { truncated, full_tree, old_unit, storage, vitals: vitals.unwrap_or_default() })
     }

@@ -104,8 +104,8 @@ fn read(text: &str, nodes: &[NodeSpec]) -> Result<HostFacts, String> {
     if let Some(rest) = agent
         && let Some((agent, facts)) = rest.split_once("\nfacts ")
     {
-        let mut facts: HostFacts =
-            serde_json::from_str(facts).map_err(|e| format!("the facts are corrupt: {e}"))?;
+        let mut facts: HostFacts = serde_json::from_str(facts)
+            .map_err(|e| format!("the host's status report cannot be parsed: {e}"))?;
         for node in &mut facts.nodes {
             if matches!(&node.answer, Answer::Silent(why) if is_closed_connection(why)) {
                 node.answer = Answer::Silent(NO_ANSWER.into());

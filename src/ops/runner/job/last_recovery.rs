@@ -101,7 +101,8 @@ impl Record {
             survivors.collect::<Vec<_>>().join(", ")
         );
         let fix = format!(
-            "use the current inventory, and check that ssh reaches its hosts. If the recovered ensemble no longer exists, or if you have stopped it and no longer need its data, remove {}",
+            "use the current inventory, and check that ssh reaches its hosts. If the recovered ensemble no longer exists, or if you \
+             have stopped it and no longer need its data, remove {}",
             self.path.display()
         );
         Finding::error(what, fix)
