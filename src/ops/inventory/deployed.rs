@@ -64,7 +64,7 @@ pub fn remember_nodes(directory: &Path, ensemble: &Ensemble) -> io::Result<()> {
 }
 
 /// Whether the project of `directory` has deployed this cluster, and with a node of this name if one is given.
-pub(super) fn was_deployed(directory: &Path, cluster: &str, node: Option<&str>) -> bool {
+pub(crate) fn was_deployed(directory: &Path, cluster: &str, node: Option<&str>) -> bool {
     deployed_nodes(directory, cluster).iter().any(|old| node.is_none_or(|name| name == old.name))
 }
 

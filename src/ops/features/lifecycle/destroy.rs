@@ -2,7 +2,7 @@
 
 use crate::base::failure::Failure;
 use crate::hosts::facts::NodeView;
-use crate::inventory::forget_nodes;
+use crate::inventory::{forget_nodes, was_deployed};
 use crate::planner::Plan;
 use crate::planner::destroy::{destroy as plan_for, remaining};
 use crate::runner::event::Question;
@@ -26,6 +26,12 @@ pub async fn destroy(context: &Context, data: bool, dry_run: bool) -> Result<Out
     let outcome = outcome.await?;
     // Also without a step: an earlier run may have been interrupted after it removed everything.
     if !dry_run && is_whole_cluster && outcome.refused.is_none() && outcome.plan.later.is_empty() {
+        if !outcome.done && was_deployed(&context.directory, cluster, None) {
+            context.warning(format!(
+                "this project no longer records cluster {cluster} as deployed, so the next deploy creates a new, \
+                 empty ensemble. If the old data is on disks that are not mounted, mount them before you deploy"
+            ));
+        }
         forget_nodes(&context.directory, cluster);
         recovery_records.iter().for_each(last_recovery::Record::remove);
         unfinished_move::end(&context.directory, cluster);
@@ -63,7 +69,8 @@ impl Operation for Destroy<'_> {
     fn announce(&self, context: &Context, plan: &Plan) {
         if plan.refusals.is_empty() && plan.is_empty() && plan.later.is_empty() {
             let nor_data = if self.data { ", and none has a database" } else { "" };
-            context.note(format!("nothing to remove: none of these nodes is deployed{nor_data}"));
+            context
+                .note(format!("nothing to remove from the hosts: none of these nodes is deployed{nor_data}"));
         }
     }
 

@@ -104,7 +104,9 @@ fn no_new_ensemble_begins_in_the_place_of_one_whose_disks_are_missing() {
     world.refuses(&Invocation::Deploy, "cluster `prod` was deployed to zk1 on 10.0.0.1, ");
     assert_eq!(world.shown(), "");
     assert!(!world.run(&Invocation::Destroy).unwrap().done);
-    assert!(world.told().contains("nothing to remove: none of these nodes is deployed"));
+    let told = world.told();
+    assert!(told.contains("nothing to remove from the hosts: none of these nodes is deployed"), "{told}");
+    assert!(told.contains("the next deploy creates a new, empty ensemble"), "{told}");
     deployed(&world);
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
 }
