@@ -163,8 +163,7 @@ fn a_certificate_of_another_authority_opens_no_session() {
     let (ensemble, made, port) = locked("other-authority", "pem", "");
     let other = with_own_authority(&fresh_dir("other-authority-certificates"));
     std::fs::copy(other.join("client.pem"), made.join("forged.pem")).unwrap();
-    assert!(shell(&made, port, "client", &["ls", "/"]).contains("zookeeper"));
-    // Each session is a txn.
+    // Each session is a txn, and so is its expiry. The valid client comes last, because it abandons a session that opens too slowly.
     let last = || ensemble.servers[0].report().unwrap().zxid;
     let before = last();
     let refused = shell(&made, port, "forged", &["ls", "/"]);
@@ -172,6 +171,8 @@ fn a_certificate_of_another_authority_opens_no_session() {
     ensemble.servers[0].wait_for_log("closed a connection from 127.0.0.1 to the client port: TLS: ");
     assert_eq!(last(), before);
     assert_ne!(ensemble.servers[0].metric("zk_unsuccessful_handshake").as_deref(), Some("0"));
+    assert!(shell(&made, port, "client", &["ls", "/"]).contains("zookeeper"));
+    assert!(last() > before);
 }
 
 #[test]
