@@ -104,7 +104,18 @@ fn shape(answer: &str) -> Vec<String> {
     answer.split('\n').map(line).collect()
 }
 
+/// Whether a `dump` lists as many sessions as its title counts. Apache ZooKeeper prints the sets of sessions without a lock
+/// (`ExpiryQueue.dump`), and so misses a session that a follower's ping moves to a new set meanwhile.
+fn lists_each_session(dump: &str) -> bool {
+    let Some(title) = dump.lines().find(|line| line.starts_with("Session Sets (")) else { return true };
+    let listed = dump.lines().filter(|line| line.starts_with("\t0x")).count();
+    title.ends_with(&format!("/({listed}):"))
+}
+
 fn ask(server: &Server, word: &str) -> String {
+    if word == "dump" && server.engine != Engine::Zkctl {
+        return until("a complete dump", || server.word(word).filter(|dump| lists_each_session(dump)));
+    }
     if word != "stmk" {
         return until("an answer", || server.word(word));
     }
@@ -142,11 +153,9 @@ fn compare(ours: &Server, theirs: &Server, what: &str) {
         assert_eq!(shape(&ask(ours, word)), shape(&ask(theirs, word)), "{word} of {what}");
     }
     for word in SAME_KINDS_OF_LINES {
-        let [ours, theirs] = [ours, theirs].map(|server| {
-            let lines: BTreeSet<String> = shape(&ask(server, word)).into_iter().collect();
-            lines
-        });
-        assert_eq!(ours, theirs, "{word} of {what}");
+        let [ours, theirs] = [ours, theirs].map(|server| ask(server, word));
+        let kinds = |answer: &str| BTreeSet::from_iter(shape(answer));
+        assert_eq!(kinds(&ours), kinds(&theirs), "{word} of {what}:\n{ours}\n{theirs}");
     }
     assert_eq!(keys(&ask(ours, "conf"), '='), keys(&ask(theirs, "conf"), '='), "conf of {what}");
     let [ours_envi, theirs_envi] = [ours, theirs].map(|server| keys(&ask(server, "envi"), '='));
