@@ -80,6 +80,11 @@ impl Plan {
         self.steps.is_empty()
     }
 
+    /// Whether the goal is reached: the plan has no steps, no refusals, and nothing postponed.
+    pub(crate) fn has_nothing_to_do(&self) -> bool {
+        self.is_empty() && self.refusals.is_empty() && self.later.is_empty()
+    }
+
     /// The worst effect of any step on writes.
     pub(crate) fn worst(&self) -> Effect {
         self.steps.iter().map(|step| step.writes).max().unwrap_or_default()

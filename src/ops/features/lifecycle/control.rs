@@ -74,7 +74,7 @@ impl Operation for Controlling {
             Verb::Lead => "this node leads already",
             _ => "all these nodes run",
         };
-        if plan.refusals.is_empty() && plan.is_empty() && plan.later.is_empty() {
+        if plan.has_nothing_to_do() {
             context.note(format!("nothing to do: {why}"));
         } else if plan.refusals.is_empty() {
             context.report_all(plan.notes.iter().cloned(), Event::Warning);

@@ -6,7 +6,9 @@ use crate::inventory::{forget_nodes, was_deployed};
 use crate::planner::Plan;
 use crate::planner::destroy::{destroy as plan_for, remaining};
 use crate::runner::event::Question;
-use crate::runner::job::{Context, Job, Outcome, last_recovery, older_inventory, unfinished_move};
+use crate::runner::job::{
+    Context, Job, Outcome, confirm_at_terminal, last_recovery, older_inventory, unfinished_move,
+};
 use crate::runner::{self, Operation};
 
 /// Removes binaries, configuration, units and logs of all nodes; with `data` also snapshots and txn logs.
@@ -25,13 +27,17 @@ pub async fn destroy(context: &Context, data: bool, dry_run: bool) -> Result<Out
     });
     let outcome = outcome.await?;
     // Also without a step: an earlier run may have been interrupted after it removed everything.
-    if !dry_run && is_whole_cluster && outcome.refused.is_none() && outcome.plan.later.is_empty() {
-        if !outcome.done && was_deployed(&context.directory, cluster, None) {
-            context.warning(format!(
-                "this project no longer records cluster {cluster} as deployed, so the next deploy creates a new, \
-                 empty ensemble. If the old data is on disks that are not mounted, mount them before you deploy"
-            ));
+    let ends_cluster = is_whole_cluster && outcome.refused.is_none() && outcome.plan.later.is_empty();
+    if ends_cluster && outcome.plan.is_empty() && was_deployed(&context.directory, cluster, None) {
+        context.warning(format!(
+            "this command removes the project's record of cluster {cluster}, so the next deploy creates a new, \
+             empty ensemble. If the old data is on disks that are not mounted, mount them before you deploy"
+        ));
+        if !dry_run {
+            confirm_at_terminal(context, &Question::typed("This removes only that record.", cluster))?;
         }
+    }
+    if ends_cluster && !dry_run {
         forget_nodes(&context.directory, cluster);
         recovery_records.iter().for_each(last_recovery::Record::remove);
         unfinished_move::end(&context.directory, cluster);
@@ -67,7 +73,7 @@ impl Operation for Destroy<'_> {
     }
 
     fn announce(&self, context: &Context, plan: &Plan) {
-        if plan.refusals.is_empty() && plan.is_empty() && plan.later.is_empty() {
+        if plan.has_nothing_to_do() {
             let nor_data = if self.data { ", and none has a database" } else { "" };
             context
                 .note(format!("nothing to remove from the hosts: none of these nodes is deployed{nor_data}"));

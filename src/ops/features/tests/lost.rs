@@ -15,6 +15,15 @@ impl<F: Fn() + Send + Sync> Approver for Asked<F> {
     }
 }
 
+/// Gives the same answer to every question.
+struct Answers(Approval);
+
+impl Approver for Answers {
+    fn approve(&self, _: &Question) -> Approval {
+        self.0
+    }
+}
+
 /// Does something when a step begins.
 pub(super) struct Begun<F>(pub(super) F);
 
@@ -103,7 +112,14 @@ fn no_new_ensemble_begins_in_the_place_of_one_whose_disks_are_missing() {
     }
     world.refuses(&Invocation::Deploy, "cluster `prod` was deployed to zk1 on 10.0.0.1, ");
     assert_eq!(world.shown(), "");
-    assert!(!world.run(&Invocation::Destroy).unwrap().done);
+    let declining = Context { approver: Arc::new(Answers(Approval::No)), ..world.context() };
+    let failure = world.block_on(Invocation::Destroy.run(&declining)).unwrap_err();
+    assert!(failure.what.contains("declined; nothing was changed"), "{failure}");
+    world.refuses(&Invocation::Deploy, "cluster `prod` was deployed to zk1 on 10.0.0.1, ");
+
+    // Scripts of release 0.3.0 do this without --confirm.
+    let script = Context { approver: Arc::new(Answers(Approval::CannotAsk)), ..world.context() };
+    assert!(!world.block_on(Invocation::Destroy.run(&script)).unwrap().done);
     let told = world.told();
     assert!(told.contains("nothing to remove from the hosts: none of these nodes is deployed"), "{told}");
     assert!(told.contains("the next deploy creates a new, empty ensemble"), "{told}");
