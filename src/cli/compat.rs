@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use zkctl_ops::base::failure::exit;
 use zkctl_ops::features::ConvergeOptions;
-use zkctl_ops::inventory::{load, locate};
+use zkctl_ops::inventory::{NotLocated, load, locate_if_any};
 use zkctl_ops::planner::Need;
 use zkctl_ops::planner::model::Effect;
 use zkctl_ops::planner::view::{Action, Plan, Step};
@@ -60,12 +60,22 @@ pub(crate) fn is_inventory(argument: &str) -> bool {
 pub(crate) fn local_server() -> Option<String> {
     let server = SocketAddr::from((Ipv4Addr::LOCALHOST, 2181));
     let listens = || TcpStream::connect_timeout(&server, Duration::from_secs(1)).is_ok();
-    (default_inventory().is_none() && listens()).then(|| server.to_string())
+    (lacks_default_inventory() && listens()).then(|| server.to_string())
 }
 
 pub(crate) fn default_inventory() -> Option<PathBuf> {
+    locate_default().ok().flatten()
+}
+
+/// False also if there should be a default inventory, but it cannot be used. The command must then report that error.
+pub(crate) fn lacks_default_inventory() -> bool {
+    locate_default() == Ok(None)
+}
+
+fn locate_default() -> Result<Option<PathBuf>, NotLocated> {
+    let Ok(directory) = std::env::current_dir() else { return Ok(None) };
     let environment = std::env::var_os("ZKCTL_INVENTORY").map(PathBuf::from);
-    locate(&std::env::current_dir().ok()?, None, environment.as_deref()).ok().map(|(file, _)| file)
+    locate_if_any(&directory, None, environment.as_deref())
 }
 
 /// The plan of `command` as JSON, with the keys of 29a6d4f beside the present ones.

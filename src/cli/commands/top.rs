@@ -10,7 +10,7 @@ use crate::cli::invocation::time;
 use crate::cli::output::full_screen::FullScreen;
 use crate::cli::output::top::{Column, Layout, List};
 use zkctl_ops::features::top::{Top as Viewer, of_ports};
-use zkctl_ops::inventory::locate;
+use zkctl_ops::inventory::locate_if_any;
 use zkctl_proto::container;
 
 /// How often keys and the terminal's size are read.
@@ -83,7 +83,8 @@ impl Run for Top {
         cli.on(inventory).operate(async |context, screen| {
             let Context { directory, argument, environment, .. } = context;
             let is_alone = || {
-                names.is_empty() && locate(directory, argument.as_deref(), environment.as_deref()).is_err()
+                names.is_empty()
+                    && locate_if_any(directory, argument.as_deref(), environment.as_deref()) == Ok(None)
             };
             let run_dir = self.run_dir.clone().or_else(|| container::run_dir().filter(|_| is_alone()));
             let mut viewer = match (self.client.only_with_server(context, &names)?, run_dir) {

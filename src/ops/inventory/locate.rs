@@ -99,7 +99,17 @@ fn last_deployed(project: &Path, recorded: &Path) -> Result<PathBuf, String> {
         }
         None => recorded.to_owned(),
     };
-    if path.is_file() { Ok(path) } else { Err(format!("{}, which does not exist", path.display())) }
+    if path.is_file() {
+        Ok(path)
+    } else if path == recorded {
+        Err(format!("{}, which does not exist", path.display()))
+    } else {
+        Err(format!(
+            "{}, but the project has been copied or moved, and {} does not exist",
+            recorded.display(),
+            path.display()
+        ))
+    }
 }
 
 /// Whether `inventory` belongs to another project that has deployed, although `project` has inventories of its own.
@@ -155,6 +165,20 @@ pub fn locate(
             let names: Vec<String> = found.iter().map(|p| p.display().to_string()).collect();
             Err(NotLocated(format!("several inventories: name one with -i: {}", names.join(", "))))
         }
+    }
+}
+
+/// Like `locate`, for commands that can work without an inventory. Returns `None` if nothing selects one. Fails if the project has
+/// deployed an inventory that cannot be used now, because the operator then expects the command to act on that ensemble.
+pub fn locate_if_any(
+    directory: &Path,
+    argument: Option<&Path>,
+    environment: Option<&Path>,
+) -> Result<Option<PathBuf>, NotLocated> {
+    match locate(directory, argument, environment) {
+        Ok((file, _)) => Ok(Some(file)),
+        Err(error) if current_file(project(directory)).exists() => Err(error),
+        Err(_) => Ok(None),
     }
 }
 
@@ -224,9 +248,9 @@ mod tests {
         assert_eq!(used_in(&staging), Ok(PROD.into()));
 
         fs::rename(staging.join(PROD), staging.join("inventories/staging.yaml")).unwrap();
-        assert!(
-            used_in(&staging).unwrap_err().contains("staging/inventories/prod.yaml, which does not exist")
-        );
+        let error = used_in(&staging).unwrap_err();
+        assert!(error.contains("original/inventories/prod.yaml, but the project has been copied"), "{error}");
+        assert!(error.contains("staging/inventories/prod.yaml does not exist"), "{error}");
 
         fs::rename(&original, dir.join("moved")).unwrap();
         assert_eq!(used_in(&dir.join("moved")), Ok(PROD.into()));

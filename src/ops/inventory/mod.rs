@@ -58,7 +58,7 @@ pub use ensemble::{
 };
 pub use loaded::Inventory;
 pub(crate) use locate::create_state_dir;
-pub use locate::{NotLocated, Why, current_file, locate, remember, state_dir};
+pub use locate::{NotLocated, Why, current_file, locate, locate_if_any, remember, state_dir};
 pub use parse::{Parsed, parse};
 pub(crate) use paths::normal;
 pub use problem::InventoryProblem;

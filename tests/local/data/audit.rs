@@ -103,6 +103,13 @@ fn without_ssh_the_project_has_the_record() {
 
     // Another ensemble's changes are not this one's.
     project.edit(&address.port().to_string(), "1");
-    run(&format!("data copy zk://{address}/a zk://{address}/other -y")).expect(0);
+    let copy_to = |top: &str| run(&format!("data copy zk://{address}/a zk://{address}{top} -y")).expect(0);
+    copy_to("/other");
     assert!(!fs::read_to_string(project.path.join(".zkctl/audit.log")).unwrap().contains("/other"));
+
+    // With an inventory that cannot be used, nobody knows whose change it is.
+    project.write(INVENTORY, "nodes: [");
+    copy_to("/invalid").says("`zkctl audit` will not show this change: the inventory ");
+    project.write(".zkctl/current", "/missing.yaml\n");
+    copy_to("/missing").says("will not show this change: .zkctl/current names /missing.yaml");
 }

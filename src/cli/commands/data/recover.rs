@@ -29,7 +29,7 @@ pub(crate) struct Recover {
 
 impl Run for Recover {
     fn run(self, cli: Invocation) -> u8 {
-        let lacks_inventory = cli.globals.inventory.is_none() && compat::default_inventory().is_none();
+        let lacks_inventory = cli.globals.inventory.is_none() && compat::lacks_default_inventory();
         if lacks_inventory || matches!(self.connect.client.list(&cli.globals), Ok(Some(_))) {
             let failure = Failure::new(
                 exit::USAGE,

@@ -15,7 +15,7 @@ use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::Answer;
 use crate::hosts::facts;
 use crate::hosts::transport::{FactsTimeout, Host, OwnSsh, Reply, Target, Transport};
-use crate::inventory::{self, Ensemble};
+use crate::inventory::{self, Ensemble, Inventory};
 use crate::runner::job::{Context, Job};
 
 /// How long a host has to accept the ssh connection, and to complete the login. Then the change is made without its record there.
@@ -42,17 +42,20 @@ impl Transport for OptionalSsh {
     }
 }
 
-/// The inventory's ensemble, unless the target names servers of which it has none.
-async fn ensemble(context: &Context, named: Option<&[(String, u16)]>) -> Option<Ensemble> {
+/// The inventory's ensemble, unless the target names servers of which it has none. The error says why the inventory cannot be used.
+async fn ensemble(context: &Context, named: Option<&[(String, u16)]>) -> Result<Option<Ensemble>, String> {
     let Context { directory, argument, environment, .. } = context;
-    let (file, _) = inventory::locate(directory, argument.as_deref(), environment.as_deref()).ok()?;
-    let ensemble = inventory::load(&directory.join(file)).ok()?.ensemble;
+    let located = inventory::locate_if_any(directory, argument.as_deref(), environment.as_deref());
+    let Some(file) = located.map_err(|error| error.to_string())? else { return Ok(None) };
+    let Ok(Inventory { ensemble, .. }) = inventory::load(&directory.join(&file)) else {
+        return Err(format!("the inventory {} cannot be loaded", file.display()));
+    };
     let own = ensemble.client_ports();
     let Some(named) = named.filter(|named| !named.iter().any(|server| own.contains(server))) else {
-        return Some(ensemble);
+        return Ok(Some(ensemble));
     };
     let (named, own) = tokio::join!(addresses(named), addresses(&own));
-    named.iter().any(|address| own.contains(address)).then_some(ensemble)
+    Ok(named.iter().any(|address| own.contains(address)).then_some(ensemble))
 }
 
 /// The addresses of those servers whose names resolve in time.
@@ -66,7 +69,7 @@ async fn addresses(servers: &[(String, u16)]) -> Vec<SocketAddr> {
 /// Fails if the hosts show that the inventory's nodes are those of another cluster, or include servers that a recovery has given
 /// up. A host that ssh does not reach shows only whether its server leads.
 pub async fn refuse_other_cluster(context: &Context) -> Result<(), Failure> {
-    let Some(ensemble) = ensemble(context, None).await else { return Ok(()) };
+    let Ok(Some(ensemble)) = ensemble(context, None).await else { return Ok(()) };
     let unattended = Context { transport: Arc::new(OptionalSsh), ..context.clone() };
     let job = Job::new(&unattended, ensemble);
     let views = facts::gather(&job.fleet, &job.ensemble, false, FactsTimeout::InAll(ACCEPT)).await;
@@ -91,7 +94,11 @@ pub async fn apply_audited(
     plan: Plan,
     rate: u32,
 ) -> Result<(), Failure> {
-    let Some(ensemble) = ensemble(context, named).await else {
+    let ensemble = ensemble(context, named).await.unwrap_or_else(|why| {
+        context.warning(advice!("`{}` will not show this change: {why}", zkctl!("audit")).to_string());
+        None
+    });
+    let Some(ensemble) = ensemble else {
         return apply(context, servers, plan, rate).await;
     };
     let unattended = Context { transport: Arc::new(OptionalSsh), ..context.clone() };
