@@ -76,8 +76,12 @@ pub fn require_root_and(tools: &[&str]) {
     }
 }
 
-/// Gives the calling thread, and what it starts, the priority that `tests/run` gives all tests. `zkctl status` allows an
-/// ssh login less than two seconds, which is too little on a machine that compiles meanwhile.
+/// Raises the priority of the calling thread, and of what it starts. `zkctl status` allows an ssh login less than two seconds,
+/// which is too little on a machine that compiles meanwhile.
+///
+/// It does nothing under `tests/run`, which chooses one priority for all tests. A test with a higher one would starve the others.
 pub fn raise_priority() {
-    let _ = rustix::process::setpriority_process(None, -10);
+    if std::env::var_os("TESTS_SHARE_PRIORITY").is_none() {
+        let _ = rustix::process::setpriority_process(None, -10);
+    }
 }
