@@ -9,7 +9,7 @@ pub(crate) fn plan(plan: &Plan, colour: bool) -> String {
     let mut out = String::new();
     if plan.refusals.is_empty() && plan.is_empty() && plan.later.is_empty() {
         // Plans such as those of `stop` and `destroy` do not compare the nodes with the inventory.
-        let why = if plan.nodes.is_empty() { "" } else { ": every node matches the inventory" };
+        let why = if plan.nodes.is_empty() { " on the hosts" } else { ": every node matches the inventory" };
         out.push_str(&format!("nothing to change{why}\n"));
     }
     let changed: Vec<&NodePlan> = plan.nodes.iter().filter(|node| node.need != Need::Nothing).collect();

@@ -6,9 +6,7 @@ use crate::inventory::{forget_nodes, was_deployed};
 use crate::planner::Plan;
 use crate::planner::destroy::{destroy as plan_for, remaining};
 use crate::runner::event::Question;
-use crate::runner::job::{
-    Context, Job, Outcome, confirm_at_terminal, last_recovery, older_inventory, unfinished_move,
-};
+use crate::runner::job::{Context, Job, Outcome, confirm, last_recovery, older_inventory, unfinished_move};
 use crate::runner::{self, Operation};
 
 /// Removes binaries, configuration, units and logs of all nodes; with `data` also snapshots and txn logs.
@@ -30,11 +28,12 @@ pub async fn destroy(context: &Context, data: bool, dry_run: bool) -> Result<Out
     let ends_cluster = is_whole_cluster && outcome.refused.is_none() && outcome.plan.later.is_empty();
     if ends_cluster && outcome.plan.is_empty() && was_deployed(&context.directory, cluster, None) {
         context.warning(format!(
-            "this command removes the project's record of cluster {cluster}, so the next deploy creates a new, \
+            "if this command removes the project's record of cluster {cluster}, the next deploy creates a new, \
              empty ensemble. If the old data is on disks that are not mounted, mount them before you deploy"
         ));
         if !dry_run {
-            confirm_at_terminal(context, &Question::typed("This removes only that record.", cluster))?;
+            confirm(context, &Question::certain("This removes only that record.", cluster))?;
+            context.note(format!("this project no longer records cluster {cluster} as deployed"));
         }
     }
     if ends_cluster && !dry_run {

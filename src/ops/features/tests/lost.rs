@@ -112,17 +112,17 @@ fn no_new_ensemble_begins_in_the_place_of_one_whose_disks_are_missing() {
     }
     world.refuses(&Invocation::Deploy, "cluster `prod` was deployed to zk1 on 10.0.0.1, ");
     assert_eq!(world.shown(), "");
-    let declining = Context { approver: Arc::new(Answers(Approval::No)), ..world.context() };
-    let failure = world.block_on(Invocation::Destroy.run(&declining)).unwrap_err();
-    assert!(failure.what.contains("declined; nothing was changed"), "{failure}");
-    world.refuses(&Invocation::Deploy, "cluster `prod` was deployed to zk1 on 10.0.0.1, ");
-
-    // Scripts of release 0.3.0 do this without --confirm.
-    let script = Context { approver: Arc::new(Answers(Approval::CannotAsk)), ..world.context() };
-    assert!(!world.block_on(Invocation::Destroy.run(&script)).unwrap().done);
+    for answer in [Approval::No, Approval::CannotAsk] {
+        let unconfirmed = Context { approver: Arc::new(Answers(answer)), ..world.context() };
+        let failure = world.block_on(Invocation::Destroy.run(&unconfirmed)).unwrap_err();
+        assert_eq!(failure.exit, exit::DECLINED, "{failure}");
+        world.refuses(&Invocation::Deploy, "cluster `prod` was deployed to zk1 on 10.0.0.1, ");
+    }
+    assert!(!world.run(&Invocation::Destroy).unwrap().done);
     let told = world.told();
     assert!(told.contains("nothing to remove from the hosts: none of these nodes is deployed"), "{told}");
     assert!(told.contains("the next deploy creates a new, empty ensemble"), "{told}");
+    assert!(told.contains("no longer records cluster prod as deployed"), "{told}");
     deployed(&world);
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
 }

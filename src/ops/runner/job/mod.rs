@@ -135,19 +135,7 @@ impl Context {
 
 /// Asks the operator, and turns any answer but yes into a failure.
 pub fn confirm(context: &Context, question: &Question) -> Result<(), Failure> {
-    require_yes(context.approver.approve(question), question)
-}
-
-/// Like `confirm`, but goes on if there is no terminal. It is for questions that an earlier release did not ask its scripts.
-pub(crate) fn confirm_at_terminal(context: &Context, question: &Question) -> Result<(), Failure> {
     match context.approver.approve(question) {
-        Approval::CannotAsk => Ok(()),
-        approval => require_yes(approval, question),
-    }
-}
-
-fn require_yes(approval: Approval, question: &Question) -> Result<(), Failure> {
-    match approval {
         Approval::Yes => Ok(()),
         Approval::Interrupted => Err(Failure::new(exit::INTERRUPTED, NOT_BEGUN)),
         Approval::No => Err(Failure::new(exit::DECLINED, "declined; nothing was changed")),
