@@ -263,7 +263,7 @@ impl Run for Bench {
             && let Some(server) =
                 super::container::own_server(&cli, given.is_some()).or_else(compat::local_server)
         {
-            err(&format!("no inventory: loading {server}\n"));
+            err(&format!("no inventory is selected, so the load goes to {server}\n"));
             options.servers.push(server);
         } else if lacks_servers {
             let ask = |cluster: &str| Some(Question::plain(format!("Put cluster {cluster} under load?")));

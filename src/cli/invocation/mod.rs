@@ -123,7 +123,10 @@ impl Invocation {
         question: impl Fn(&str) -> Option<Question>,
     ) -> Result<(ClientPorts, Option<Tls>), Failure> {
         let context = self.context(false)?;
-        let (_, inventory) = context.load().map_err(|failure| failure.next(OR_SERVER))?;
+        // `recover` reads files on the hosts, and refuses `--server`.
+        let takes_server = self.matches.subcommand_name() != Some("recover");
+        let offer_server = |failure: Failure| if takes_server { failure.next(OR_SERVER) } else { failure };
+        let (_, inventory) = context.load().map_err(offer_server)?;
         if let Some(question) = question(&inventory.ensemble.name) {
             features::confirm(&context, &question)?;
         }

@@ -162,7 +162,7 @@ fn paths(goal: &Goal, view: &NodeView, config: &ServerConfig, refuse: &mut impl 
                  files in {old} would not be moved"
             );
             let fix = advice!(
-                "move the directory first and {}, or correct the inventory",
+                "if {new} has these files, {}. Otherwise move them there first, or correct the inventory",
                 Advice::allow_move(&node.name)
             );
             refuse(Finding::error(what, fix).on(&node.name));

@@ -112,4 +112,6 @@ fn without_ssh_the_project_has_the_record() {
     copy_to("/invalid").says("`zkctl audit` will not show this change: the inventory ");
     project.write(".zkctl/current", "/missing.yaml\n");
     copy_to("/missing").says("will not show this change: .zkctl/current names /missing.yaml");
+    let refused = run("recover /a").expect(2);
+    assert!(!refused.says("names /missing.yaml").both().contains("--server"), "{}", refused.both());
 }

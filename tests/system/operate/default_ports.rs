@@ -21,7 +21,7 @@ fn init_local_deploys_and_bench_without_an_inventory_loads_it() {
     let output = command.env_remove("ZKCTL_INVENTORY").output().unwrap();
     let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert!(output.status.success(), "{said}");
-    for part in ["without a server: 2", "healthy: 3 of 3", "no inventory: loading 127.0.0.1:2181"] {
+    for part in ["without a server: 2", "healthy: 3 of 3", "so the load goes to 127.0.0.1:2181"] {
         assert!(said.contains(part), "{part} in\n{said}");
     }
     for part in ["names /missing.yaml, which does not exist", "without the deployed inventory: 2"] {

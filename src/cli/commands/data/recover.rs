@@ -33,7 +33,7 @@ impl Run for Recover {
         if lacks_inventory || matches!(self.connect.client.list(&cli.globals), Ok(Some(_))) {
             let failure = Failure::new(
                 exit::USAGE,
-                "recover reads the txn logs on the hosts, so it needs an inventory instead of --server",
+                "recover reads the txn logs on the hosts, so it needs an inventory, and cannot use --server",
             )
             .next(
                 "name an inventory with -i. If you have no inventory, `zkctl data copy DATA_DIR \
