@@ -306,7 +306,7 @@ fn an_earlier_agent_is_asked_and_replaced_only_where_it_cannot_answer() {
 }
 
 #[test]
-#[ignore = "rotates a CA: make soak-releases"]
+#[ignore = "rotates a CA: make gate-releases"]
 fn a_rollback_that_would_let_refused_clients_in_is_refused() {
     let project = Project::new("downgrade");
     let text = fs::read_to_string(project.path.join(INVENTORY)).unwrap();

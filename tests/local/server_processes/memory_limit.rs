@@ -154,7 +154,7 @@ fn three_with_data_limit(name: &str, mb: u64, config: &str) -> Ensemble {
 }
 
 #[test]
-#[ignore = "writes gigabytes: make soak-slow"]
+#[ignore = "writes gigabytes: make gate-slow"]
 fn a_full_tree_is_overwritten_in_bursts_and_beside_a_paused_follower() {
     let ensemble = three_with_data_limit("bursts", 384, "");
     let (leader, follower) = (ensemble.leader(), ensemble.follower());
@@ -173,7 +173,7 @@ fn a_full_tree_is_overwritten_in_bursts_and_beside_a_paused_follower() {
 }
 
 #[test]
-#[ignore = "writes gigabytes, and needs strace: make soak-slow"]
+#[ignore = "writes gigabytes, and needs strace: make gate-slow"]
 fn a_server_whose_disk_lags_does_not_queue_more_than_fits() {
     for (name, slow_leads, needs_snapshot) in
         [("log", false, false), ("lead", true, false), ("snap", false, true)]
@@ -207,7 +207,7 @@ fn a_server_whose_disk_lags_does_not_queue_more_than_fits() {
 }
 
 #[test]
-#[ignore = "fills three servers: make soak-slow"]
+#[ignore = "fills three servers: make gate-slow"]
 fn a_follower_with_a_nearly_full_tree_takes_a_snapshot() {
     let mut ensemble = three_with_data_limit("two-trees", 320, "snapshotSizeFactor=-1\n");
     let (leader, follower) = (ensemble.leader(), ensemble.follower());
@@ -241,7 +241,7 @@ fn a_client_whose_watches_exhaust_the_memory_is_disconnected() {
 }
 
 #[test]
-#[ignore = "writes and lists 200 MB: make soak-slow"]
+#[ignore = "writes and lists 200 MB: make gate-slow"]
 fn a_session_closes_although_the_paths_of_its_ephemerals_take_half_of_the_memory() {
     let ensemble = with_data_limit("ephemerals", 384);
     let server = &ensemble.servers[0];
@@ -269,7 +269,7 @@ fn a_session_closes_although_the_paths_of_its_ephemerals_take_half_of_the_memory
 }
 
 #[test]
-#[ignore = "creates 250,000 znodes: make soak-slow"]
+#[ignore = "creates 250,000 znodes: make gate-slow"]
 fn a_session_with_250_000_ephemerals_closes_and_the_server_starts_again() {
     let mut ensemble = with_data_limit("many-ephemerals", 384);
     let server = &mut ensemble.servers[0];
@@ -309,7 +309,7 @@ fn large_requests_of_many_connections_fit_beside_a_full_tree() {
 }
 
 #[test]
-#[ignore = "deploys an ensemble: make soak-slow"]
+#[ignore = "deploys an ensemble: make gate-slow"]
 fn status_and_upgrade_name_a_tree_near_its_limit() {
     let project = Project::new("tree-status");
     project.edit("nodes:", "config: { zkctl.treeLimitMb: 2 }\nnodes:");

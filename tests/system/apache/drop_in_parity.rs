@@ -225,7 +225,7 @@ fn compare(name: &str, rows: &[Row]) {
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn zk_server_sh_does_what_apaches_does() {
     compare("zkserver", SERVER_ROWS);
 }

@@ -11,7 +11,7 @@ use harness::wait::setting;
 use std::fs;
 
 #[test]
-#[ignore = "needs Kafka: make soak"]
+#[ignore = "needs Kafka: make platform-applications-kafka"]
 fn kafka_loses_no_record_while_servers_are_killed_and_rolled() {
     let mut ensemble = Ensemble::three("kafka", "");
     let dir = fresh_dir("kafka-brokers");

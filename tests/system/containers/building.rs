@@ -27,7 +27,7 @@ fn make_stand_in(podman: &Podman) {
 }
 
 #[test]
-#[ignore = "builds the image: make soak-containers"]
+#[ignore = "builds the image: make platform-containers"]
 fn both_targets_build_from_the_repository_and_serve() {
     let podman = Podman::start("containerfile");
     make_stand_in(&podman);
@@ -48,7 +48,7 @@ fn both_targets_build_from_the_repository_and_serve() {
 }
 
 #[test]
-#[ignore = "builds the image: make soak-containers"]
+#[ignore = "builds the image: make platform-containers"]
 fn the_minimal_image_has_one_program_and_authenticates_by_kerberos() {
     let podman = Podman::start_with("minimal", &["--minimal"]);
     let kdc = Kdc::start_with(|program| Command::new(program), "10.89.0.1");

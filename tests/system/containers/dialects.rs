@@ -163,7 +163,7 @@ fn znodes_of_apache(podman: &Podman, server: &str) -> usize {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
+#[ignore = "takes minutes: make platform-containers"]
 fn each_dialect_serves_the_volumes_of_apache_alone_and_as_an_ensemble() {
     let podman = Podman::start("dialects");
     for (image, count) in
@@ -199,7 +199,7 @@ fn each_dialect_serves_the_volumes_of_apache_alone_and_as_an_ensemble() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
+#[ignore = "takes minutes: make platform-containers"]
 fn with_only_data_named_the_anonymous_log_carries_over_and_its_loss_is_reported() {
     let podman = Podman::start("only-data");
     let declared = podman.run(&["image", "inspect", "--format", "{{.Config.Volumes}}", "zkctl"]);
@@ -230,7 +230,7 @@ fn with_only_data_named_the_anonymous_log_carries_over_and_its_loss_is_reported(
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
+#[ignore = "takes minutes: make platform-containers"]
 fn bitnamis_protections_hold_with_sasl_tls_and_secrets() {
     let podman = Podman::start("protections");
     let refused =
@@ -268,7 +268,7 @@ fn bitnamis_protections_hold_with_sasl_tls_and_secrets() {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak"]
+#[ignore = "takes minutes: make platform-containers"]
 fn a_mounted_configuration_wins_and_two_databases_are_refused() {
     let podman = Podman::start("mounted");
     let conf = podman.dir.join("conf");
@@ -297,7 +297,7 @@ fn a_mounted_configuration_wins_and_two_databases_are_refused() {
 }
 
 #[test]
-#[ignore = "needs Kafka: make soak"]
+#[ignore = "needs Kafka: make platform-containers"]
 fn kafka_loses_no_record_on_the_confluent_dialect() {
     let podman = Podman::start("kafka");
     write_with_apache(&podman, &CONFLUENT, 3);

@@ -28,7 +28,7 @@ fn serve(podman: &Podman, options: &str, command: &[&str]) -> String {
 }
 
 #[test]
-#[ignore = "builds the image: make soak-containers"]
+#[ignore = "builds the image: make platform-containers"]
 fn variables_outrank_an_empty_mount() {
     let podman = Podman::start("mixes");
     for id in 1..=3 {
@@ -83,7 +83,7 @@ fn variables_outrank_an_empty_mount() {
 }
 
 #[test]
-#[ignore = "builds the image: make soak-containers"]
+#[ignore = "builds the image: make platform-containers"]
 fn a_custom_command_finds_the_files_and_variables_of_its_image() {
     let podman = Podman::start("commands");
     let add = "printf '%s\\n' tickTime=2345 4lw.commands.whitelist=conf >>";
@@ -154,7 +154,7 @@ fn assert_recorded_znodes(podman: &Podman, dialect: &str) {
 }
 
 #[test]
-#[ignore = "builds the image: make soak-containers"]
+#[ignore = "builds the image: make platform-containers"]
 fn the_volumes_of_an_earlier_image_open_whole_and_never_join_by_a_guess() {
     let podman = Podman::start("earlier");
     let confluent = ["/var/lib/zookeeper/data", "/var/lib/zookeeper/log"];
@@ -190,7 +190,7 @@ fn the_volumes_of_an_earlier_image_open_whole_and_never_join_by_a_guess() {
 }
 
 #[test]
-#[ignore = "builds the image: make soak-containers"]
+#[ignore = "builds the image: make platform-containers"]
 fn a_health_check_passes_with_the_whitelist_of_another_dialect() {
     let podman = Podman::start("whitelist");
     for (dialect, options) in [

@@ -27,7 +27,7 @@ const CHECKS: [(&str, &str); 7] = [
 ];
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn the_compose_file_gives_an_ensemble_that_keeps_every_write() {
     let podman = Podman::start("compose");
     podman.compose(&root().join("packaging/compose.yaml"), "up -d");

@@ -134,7 +134,7 @@ fn agreed(settings: &[String], principals: &[&str], has_c_client: bool) -> Vec<V
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn java_curator_and_kazoo_get_apaches_identities() {
     let rules = "security.auth_to_local=RULE:[2:$1@$0](hbase@EXAMPLE.TEST)s/@.*/-service/ RULE:[1:$1@$0](e.*@OTHER.TEST)s/@.*// DEFAULT\n";
     let settings = [

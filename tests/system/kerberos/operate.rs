@@ -35,7 +35,7 @@ fn section(kdc: &Kdc, keytab: &Path, more: &str) -> String {
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn kerberos_is_enabled_and_disabled_in_a_running_ensemble() {
     let (project, kdc) = (Project::empty("kerberos"), Kdc::start());
     let keytab = kdc.keytab("zk.keytab", &[PRINCIPAL]);
@@ -129,7 +129,7 @@ fn a_krb5_conf_that_the_engines_read_differently_stops_a_migration() {
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn check_finds_what_keeps_kerberos_from_working() {
     require_root_and(&["faketime", "kinit", "unshare"]);
     let (project, kdc) = (Project::empty("kerberos-check"), Kdc::start());

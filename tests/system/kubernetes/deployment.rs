@@ -51,7 +51,7 @@ fn await_pods_without_vote(cluster: &Cluster, count: f64) {
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make soak-kubernetes"]
+#[ignore = "needs Kubernetes: make platform-kubernetes"]
 fn wrong_values_are_named_and_can_be_corrected_on_the_minimal_image() {
     let cluster = Cluster::start_with("values", |node| {
         node.env("CLUSTER_DOMAIN", "corp.example")
@@ -106,7 +106,7 @@ fn wrong_values_are_named_and_can_be_corrected_on_the_minimal_image() {
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make soak-kubernetes"]
+#[ignore = "needs Kubernetes: make platform-kubernetes"]
 fn without_hooks_pods_warn_until_the_controller_gives_them_votes() {
     let cluster = Cluster::start("gitops", None);
     let control = |replicas: usize| {
@@ -151,7 +151,7 @@ fn without_hooks_pods_warn_until_the_controller_gives_them_votes() {
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make soak-kubernetes"]
+#[ignore = "needs Kubernetes: make platform-kubernetes"]
 fn hooks_are_switched_only_by_replacing_the_stateful_set() {
     let cluster = Cluster::start("switch", None);
     for verb in ["install", "install -n new --create-namespace"] {
@@ -199,7 +199,7 @@ fn hooks_are_switched_only_by_replacing_the_stateful_set() {
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make soak-kubernetes"]
+#[ignore = "needs Kubernetes: make platform-kubernetes"]
 fn an_upgrade_from_the_first_release_of_the_chart_keeps_all_data() {
     let binary = std::env::var("ZKCTL_BEFORE").expect("ZKCTL_BEFORE names the binary of release 5e5bc183");
     let sources = must(root().join("tests/releases/build").to_str().unwrap(), &["5e5bc183", "--sources"]);
@@ -226,7 +226,7 @@ fn an_upgrade_from_the_first_release_of_the_chart_keeps_all_data() {
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make soak-kubernetes"]
+#[ignore = "needs Kubernetes: make platform-kubernetes"]
 fn an_upgrade_with_reused_values_takes_the_new_image_unless_a_tag_is_carried_over() {
     let cluster = Cluster::start("versions", None);
     let packager = root().join("packaging/chart");

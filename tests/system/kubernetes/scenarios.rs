@@ -84,7 +84,7 @@ pub(super) fn firewall(verb: &str, rule: &str) {
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make soak-kubernetes"]
+#[ignore = "needs Kubernetes: make platform-kubernetes"]
 fn replicas_change_by_upgrade_and_rollback() {
     let cluster = Cluster::start("scaling", None);
     let writer = install(&cluster, "replicas=1");
@@ -124,7 +124,7 @@ fn replicas_change_by_upgrade_and_rollback() {
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make soak-kubernetes"]
+#[ignore = "needs Kubernetes: make platform-kubernetes"]
 fn each_change_of_replicas_survives_an_interruption() {
     let cluster = Cluster::start("interrupted", None);
     let writer = install(&cluster, "replicas=1");
@@ -156,7 +156,7 @@ fn each_change_of_replicas_survives_an_interruption() {
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make soak-kubernetes"]
+#[ignore = "needs Kubernetes: make platform-kubernetes"]
 fn a_reinstall_admits_a_leader_that_logged_a_write_without_its_followers() {
     let cluster = Cluster::start("reinstall", None);
     let writer = install(&cluster, "replicas=3,config.syncLimit=30");
@@ -224,19 +224,19 @@ fn pods_and_volumes_fail(dns_cache: Option<u32>) {
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make soak-kubernetes"]
+#[ignore = "needs Kubernetes: make platform-kubernetes"]
 fn no_write_is_lost_when_pods_volumes_and_dns_fail() {
     pods_and_volumes_fail(None);
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make soak-kubernetes"]
+#[ignore = "needs Kubernetes: make platform-kubernetes"]
 fn nor_when_dns_is_cached_for_30_s() {
     pods_and_volumes_fail(Some(30));
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make soak-kubernetes"]
+#[ignore = "needs Kubernetes: make platform-kubernetes"]
 fn an_empty_pod_waits_until_a_new_generation_restores_a_backup() {
     let cluster = Cluster::start("generations", None);
     let writer = install(&cluster, "replicas=1,backup.enabled=true,backup.keep=1");
@@ -276,7 +276,7 @@ fn an_empty_pod_waits_until_a_new_generation_restores_a_backup() {
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make soak-kubernetes"]
+#[ignore = "needs Kubernetes: make platform-kubernetes"]
 fn tls_and_sasl_come_from_secrets_and_certificates_are_renewed() {
     let made = certificates::make(&fresh_dir("secrets"));
     let cluster = Cluster::start("secrets", None);

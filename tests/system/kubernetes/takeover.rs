@@ -58,7 +58,7 @@ fn claim(cluster: &Cluster, first: usize, data: &[PathBuf]) {
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make soak-kubernetes"]
+#[ignore = "needs Kubernetes: make platform-kubernetes"]
 fn volumes_in_the_layout_of_bitnami_s_chart_are_taken_over() {
     let (apache, earlier, count) = apache_with_writes();
     let cluster = Cluster::start("takeover", None);
@@ -103,7 +103,7 @@ fn has_superseded_files(volume: &Path) -> bool {
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make soak-kubernetes"]
+#[ignore = "needs Kubernetes: make platform-kubernetes"]
 fn an_interrupted_takeover_is_compared_again_by_the_next_install() {
     let (mut apache, earlier, count) = apache_with_writes();
     let alone = &mut apache.servers[0];
@@ -131,7 +131,7 @@ fn an_interrupted_takeover_is_compared_again_by_the_next_install() {
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make soak-kubernetes"]
+#[ignore = "needs Kubernetes: make platform-kubernetes"]
 fn stale_claims_never_outvote_the_server_that_went_on_alone() {
     let (mut apache, earlier, count) = apache_with_writes();
     let data = Vec::from_iter(apache.servers.iter().map(Server::data));
@@ -187,7 +187,7 @@ fn stale_claims_never_outvote_the_server_that_went_on_alone() {
 }
 
 #[test]
-#[ignore = "needs Kubernetes: make soak-kubernetes"]
+#[ignore = "needs Kubernetes: make platform-kubernetes"]
 fn nor_do_the_chart_s_own_members_after_zkctl_went_on_alone() {
     let cluster = Cluster::start("alone", None);
     let writer = install(&cluster, "uid=1001,replicas=3");

@@ -383,7 +383,7 @@ fn curl(made: &Path, url: &str, options: &[&str]) -> Result<String, Option<i32>>
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn the_admin_server_speaks_tls_as_apaches() {
     let made = certificates::make(&fresh_dir("https-certificates"));
     let keys = certificates::lines(&made, "ssl.quorum.", "server", "p12");

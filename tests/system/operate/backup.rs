@@ -110,7 +110,7 @@ fn a_backup_has_every_write_acknowledged_before_it_and_clients_go_on_after_a_res
 
 /// The ids of its sessions begin as the owner of a znode with a TTL does.
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn ephemerals_of_server_255_end_with_a_restore() {
     let project = Project::new("last-id");
     let inventory = project.path.join("inventories/local.yaml");
@@ -135,7 +135,7 @@ fn client_zxid(runtime: &Runtime, client: &Client, path: &str) -> i64 {
 
 /// What cron and pipes need: only the archive on standard output, old backups go, a failed one leaves nothing.
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn backups_go_to_any_store_and_damage_in_them_is_found() {
     let project = Project::new("stores");
     project.expect("deploy inventories/local.yaml --yes", 0);

@@ -43,7 +43,7 @@ fn a_server_that_hangs_and_words_that_are_not_answered_are_named_soon() {
 
 /// Without `zkctl restore`, by hand. Leaders change after the backup, and so do the epochs that the client has seen.
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn a_backup_brings_the_ensemble_back_and_clients_go_on() {
     let project = Project::new("backup");
     project.expect("deploy --yes", 0);
@@ -247,7 +247,7 @@ fn an_interrupt_ends_a_verb_between_two_steps() {
 }
 
 #[test]
-#[ignore = "restarts servers many times: make soak-slow"]
+#[ignore = "restarts servers many times: make gate-slow"]
 fn quorum_ports_of_a_running_ensemble_change_without_stranding_anyone() {
     let project = Project::new("ports");
     project.expect("deploy inventories/local.yaml --yes", 0);

@@ -57,7 +57,7 @@ fn members_that_a_client_has_changed_are_shown_and_changed_back() {
 
 /// With weights, one server can be a quorum and two others none.
 #[test]
-#[ignore = "restarts servers many times: make soak-slow"]
+#[ignore = "restarts servers many times: make gate-slow"]
 fn weights_change_while_servers_run_and_decide_which_may_stop() {
     let project = Project::new("weights");
     project.expect("deploy inventories/local.yaml --yes", 0);
@@ -148,7 +148,7 @@ fn an_inventory_that_follows_a_clients_reconfig_restarts_nobody() {
 
 /// One server becomes three, then five, then three others. A client writes all the time.
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn an_ensemble_grows_and_moves_to_other_nodes_while_a_client_writes() {
     let project = Project::new("moves");
     let write = |file: &str, ids: &[u16]| {

@@ -71,7 +71,7 @@ fn migrations_that_are_interrupted_lose_nothing() {
 
 /// What the load takes for kills and restarts of servers are migrations.
 #[test]
-#[ignore = "needs Kafka: make soak"]
+#[ignore = "needs Kafka: make platform-applications-kafka"]
 fn kafka_loses_no_record_through_migrations() {
     let project = manual_ensemble("kafka");
     project.wait_until_healthy();

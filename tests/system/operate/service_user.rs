@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn a_user_of_its_own_gets_what_root_left_behind() {
     use std::os::unix::fs::MetadataExt as _;
     assert!(rustix::process::geteuid().is_root(), "only root can give files away: run this as root");

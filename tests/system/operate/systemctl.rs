@@ -136,7 +136,7 @@ fn under_systemd_units_are_written_enabled_and_started() {
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn what_systemd_started_its_unit_stops_and_starts_under_any_name() {
     let world = Recorded::new("kept");
     world.replace_in_inventory("{ name: zk1,", "{ name: zk1, paths: { logs: ./elsewhere/zk1 },");
@@ -210,7 +210,7 @@ fn what_systemd_started_its_unit_stops_and_starts_under_any_name() {
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn a_plain_process_belongs_to_no_unit_and_a_second_server_leaves_its_record() {
     let project = Project::new("plain");
     let deploy = project.command("deploy inventories/local.yaml --yes").env("INVOCATION_ID", "x").output();

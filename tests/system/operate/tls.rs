@@ -162,7 +162,7 @@ const LOGINS: &str =
 
 /// The first server that was restarted lost the others: it showed a certificate that they did not trust, or demanded a login.
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn servers_that_are_locked_in_another_way_always_find_each_other() {
     let project = Project::new("exchanged");
     let file = project.path.join("inventories/local.yaml");
@@ -212,7 +212,7 @@ fn servers_that_are_locked_in_another_way_always_find_each_other() {
 
 /// A server that finds no other one is not ready for anything.
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn a_check_is_not_content_with_servers_that_have_no_quorum() {
     let project = Project::new("alone");
     project.expect("deploy --yes", 0);
@@ -225,7 +225,7 @@ fn a_check_is_not_content_with_servers_that_have_no_quorum() {
 }
 
 #[test]
-#[ignore = "restarts servers many times: make soak-slow"]
+#[ignore = "restarts servers many times: make gate-slow"]
 fn keys_on_hosts_are_mended_readable_for_the_server_and_removed_with_it() {
     let project = Project::new("keys");
     let file = project.path.join("inventories/local.yaml");
@@ -277,7 +277,7 @@ const NAMED: &str = "-extfile <(echo subjectAltName=IP:127.0.0.1)";
 
 /// Servers with certificates that the others refuse go on until the next election, and then there is no quorum.
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn certificates_of_ones_own_are_checked_before_they_are_brought_to_hosts() {
     let project = Project::new("own-certificates");
     let file = project.path.join("inventories/local.yaml");
@@ -341,7 +341,7 @@ fn an_ensemble_of_both_kinds_is_locked_and_opened_again() {
 
 /// The address of the new server is no member's, and its certificate names no member.
 #[test]
-#[ignore = "restarts servers many times: make soak-slow"]
+#[ignore = "restarts servers many times: make gate-slow"]
 fn a_new_server_joins_a_locked_ensemble() {
     let project = Project::new("locked-joins");
     let file = project.path.join("inventories/local.yaml");

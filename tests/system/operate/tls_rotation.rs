@@ -132,7 +132,7 @@ fn with_ca_file(project: &Project, text: &str, work: impl FnOnce()) {
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn the_ca_is_rotated_under_load_and_with_interruptions() {
     let project = Project::new("rotated");
     deploy(&project, 3, REQUIRED);
@@ -188,7 +188,7 @@ fn logs(dir: &Path) -> String {
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn a_revoked_client_stays_out_until_it_gets_a_new_certificate() {
     let project = Project::new("revoked");
     says(&project, "tls revoke anna --yes", 3, "write `tls: auto`");
@@ -227,7 +227,7 @@ fn a_revoked_client_stays_out_until_it_gets_a_new_certificate() {
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn a_ca_is_rotated_whose_key_is_lost_or_in_a_secret_store() {
     let project = Project::new("rotated-elsewhere");
     deploy(&project, 1, REQUIRED);

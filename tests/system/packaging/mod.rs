@@ -100,7 +100,7 @@ pub(crate) fn shipped_packages() -> &'static Path {
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn the_tarball_and_the_package_each_run_a_local_ensemble() {
     let dir = fresh_dir("packages");
     let package = paths::root().join("packaging/package");
@@ -112,13 +112,13 @@ fn the_tarball_and_the_package_each_run_a_local_ensemble() {
 
 /// The oldest Debian that is still served has glibc 2.31.
 #[test]
-#[ignore = "builds what ships: make soak"]
+#[ignore = "builds what ships: make platform-packages"]
 fn the_package_works_on_an_old_debian() {
     packages_work_on("bullseye", shipped_packages());
 }
 
 #[test]
-#[ignore = "builds what ships: make soak"]
+#[ignore = "builds what ships: make platform-packages"]
 fn each_architecture_has_a_deb_that_passes_lintian_and_an_rpm() {
     let files = shipped_packages();
     for (arch, debian_arch) in [("x86_64", "amd64"), ("aarch64", "arm64")] {
@@ -130,7 +130,7 @@ fn each_architecture_has_a_deb_that_passes_lintian_and_an_rpm() {
 
 /// Installs the last commit, not the working tree.
 #[test]
-#[ignore = "builds zkctl once more: make soak"]
+#[ignore = "builds zkctl once more: make platform-packages"]
 fn cargo_install_from_git_runs_a_local_ensemble() {
     let dir = fresh_dir("cargo-install");
     let repository = format!("file://{}", paths::root().display());

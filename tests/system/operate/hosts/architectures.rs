@@ -47,7 +47,7 @@ done
 "#;
 
 #[test]
-#[ignore = "builds what ships: make soak"]
+#[ignore = "builds what ships: make platform-packages"]
 fn an_aarch64_server_serves_and_leads_beside_x86_64_servers() {
     require_root_and(&["qemu-aarch64"]);
     let packages = crate::packaging::shipped_packages();

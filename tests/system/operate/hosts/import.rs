@@ -80,7 +80,7 @@ printf 'portUnification=true\nssl.quorum.keyStore.location=%s/key.pem\nssl.quoru
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn what_zkctl_has_deployed_is_imported_as_it_was() {
     let world = prod();
     world.zkctl("deploy --yes").expect(0);

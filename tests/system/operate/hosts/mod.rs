@@ -116,7 +116,7 @@ fn status_is_what_srvr_says(world: &SshHosts) {
 }
 
 #[test]
-#[ignore = "restarts servers over ssh: make soak-slow"]
+#[ignore = "restarts servers over ssh: make gate-slow"]
 fn a_changed_setting_rolls_and_a_new_node_joins() {
     let mut world = prod();
     world.zkctl("deploy --yes").expect(0);
@@ -156,7 +156,7 @@ fn a_changed_setting_rolls_and_a_new_node_joins() {
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn a_dead_host_is_replaced_and_three_voters_become_five_under_load() {
     let mut world = prod();
     world.zkctl("deploy --yes").expect(0);
@@ -194,7 +194,7 @@ fn a_dead_host_is_replaced_and_three_voters_become_five_under_load() {
 
 /// First an observer is left of its ensemble, then the old server of a move whose new machine died.
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn servers_without_a_vote_go_on_when_all_voters_are_gone_for_good() {
     let mut world = prod();
     let (head, _) =
@@ -231,7 +231,7 @@ fn servers_without_a_vote_go_on_when_all_voters_are_gone_for_good() {
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn an_interrupted_conversion_is_completed_by_the_next_run() {
     let world = prod();
     world.zkctl("deploy --yes").expect(0);
@@ -266,7 +266,7 @@ fn an_interrupted_conversion_is_completed_by_the_next_run() {
 }
 
 #[test]
-#[ignore = "restarts servers over ssh: make soak-slow"]
+#[ignore = "restarts servers over ssh: make gate-slow"]
 fn the_leader_itself_is_converted() {
     let world = prod();
     world.zkctl("deploy --yes").expect(0);
@@ -328,7 +328,7 @@ fn prod_with(ssh: &str, net: &str, more: &str) -> String {
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn hosts_behind_a_jump_host_are_operated_through_it() {
     let mut world = SshHosts::new(&[("gate", "192.168.10.5", 50)]);
     let behind = HOSTS.map(|(name, address, mb)| (name, address.replace(".10.", ".20."), mb));
@@ -377,7 +377,7 @@ fn a_name_that_only_ssh_knows_is_no_address() {
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn an_ordinary_user_operates_with_sudo_and_servers_run_as_their_own_user() {
     let world = prod();
     for (name, _, _) in HOSTS {
@@ -498,7 +498,7 @@ fn the_article_s_scripts_go_on_working() {
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn the_page_beside_the_article_is_true() {
     let world = prod();
     let mut wrong = String::new();

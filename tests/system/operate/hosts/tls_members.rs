@@ -20,7 +20,7 @@ fn inventory(hosts: &[(&str, &str, u32)]) -> String {
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn with_tls_the_old_servers_of_a_move_keep_their_clients() {
     let world = SshHosts::new(&HOSTS);
     let (old, new) = HOSTS.split_at(2);
@@ -62,7 +62,7 @@ fn with_tls_the_old_servers_of_a_move_keep_their_clients() {
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn with_tls_the_last_step_of_a_move_removes_the_kept_observer() {
     let world = SshHosts::new(&HOSTS[..2]);
     world.write("inventories/prod.yaml", &inventory(&HOSTS[..1]));
@@ -77,7 +77,7 @@ fn with_tls_the_last_step_of_a_move_removes_the_kept_observer() {
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn with_tls_a_deploy_brings_back_a_server_that_a_client_has_removed() {
     let world = SshHosts::new(&HOSTS);
     world.write("inventories/prod.yaml", &inventory(&HOSTS));

@@ -646,7 +646,7 @@ fn try_variant(variant: &Variant) {
 }
 
 #[test]
-#[ignore = "takes a minute or more: make soak-slow"]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn every_host_variant_works_or_gets_the_right_fix() {
     let wanted = std::env::var("VARIANT").unwrap_or_default();
     let chosen: Vec<&Variant> = VARIANTS.iter().filter(|variant| variant.name.contains(&wanted)).collect();
