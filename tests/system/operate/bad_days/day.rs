@@ -1,4 +1,6 @@
-//! One day: runs the moves of a story, follows the advice of commands that fail, and asserts the rules after each command.
+//! One day: runs the moves of a story, and asserts the rules after each command.
+
+mod following;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead as _, BufReader};
@@ -7,17 +9,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use std::{fmt, fs, thread};
 
-use super::advice::{self, Advised};
 use super::clients::{Session, Writes, leads, stored_below};
 use super::story::{Checkout, Event, Move, Verb};
 use super::world::{HOSTS, MAIN, PORTS, World, address, inventory, morning_inventory, socket};
+use following::Ending;
 use harness::wait::{DEADLINE, SetWhenDropped, until, within};
 
 const MOVED: &str = "inventories/moved.yaml";
 /// Every operator has the CA of `tls: auto`.
 const AUTHORITY: &str = "inventories/prod-authority.pem";
-/// The most commands that advice may take to get somewhere.
-const ADVICE_MAX: usize = 5;
 /// A command that takes longer has waited for what could not come.
 const COMMAND_MAX: Duration = Duration::from_secs(55);
 /// What a command prints when it begins to change something.
@@ -33,7 +33,10 @@ pub(super) enum Rule {
     SuccessMeansTheGoal,
     HealthyMeansAllWrites,
     HealthyMeansOneEnsemble,
+    AdviceIsKnown,
     AdviceLeadsSomewhere,
+    /// A story ends with a healthy ensemble, or at a choice that only a person can make.
+    StoryEndsWell,
     NoWaitInVain,
 }
 
@@ -41,7 +44,7 @@ pub(super) struct Violation {
     pub(super) rule: Rule,
     /// How many moves were played.
     pub(super) moves: usize,
-    what: String,
+    pub(super) what: String,
     transcript: String,
 }
 
@@ -70,6 +73,8 @@ pub(super) struct Day<'a> {
     damaged: BTreeSet<usize>,
     /// The ensemble was destroyed with its data, as the operator wanted, or has lost all its hosts.
     is_over: bool,
+    /// Where the last command and its advice have led.
+    ending: Ending,
     moves: usize,
     transcript: String,
 }
@@ -95,6 +100,7 @@ impl<'a> Day<'a> {
             next_write: 0,
             damaged,
             is_over: false,
+            ending: Ending::Success,
             moves: 0,
             transcript,
         };
@@ -176,10 +182,23 @@ impl<'a> Day<'a> {
         if holds {
             return Ok(());
         }
-        Err(Violation { rule, moves: self.moves, what: what(), transcript: self.transcript.clone() })
+        Err(self.violation(rule, what()))
     }
 
-    pub(super) fn play(&mut self, next: &Move) -> Result<(), Violation> {
+    fn violation(&self, rule: Rule, what: String) -> Violation {
+        Violation { rule, moves: self.moves, what, transcript: self.transcript.clone() }
+    }
+
+    /// Plays the moves. If the last one is a `deploy` of the main inventory, it must end the story well.
+    pub(super) fn play(&mut self, story: &[Move]) -> Result<(), Violation> {
+        story.iter().try_for_each(|next| self.play_move(next))?;
+        if story.last() == Some(&Move::Runs(Checkout::Main, Verb::Deploy)) {
+            self.check_ending()?;
+        }
+        Ok(())
+    }
+
+    fn play_move(&mut self, next: &Move) -> Result<(), Violation> {
         self.moves += 1;
         if self.is_over {
             return Ok(());
@@ -189,10 +208,10 @@ impl<'a> Day<'a> {
             Move::Happens(event) => self.happen(event),
             Move::Runs(checkout, verb) => {
                 if let Some(line) = self.line_for(verb) {
-                    self.run_and_follow_advice(checkout, line)?;
+                    self.ending = self.run_and_follow_advice(checkout, &line)?;
                 }
                 if let Some(line) = self.sequel_of(verb) {
-                    self.run_and_follow_advice(checkout, words(line))?;
+                    self.ending = self.run_and_follow_advice(checkout, &words(line))?;
                 }
             }
             Move::Interrupts(verb, step) => {
@@ -356,64 +375,9 @@ impl<'a> Day<'a> {
         ("other", MAIN, if matches!(checkout, Checkout::Copy { .. }) { "staging" } else { "prod" })
     }
 
-    fn run_and_follow_advice(&mut self, checkout: Checkout, mut line: Vec<String>) -> Result<(), Violation> {
-        let mut ran = self.run(checkout, &line, None, true)?;
-        // Advice for a copy is about that copy's cluster.
-        if matches!(checkout, Checkout::Copy { .. }) {
-            return Ok(());
-        }
-        let (mut seen, wanted) = (BTreeSet::new(), line.clone());
-        for _ in 0..ADVICE_MAX {
-            let cause =
-                ran.said.split_once("error: ").map(|(_, error)| error.lines().next().unwrap().to_owned());
-            let Some(cause) = cause.filter(|_| ran.code != Some(0)) else { return Ok(()) };
-            let is_new = seen.insert((line.clone(), cause));
-            self.require(is_new, Rule::AdviceLeadsSomewhere, || {
-                format!("`{}` fails as it did before", line.join(" "))
-            })?;
-            let Some(next) = self.follow(&line, &ran.said) else { return Ok(()) };
-            if ran.said.contains("Otherwise bring back") && !self.world.away.is_empty() {
-                // The last alternative is no command.
-                self.happen(Event::Mend);
-                seen.clear();
-            } else if self.world.unmounted.is_empty() && self.world.full.is_empty() {
-                line = next;
-            } else {
-                // The operator looks at the disks before anything else.
-                self.transcript += "* the operator mends the disks\n";
-                self.world.mend_disks();
-                seen.clear();
-            }
-            let is_still_wanted = line == wanted && ran.said.contains("nothing was changed");
-            ran = self.run(checkout, &line, None, is_still_wanted)?;
-        }
-        Ok(())
-    }
-
-    /// The command that the operator runs next. All disks are in order by then, so the last alternative applies.
-    fn follow(&self, line: &[String], said: &str) -> Option<Vec<String>> {
-        let mut advised = advice::read(said);
-        if said.contains("`, then run the command again") {
-            advised.truncate(1);
-        }
-        let next = match advised.pop()? {
-            Advised::Again(flags) if flags.is_empty() && !self.world.away.is_empty() => return None,
-            Advised::Again(flags) => [line, &flags].concat(),
-            Advised::Command(command) => match command.join(" ").as_str() {
-                "restore" => words(&format!("restore {}", self.world.newest_backup("main")?)),
-                "move" => words(&format!("move {MOVED} --from {MAIN}")),
-                other => {
-                    words(&other.replace("--survivor NODE", &format!("--survivor {}", self.nodes()[0].0)))
-                }
-            },
-        };
-        let has_blank = next.iter().any(|word| word.starts_with(|c: char| c.is_ascii_uppercase()));
-        (!has_blank).then_some(next)
-    }
-
     #[track_caller]
     pub(super) fn tell(&mut self, story: &[Move]) {
-        story.iter().try_for_each(|next| self.play(next)).unwrap_or_else(|violation| panic!("{violation}"));
+        self.play(story).unwrap_or_else(|violation| panic!("{violation}"));
     }
 
     /// Asserts that the main inventory's ensemble is healthy, and serves all that it owes.

@@ -383,12 +383,12 @@ fn a_survivor_is_not_started_beside_the_ensemble_of_a_later_recovery() {
 #[ignore = "restarts servers many times: make soak-bad-days"]
 fn setting_a_second_ensemble_aside_announces_the_loss_of_its_writes() {
     tell(&[|day| {
-        day.tell(&[
-            Happens(Away(&[1, 2])),
-            Runs(Main, Verb::Replace { node: 1, host: 4 }),
-            Happens(Mend),
-            Runs(Main, Verb::Deploy),
-        ]);
+        const DEPLOY: &str = "deploy --gone 1 --gone 2";
+        day.tell(&[Happens(Away(&[1, 2]))]);
+        assert_says(&day.expect(&format!("replace zk2 --host {}", address(4)), 5), &[DEPLOY]);
+        // Against the advice, the lost nodes stay in the inventory.
+        day.expect(DEPLOY, 4);
+        day.tell(&[Happens(Mend), Runs(Main, Verb::Deploy)]);
         assert_says(
             day.transcript(),
             &["as part of a second ensemble, clients will no longer see those writes"],
