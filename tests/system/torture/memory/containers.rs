@@ -17,9 +17,8 @@ use zkctl::wire::opcode::OpCode;
 /// As on ECS, where a container sees its own cgroup as the root, and the task has the limit.
 #[test]
 fn the_limit_of_a_hidden_parent_counts() {
-    let Some(task) = Cgroup::with_limit(256).filter(|task| task.is_v1) else {
-        return eprintln!("skipped: this test cannot make a memory cgroup of version 1 here");
-    };
+    let task = Cgroup::with_limit(256).filter(|task| task.is_v1);
+    let task = task.expect("this test needs root, and the memory controller of cgroup v1");
     let container = Cgroup::below(&task.dir).unwrap();
     let hide = r#"mount --bind "$0" /sys/fs/cgroup/memory && exec "$@""#;
     let private =
@@ -54,9 +53,7 @@ fn a_limit_that_changes_counts_at_once() {
 #[test]
 fn a_backup_beside_its_server_fits_or_is_refused() {
     let limited = Limited::start(1, Limit::Cgroup, 128, "");
-    let Some(cgroup) = limited.cgroups.first() else {
-        return eprintln!("skipped: this test cannot make a memory cgroup here");
-    };
+    let cgroup = limited.cgroups.first().expect("this test needs to create a cgroup with a memory limit");
     let mut load = Workload::new(&limited.ensemble, 1);
     let dir = load.leader.data().with_file_name("");
     let back_up = || {
