@@ -64,7 +64,7 @@ pub(crate) fn run(target: &Target) {
 
 /// `FUZZ_INPUT`, in hex.
 pub(crate) fn one_input(target: &Target) {
-    let hex = env::var("FUZZ_INPUT").unwrap_or_default();
+    let hex = env::var("FUZZ_INPUT").expect("FUZZ_INPUT holds the input, in hex");
     execute(target, &bytes_of(&hex));
 }
 
