@@ -1,7 +1,7 @@
 # `make test` installs what the tests need (Debian packages, as root) and runs everything.
 # `make bench` measures zkctl beside Apache ZooKeeper, and writes the figures of docs/performance.md. BENCH holds its options.
 
-.PHONY: test check deps dist pgo image bench bench-operator soak fuzz mutants mutants-page reliability deny
+.PHONY: test check deps dist pgo image bench bench-operator gate soak platforms fuzz mutants mutants-page reliability deny
 
 deps:
 	./tests/install-deps
@@ -58,9 +58,9 @@ mutants:
 mutants-page:
 	MUTANT_PAGE=1 cargo test --locked --features mutants --test sim mutants::the_page
 
-# Drops the superseded runs from tests/reliability.jsonl, and writes the rest into docs/reliability.md.
+# Records this checkout's last run of each long test in tests/reliability.jsonl and docs/reliability.md.
 reliability:
-	./tests/reliability
+	./tests/soak/run --record
 
 # Licences and sources of all dependencies.
 deny:
@@ -70,10 +70,26 @@ deny:
 fuzz:
 	./tests/fuzz/run
 
-# The long tests, in the parts of tests/soak/parts; `make soak-NAME` runs one, or all whose names begin with NAME-. A part that has passed
-# on this source is not repeated. SOAK holds options (tests/soak/run --help), and PROOF_LEDGER names the file that records each run.
+# The long tests, in the three suites of tests/soak/parts. `make gate-NAME`, `make soak-NAME` and `make platform-NAME` run one part, or
+# all parts whose names begin with NAME-. OPTIONS holds options of the runner (tests/soak/run --help).
+
+# What a release must pass. It runs on one commit, resumes after an interruption, and records its result at the end.
+gate:
+	./tests/soak/run gate $(OPTIONS)
+
+gate-%:
+	./tests/soak/run gate $* $(OPTIONS)
+
+# The simulator, the fuzzers and the long loads.
 soak:
-	./tests/soak/run $(SOAK)
+	./tests/soak/run soak $(OPTIONS)
 
 soak-%:
-	./tests/soak/run $(SOAK) $*
+	./tests/soak/run soak $* $(OPTIONS)
+
+# The platforms whose packaging or source has changed since the last release.
+platforms:
+	./tests/soak/run platform $(OPTIONS)
+
+platform-%:
+	./tests/soak/run platform $* $(OPTIONS)

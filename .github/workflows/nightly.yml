@@ -28,7 +28,7 @@ jobs:
       - id: list
         shell: bash
         run: |
-          names=$(tests/soak/run --list | jq -Rnc '[inputs | split(" ")[0]]')
+          names=$(tests/soak/run soak --list-names | jq -Rnc '[inputs]')
           echo "names=$names" >>"$GITHUB_OUTPUT"
 
   # Each part draws a new seed, and prints it.
@@ -49,15 +49,14 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # Some parts build earlier releases.
+          # The runner compares this commit's version with the last release's.
           fetch-depth: 0
       - uses: ./.github/actions/setup
       # A part may rely on what `make test` installs, such as python3-venv.
       - run: tests/install-deps
       - if: startsWith(matrix.part, 'libfuzzer')
         run: rustup toolchain install nightly --profile minimal && cargo install --locked cargo-fuzz
-      # Kubernetes needs cgroups v1, and GitHub's machines have v2.
-      - run: PROOF_LEDGER=$PWD/target/soak/ledger.jsonl tests/soak/run --allow-skip kubernetes "$PART"
+      - run: tests/soak/run soak "$PART"
       - if: always()
         uses: actions/upload-artifact@v4
         with:

@@ -73,8 +73,7 @@ fn regressions() {
     assert!(found > 0, "no regression was found");
 }
 
-/// Writes valid inputs for `fuzz/` to begin with to `FUZZ_CORPUS/TARGET`, and the hash of the source, under which
-/// `tests/fuzz/run` records its runs, to `FUZZ_CORPUS/src`.
+/// Writes valid inputs for `fuzz/` to begin with to `FUZZ_CORPUS/TARGET`.
 #[test]
 #[ignore = "writes a corpus"]
 fn corpus() {
@@ -87,5 +86,4 @@ fn corpus() {
             fs::write(dir.join(format!("sample{n}")), bytes).unwrap();
         }
     }
-    fs::write(Path::new(&root).join("src"), harness::ledger::src_hash("libfuzzer")).unwrap();
 }

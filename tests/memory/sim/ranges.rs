@@ -64,8 +64,6 @@ const VIOLATIONS_MAX: usize = 20;
 
 /// Runs the seeds; panics with the story of the smallest that failed, at the end.
 pub(crate) fn range(from: u64, to: u64) {
-    // Now, while the sources are what this program was built of.
-    let src = ledger::src_hash("simulation");
     let next = AtomicU64::new(from);
     let totals = Mutex::new(Totals::default());
     let worker = || loop {
@@ -96,7 +94,7 @@ pub(crate) fn range(from: u64, to: u64) {
         ("violations", totals.failed.len() as u64),
     ];
     let faults = totals.faults.iter().map(|(kind, n)| (kind.as_str(), *n));
-    eprintln!("seeds {from}..{to} of src {src}: {counts:?}, {:?}", totals.faults);
+    eprintln!("seeds {from}..{to}: {counts:?}, {:?}", totals.faults);
     ledger::record("simulation", &format!("{from}..{to}"), counts.into_iter().chain(faults));
     if let Some((_, story)) = totals.story {
         panic!("{story}\nfailing seeds: {:#?}", totals.failed);

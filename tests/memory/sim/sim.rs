@@ -30,7 +30,6 @@ mod unauthenticated_peers;
 mod votes;
 mod world;
 
-use harness::ledger;
 use invariants::{convergence, no_growth, nothing_lost};
 use minimise::Cut;
 use options::{Newcomer, Options};
@@ -119,11 +118,10 @@ fn report(seed: u64, error: &str, world: &World) -> String {
     let log: Vec<_> = world.log.iter().cloned().collect();
     let cut = Cut::of(world);
     format!(
-        "{}\nseed {seed}: {error}\nsrc {}, {} events, {} faults; options: {:?}\n\
+        "{}\nseed {seed}: {error}\n{} events, {} faults; options: {:?}\n\
          replay: {cut}SIM_SEED={seed} cargo test --test sim one_seed -- --ignored --nocapture\n\
          fewer faults: SIM_SEED={seed} cargo test --profile dist --test sim minimise -- --ignored --nocapture",
         log.join("\n"),
-        ledger::src_hash("simulation"),
         world.events,
         world.chances.drawn,
         world.options
