@@ -20,7 +20,9 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/setup
-      - run: make deny test
+      - run: rustup component add clippy rustfmt
+      - run: make check
+      - run: make test
 
   build:
     runs-on: ubuntu-latest
