@@ -1,7 +1,7 @@
 //! This build operates ensembles whose servers and agents are an earlier release.
 //!
-//! `make soak-releases` runs the ignored tests for each release, whose binary `ZKCTL_BEFORE` names, and
-//! `make soak-releases-COMMIT` for one release. The last two tests have stand-ins.
+//! `make gate-releases` runs the ignored tests for each release, whose binary `ZKCTL_BEFORE` names, and
+//! `make gate-releases-COMMIT` for one release. The last two tests have stand-ins.
 
 use std::fs;
 use std::net::TcpStream;

@@ -1,7 +1,7 @@
 //! Real applications keep their sessions and their data while ZooKeeper is migrated from Apache's servers, loses its
 //! leader, restarts, and is migrated back. Each application is one Java class in tests/applications.
 //!
-//! `make soak-applications`, or `make soak-applications-solr` for one of them.
+//! `make platform-applications`, or `make platform-applications-solr` for one of them.
 
 mod driver;
 mod scenario;

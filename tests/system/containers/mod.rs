@@ -1,4 +1,4 @@
-//! The image under real podman, built from the binary under test. `building`, `dialects` and `mixes` hold the long tests of `make soak`.
+//! The image under real podman, built from the binary under test. `building`, `dialects` and `mixes` hold the long tests of `make platform-containers`.
 
 mod building;
 mod dialects;

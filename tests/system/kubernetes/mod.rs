@@ -1,4 +1,4 @@
-//! The Helm chart. `chart` needs only helm. The others run on real Kubernetes, in `make soak-kubernetes`.
+//! The Helm chart. `chart` needs only helm. The others run on real Kubernetes, in `make platform-kubernetes`.
 
 mod chart;
 mod deployment;

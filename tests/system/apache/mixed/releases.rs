@@ -1,6 +1,6 @@
 //! An earlier release and this one in one ensemble, in every role, and over one data directory, forth and back.
 //!
-//! `ZKCTL_BEFORE=PROGRAM cargo test --test system mixed::releases -- --ignored`, as `make soak` does where that is set.
+//! `ZKCTL_BEFORE=PROGRAM cargo test --test system mixed::releases -- --ignored`, as `make gate-releases` does.
 
 use crate::apache::mixed::rejoin::come_back;
 use crate::apache::mixed::rolling_migration::there_and_back;
