@@ -101,7 +101,7 @@ fn a_queue_that_fills_the_tree_can_be_listed_and_deleted() {
 }
 
 #[test]
-#[ignore = "writes gigabytes: make soak-slow"]
+#[ignore = "writes gigabytes: make gate-slow"]
 fn values_of_other_sizes_replace_each_other() {
     for (limit, mb) in [(Limit::Rlimit, 384), (Limit::Cgroup, 256)] {
         let limited = Limited::start(1, limit, mb, PATIENT);
