@@ -31,7 +31,7 @@ pub(super) fn is_known(violation: &Violation) -> bool {
 }
 
 #[test]
-#[ignore = "restarts servers many times: make soak-bad-days"]
+#[ignore = "restarts servers many times: make gate-bad-days"]
 fn each_known_dead_end_is_still_one() {
     let mut outdated = Vec::new();
     in_world(|world| {
