@@ -337,7 +337,7 @@ def checks(library: Library, item: Item) -> Iterator[str]:
 
 def document(sources: Path, lints: str = "--cap-lints allow") -> Path:
     """Runs rustdoc on the sources, and returns the directory of its JSON."""
-    command = ["cargo", "doc", "--locked", "--workspace", "--lib", "--no-deps", "--target-dir", "target"]
+    command = ["cargo", "doc", "--locked", "--workspace", "--exclude", "zkctl-fuzz", "--lib", "--no-deps", "--target-dir", "target"]
     environment = os.environ | {"RUSTDOC": str(Path(__file__).resolve().parent.parent / "rustdoc"), "RUSTDOCFLAGS": lints}
     if code := subprocess.run(command, cwd=sources, env=environment, check=False).returncode:
         raise SystemExit(code)
