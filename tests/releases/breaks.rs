@@ -14,6 +14,7 @@ pub(crate) const BEHAVIOUR: &[&str] = &[
 /// Defines a macro that checks a line of a record's `library.rs`, unless it begins with one of the paths. `$d` is `$`.
 macro_rules! all_but {
     ($d:tt $name:ident: $([$($path:tt)+])*) => {
+        #[cfg_attr(clippy, allow(unused_macros, reason = "clippy skips the records"))]
         macro_rules! $name {
             $(($($path)+ $d($d rest:tt)*) => {};)*
             ($d($d line:tt)*) => { check!($d($d line)*); };

@@ -2,7 +2,7 @@
 
 use harness::project::Project;
 
-use crate::record::nothing_is_lost;
+use crate::record::{Record, nothing_is_lost};
 
 /// Whether the arguments parse. With `--help` at their end, nothing is executed.
 fn parses(project: &Project, command: &str, spellings: &[&str]) -> bool {
@@ -32,7 +32,7 @@ fn lost(project: &Project, lines: &[Vec<&str>]) -> Vec<String> {
 
 #[test]
 fn commands_and_flags_still_parse() {
-    nothing_is_lost(|record| {
+    nothing_is_lost(&Record::all(), |record| {
         let (project, text) = (Project::empty("commands"), record.lines("commands.txt"));
         let lines: Vec<Vec<&str>> = text.iter().map(|line| line.split(" | ").collect()).collect();
         lines.chunk_by(|a, b| a[0] == b[0]).flat_map(|lines| lost(&project, lines)).collect()

@@ -33,6 +33,7 @@ macro_rules! check {
 /// Compiles a record. `$api` is the macro that gets its lines.
 macro_rules! record {
     ($module:ident, $file:literal, $api:ident) => {
+        #[cfg(not(clippy))]
         mod $module {
             use super::any;
             use super::$api as api;
@@ -48,6 +49,7 @@ record!(release_29a6d4f, "29a6d4f/library.rs", check_what_is_left_of_29a6d4f);
 record!(release_81ba01f, "81ba01f/library.rs", check);
 record!(release_5e5bc183, "5e5bc183/library.rs", check);
 record!(release_ea156115, "ea156115/library.rs", check);
+record!(release_d0432f88, "d0432f88/library.rs", check);
 
 /// The records leave out this function and the next two: their signatures name a type without a public path.
 fn majority_of(voters: std::collections::BTreeSet<zkctl::ids::Sid>) -> zkctl::zab::Majority {

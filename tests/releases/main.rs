@@ -13,6 +13,7 @@
 //! | `project.tar.gz` `znodes.txt` `backup.tar.gz` `export.zk` | data directories, host state, inventory, a backup, an export | `stored` |
 //! | `history.tar.gz` | a backup with history | `stored` |
 //! | `truncated.tar.gz` `truncated.txt` | a copy of truncated transactions, and its znodes | `stored` |
+//! | `recovered.tar.gz` | a project with a recovery record | `stored` |
 //! | `image/` `chart/` | volumes of the container image; volumes and ConfigMaps of the Helm chart | `containers` |
 //!
 //! `operated` runs this build's commands on the releases' own binaries.

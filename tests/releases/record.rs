@@ -5,6 +5,8 @@ use std::{fs, thread};
 
 use crate::breaks::BEHAVIOUR;
 
+const RELEASES: &[&str] = &["29a6d4f", "81ba01f", "5e5bc183", "ea156115", "d0432f88"];
+
 /// The record of one release.
 pub(crate) struct Record {
     pub(crate) commit: String,
@@ -12,13 +14,17 @@ pub(crate) struct Record {
 }
 
 impl Record {
+    /// The oldest comes first.
     pub(crate) fn all() -> Vec<Record> {
-        let entries = fs::read_dir(harness::paths::root().join("tests/releases")).unwrap().flatten();
-        let records: Vec<Record> = entries
-            .map(|entry| Record { commit: entry.file_name().into_string().unwrap(), directory: entry.path() })
-            .filter(|record| record.commit.bytes().all(|byte| byte.is_ascii_hexdigit()))
-            .collect();
-        assert!(records.len() >= 4, "a record is missing in tests/releases");
+        let root = harness::paths::root().join("tests/releases");
+        for entry in fs::read_dir(&root).unwrap().flatten() {
+            let name = entry.file_name().into_string().unwrap();
+            let is_record = name.bytes().all(|byte| byte.is_ascii_hexdigit());
+            assert!(!is_record || RELEASES.contains(&name.as_str()), "add {name} to RELEASES");
+        }
+        let record = |commit: &&str| Record { commit: (*commit).to_owned(), directory: root.join(commit) };
+        let records: Vec<Record> = RELEASES.iter().map(record).collect();
+        assert!(records.iter().all(|it| it.directory.is_dir()), "a record is missing in tests/releases");
         records
     }
 
@@ -40,14 +46,13 @@ impl Record {
     }
 }
 
-/// Runs `lost` for all records concurrently, and fails with whatever it returns that `breaks.rs` does not list.
+/// Runs `lost` for the records concurrently, and fails with whatever it returns that `breaks.rs` does not list.
 #[track_caller]
-pub(crate) fn nothing_is_lost(lost: impl Fn(&Record) -> Vec<String> + Sync) {
+pub(crate) fn nothing_is_lost(records: &[Record], lost: impl Fn(&Record) -> Vec<String> + Sync) {
     let unlisted = |record: &Record| -> Vec<String> {
         let lines = lost(record).into_iter().map(|line| format!("{}: {line}", record.commit));
         lines.filter(|line| !BEHAVIOUR.contains(&line.as_str())).collect()
     };
-    let records = Record::all();
     let lines: Vec<String> = thread::scope(|scope| {
         let threads: Vec<_> = records.iter().map(|record| scope.spawn(|| unlisted(record))).collect();
         threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()

@@ -12,7 +12,7 @@ use harness::project::Project;
 use harness::wait::DEADLINE;
 use serde_json::{Deserializer, Value};
 
-use crate::record::nothing_is_lost;
+use crate::record::{Record, nothing_is_lost};
 
 type Facts = BTreeSet<String>;
 
@@ -200,7 +200,16 @@ fn lost(lines: &[String]) -> Vec<String> {
 
 #[test]
 fn exit_codes_json_keys_metrics_and_routes_are_still_there() {
-    nothing_is_lost(|record| lost(&record.lines("session.txt")));
+    let newest = Record::all().pop().unwrap();
+    nothing_is_lost(&[newest], |record| lost(&record.lines("session.txt")));
+}
+
+#[test]
+#[ignore = "runs an ensemble for each release: make gate-slow"]
+fn the_sessions_of_earlier_releases_still_work() {
+    let mut earlier = Record::all();
+    earlier.pop();
+    nothing_is_lost(&earlier, |record| lost(&record.lines("session.txt")));
 }
 
 #[test]

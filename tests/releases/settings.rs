@@ -7,7 +7,7 @@ use harness::project::Project;
 use serde_json::json;
 use zkctl::ops::inventory;
 
-use crate::record::nothing_is_lost;
+use crate::record::{Record, nothing_is_lost};
 
 const UNKNOWN: &str = "qqqqqqqq";
 /// A key of a feature that zkctl does not have.
@@ -65,7 +65,7 @@ fn is_lost_in_inventory(setting: &str) -> bool {
 #[test]
 fn settings_are_still_known() {
     let binary = fs::read(harness::paths::zkctl()).unwrap();
-    nothing_is_lost(|record| {
+    nothing_is_lost(&Record::all(), |record| {
         let lines = record.lines("settings.txt");
         let is_lost = |line: &&String| match line.split_once(' ').unwrap() {
             ("inventory", setting) => is_lost_in_inventory(setting),

@@ -1,5 +1,5 @@
-//! What each release stored still opens: data directories, member lists, host state, the inventory, backups, exports and
-//! copies of truncated transactions.
+//! What each release stored still opens: data directories, member lists, host state, the inventory, backups, exports,
+//! copies of truncated transactions, owner files and recovery records.
 
 use std::fs;
 use std::net::TcpListener;
@@ -36,13 +36,13 @@ fn files_below(directory: &Path) -> Vec<PathBuf> {
 }
 
 /// The project as the release left it, with this build in place of the release's binary.
-fn unpack(record: &Record) -> Project {
+fn unpack(record: &Record, archive: &str) -> Project {
     let project = Project::at(fresh_dir("stored"), FIRST_PORT);
     for port in project.ports {
         let is_free = || TcpListener::bind(("127.0.0.1", port)).is_ok();
         wait::until(&format!("port {port}, which the records need, is free"), is_free);
     }
-    let (archive, directory) = (record.directory.join("project.tar.gz"), project.path.to_str().unwrap());
+    let (archive, directory) = (record.directory.join(archive), project.path.to_str().unwrap());
     must("tar", &["-xzmf", archive.to_str().unwrap(), "-C", directory]);
     let mut binary: Option<PathBuf> = None;
     for file in files_below(&project.path) {
@@ -108,7 +108,7 @@ fn without_stat(lines: Vec<String>) -> Vec<String> {
 
 /// Files that a takeover must leave as they are, or only append to.
 fn lasting_files(project: &Project) -> Vec<(PathBuf, String)> {
-    let names = [INVENTORY, "myid", "zkctl.database", "audit.log"];
+    let names = [INVENTORY, "myid", "zkctl.database", "zkctl-owner", "audit.log"];
     let files = files_below(&project.path).into_iter().filter(|file| names.iter().any(|n| file.ends_with(n)));
     files.map(|file| (file.clone(), fs::read_to_string(file).unwrap())).collect()
 }
@@ -117,7 +117,7 @@ fn lasting_files(project: &Project) -> Vec<(PathBuf, String)> {
 fn a_stopped_ensemble_is_taken_over_with_all_its_znodes() {
     let _ports = reserve_ports();
     for record in Record::all() {
-        let project = unpack(&record);
+        let project = unpack(&record, "project.tar.gz");
         let before = lasting_files(&project);
         let status = project.json("status");
         let states: Vec<_> = status["nodes"].as_array().unwrap().iter().map(|node| &node["state"]).collect();
@@ -132,6 +132,35 @@ fn a_stopped_ensemble_is_taken_over_with_all_its_znodes() {
         for (file, text) in before {
             assert!(fs::read_to_string(&file).unwrap().starts_with(&text), "{} has changed", file.display());
         }
+    }
+}
+
+#[test]
+fn owner_files_keep_another_cluster_from_the_databases() {
+    let _ports = reserve_ports();
+    // The release that added recovery records also added owner files.
+    for record in Record::having("recovered.tar.gz") {
+        let project = unpack(&record, "project.tar.gz");
+        for node in ["zk1", "zk2", "zk3"] {
+            fs::remove_dir_all(project.node(node).join("conf")).unwrap();
+        }
+        project.edit("cluster: local", "cluster: other");
+        let refusal = project.expect("deploy --dry-run", 1);
+        assert!(refusal.contains("`local`"), "{}: {refusal}", record.commit);
+    }
+}
+
+#[test]
+fn a_recovery_record_keeps_the_lost_nodes_from_starting() {
+    let _ports = reserve_ports();
+    for record in Record::having("recovered.tar.gz") {
+        let project = unpack(&record, "recovered.tar.gz");
+        // Without the survivor, only the project knows of the recovery.
+        fs::remove_dir_all(project.node("zk1")).unwrap();
+        let refusal = project.expect("start zk2 zk3", 8);
+        // An unreadable record is refused too, but then zkctl cannot name the survivor.
+        let names_both = refusal.contains("recovery-of-local") && refusal.contains("zk1 on 127.0.0.1");
+        assert!(names_both, "{}: {refusal}", record.commit);
     }
 }
 

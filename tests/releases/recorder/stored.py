@@ -8,6 +8,7 @@ import socket
 import struct
 import subprocess
 import tarfile
+import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -180,6 +181,27 @@ def record_truncation(project: Project, server: Address, directory: Path) -> Non
     copies.mkdir()
     shutil.move(node / "data/version-2/zkctl.truncated.1", copies)
     pack(Project(project.binary, copies), directory / "truncated.tar.gz")
+    shutil.rmtree(copies)
+
+
+def record_recovery(project: Project, directory: Path) -> None:
+    """Lets zk1 go on without the other nodes, whose directories then return. Keeps the project, if it has a recovery record."""
+    inventory, nodes = project.directory / "inventories/local.yaml", project.directory / ".zkctl/local"
+    before = inventory.read_text()
+    project.must("stop", "--yes")
+    with tempfile.TemporaryDirectory() as away:
+        for lost in ("zk2", "zk3"):
+            shutil.move(nodes / lost, away)
+        inventory.write_text(before.partition("  - name: zk2")[0])
+        project.must("deploy", "--gone", "2", "--gone", "3", "--yes")
+        project.must("stop", "--yes")
+        for returning in Path(away).iterdir():
+            # The deploy has created the directory again, for its lock.
+            shutil.rmtree(nodes / returning.name, ignore_errors=True)
+            shutil.move(returning, nodes)
+    inventory.write_text(before)
+    if any(project.directory.glob(".zkctl/recovery-of-*")):
+        pack(project, directory / "recovered.tar.gz")
 
 
 def record(project: Project, inventory: str, commands: str, directory: Path) -> None:
@@ -212,3 +234,4 @@ def record(project: Project, inventory: str, commands: str, directory: Path) -> 
     pack(project, directory / "project.tar.gz")
     if has_history:
         record_truncation(project, server, directory)
+        record_recovery(project, directory)
