@@ -204,16 +204,22 @@ fn a_crate_uses_only_the_crates_that_it_may() {
 
 /// `dist` inherits the overrides of `release`, so a missing line would ship unoptimized code.
 #[test]
-fn the_dist_profile_optimizes_every_crate_that_the_release_profile_does_not() {
-    let manifest = include_str!("../Cargo.toml");
-    let crates_with = |table: &str, setting: &str| -> BTreeSet<&str> {
-        let lines = manifest.split_once(table).unwrap().1.lines().take_while(|line| !line.starts_with('['));
-        lines.filter(|line| line.contains(setting)).filter_map(|line| line.split(['.', ' ']).next()).collect()
-    };
-    assert_eq!(
-        crates_with("[profile.release.package]", "opt-level"),
-        crates_with("[profile.dist.package]", "opt-level = 3")
-    );
+fn the_dist_profile_inherits_no_lower_level_from_the_release_profile() {
+    let (_, table) = include_str!("../Cargo.toml").split_once("[profile.release.package]").unwrap();
+    let lines = table.lines().take_while(|line| !line.starts_with('['));
+    for line in lines.filter(|line| line.contains("opt-level")) {
+        assert!(line.contains("opt-level = 3"), "dist would inherit {line}");
+    }
+}
+
+/// The dev profile turns them off in these crates, so a `debug_assert!` there would never run.
+#[test]
+fn the_server_has_no_debug_assertions() {
+    for folder in ["proto", "core", "runtime"] {
+        for (file, text) in sources(&src().join(folder)) {
+            assert!(!text.contains("debug_assert"), "{file:?}: use assert!");
+        }
+    }
 }
 
 #[test]

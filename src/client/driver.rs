@@ -325,7 +325,7 @@ impl Driver {
     }
 
     /// Runs the driver as a task. An async function is compiled in each crate that awaits or spawns it. Spawning it here
-    /// compiles the driver once, with this crate's optimization.
+    /// compiles the driver only once.
     #[inline(never)]
     pub(super) fn spawn(self, stream: Option<Stream>, queue: mpsc::Receiver<Request>) {
         tokio::spawn(self.run(stream, queue));

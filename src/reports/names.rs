@@ -19,7 +19,7 @@ fn leading_number(text: &[u8]) -> Option<(usize, &[u8], usize)> {
     (len > 0).then(|| (len - zeros, &text[zeros..len], zeros))
 }
 
-/// A plain function, so that the sort is compiled with this crate's optimization.
+/// A plain function, so that the sort is compiled only once.
 pub fn sort_naturally(names: &mut [String]) {
     names.sort_unstable_by(|a, b| natural_order(a, b));
 }

@@ -80,8 +80,8 @@ impl Walk {
         }
     }
 
-    /// Lists or reads the next pending znodes. The future is boxed so that it is compiled in this crate, which the release
-    /// profile optimizes, and not in the crate that awaits it.
+    /// Lists or reads the next pending znodes. The future is boxed so that it is compiled once, in this crate, and not in each
+    /// crate that awaits it.
     #[inline(never)]
     fn next_batch(&mut self) -> Pin<Box<dyn Future<Output = Result<(), ClientError>> + Send + Sync + '_>> {
         match self.pending.last() {
