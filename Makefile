@@ -1,26 +1,30 @@
 # `make test` installs what the tests need (Debian packages, as root) and runs everything.
 # `make bench` measures zkctl beside Apache ZooKeeper, and writes the figures of docs/performance.md. BENCH holds its options.
 
-.PHONY: test check deps dist pgo image bench bench-operator gate soak platforms fuzz mutants mutants-page reliability deny
+.PHONY: test check check-rust check-others deps dist pgo image bench bench-operator gate soak platforms fuzz mutants mutants-page reliability deny
 
 deps:
 	./tests/install-deps
 
-# The checks that use one core come first: in `.ci/run` they then overlap with the tests.
-# `--benches` selects the unit tests, and `--test '*'` includes `system`, which `--all-targets` leaves out.
+# The quickest check comes first. The other two run side by side, since neither keeps two cores busy.
 check:
-	cargo fmt --check
+	cargo fmt --all --check
+	$(MAKE) --no-print-directory --jobs=2 --output-sync check-rust check-others
+
+# `--benches` selects the unit tests, and `--test '*'` includes `system`, which `--all-targets` leaves out.
+check-rust:
+	cargo clippy --locked --workspace --no-default-features --lib --bins --benches --test '*' -- -D warnings
+	cargo clippy --locked --workspace --no-default-features --features mutants --test sim -- -D warnings
+
+check-others:
 	./tests/reliability --check
 	python3 -B -m doctest benches/page.py
 	./.ci/lint
 	./.ci/deny
-	cargo clippy --locked --features mutants --test sim -- -D warnings
-	cargo clippy --locked --lib --bins --benches --test '*' -- -D warnings
-	./tests/releases/growth.py
 
-# BESIDE is a command that runs while the tests do.
+# FIRST is a command that must pass before the tests are built.
 test:
-	@./tests/run $(BESIDE)
+	@./tests/run $(FIRST)
 
 # A tarball, a .deb and an .rpm in target/dist, for hosts with glibc 2.17 or later. ARCHS is x86_64, aarch64 or (by default) both.
 # PGO=1 optimizes the x86_64 binary by a profile.
@@ -74,11 +78,13 @@ fuzz:
 # all parts whose names begin with NAME-. OPTIONS holds options of the runner (tests/soak/run --help).
 
 # What a release must pass. It runs on one commit, resumes after an interruption, and records its result at the end.
+# It builds with the settings of .ci/run, so that one build serves both.
+GATE = CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_CODEGEN_UNITS=2 ./tests/soak/run gate
 gate:
-	./tests/soak/run gate $(OPTIONS)
+	$(GATE) $(OPTIONS)
 
 gate-%:
-	./tests/soak/run gate $* $(OPTIONS)
+	$(GATE) $* $(OPTIONS)
 
 # The simulator, the fuzzers and the long loads.
 soak:

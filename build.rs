@@ -1,4 +1,5 @@
 //! Sets `ZKCTL_COMMIT`, which `zkctl --version` prints: the variable of that name, else git's `HEAD`, else `unknown`.
+//! Chooses how a debug binary is linked.
 
 use std::path::Path;
 use std::process::Command;
@@ -27,6 +28,14 @@ fn head() -> Option<String> {
 }
 
 fn main() {
+    // Tests start the binary thousands of times. At a fixed address, it has no relocations to apply at each start.
+    let is = |name: &str, value: &str| std::env::var(name).is_ok_and(|found| found == value);
+    if is("PROFILE", "debug")
+        && is("TARGET", "x86_64-unknown-linux-gnu")
+        && is("HOST", "x86_64-unknown-linux-gnu")
+    {
+        println!("cargo:rustc-link-arg-bins=-no-pie");
+    }
     println!("cargo:rerun-if-env-changed=ZKCTL_COMMIT");
     let given = std::env::var("ZKCTL_COMMIT").ok().filter(|commit| !commit.is_empty());
     println!("cargo:rustc-env=ZKCTL_COMMIT={}", given.or_else(head).as_deref().unwrap_or("unknown"));

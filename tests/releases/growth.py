@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Fails if the library has grown beyond the releases and additions.txt, or if rustdoc warns. `make check` runs it."""
+"""Fails if the library has grown beyond the releases and additions.txt, or if rustdoc warns. `make gate-library` runs it."""
 
 import argparse
 from pathlib import Path
