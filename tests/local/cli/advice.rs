@@ -31,6 +31,7 @@ fn follow(project: &Project, advice: &Advice) {
 }
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn the_advice_of_status_leads_to_a_healthy_ensemble() {
     let project = Project::new("advice");
     follow(&project, &diagnosis(&project).summary);

@@ -10,6 +10,7 @@ use std::fs;
 use zkctl::wire::opcode::OpCode;
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn limits_elections_and_failing_clients_are_notes() {
     let project = Project::new("causes");
     project.edit("nodes:", "config: { maxClientCnxns: 6, zkctl.fronts: 1 }\nnodes:");

@@ -45,6 +45,7 @@ fn members(project: &Project) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn limit_chooses_the_nodes() {
     let project = deployed("limit");
     project.expect("stop -l zk2 --yes", 0);
@@ -80,6 +81,7 @@ fn an_inventory_argument_may_have_any_file_name() {
 }
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn plans_have_the_earlier_keys() {
     const STEP: [&str; 4] = ["step", "node", "cost", "gap"];
     const NODE: [&str; 3] = ["action", "upload", "replaces"];
@@ -121,6 +123,7 @@ fn plans_have_the_earlier_keys() {
 }
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn forget_removes_a_member_that_gone_refuses() {
     let project = deployed("forget-reachable");
     drop_from_inventory(&project, "zk3");
@@ -132,6 +135,7 @@ fn forget_removes_a_member_that_gone_refuses() {
 }
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn forget_removes_a_running_member_that_cannot_be_found() {
     let project = deployed("forget-unknown");
     lose_track_of_members(&project);
@@ -158,6 +162,7 @@ fn forget_never_lets_a_minority_go_on_alone() {
 }
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn add_observer_converts_a_voter_that_is_named_with_its_host() {
     let project = deployed("convert-with-host");
     project.expect("add-observer zk3 --host 127.0.0.1 --yes", 0);
@@ -169,6 +174,7 @@ fn add_observer_converts_a_voter_that_is_named_with_its_host() {
 
 /// Hosts that 29a6d4f deployed have no agent that a later release can use.
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn status_proves_writes_without_an_agent() {
     let project = deployed("no-agent");
     fs::rename(project.node(".zkctl/programs"), project.node(".zkctl/away")).unwrap();
@@ -177,6 +183,7 @@ fn status_proves_writes_without_an_agent() {
 }
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn without_an_agent_a_rollback_tells_a_new_node_from_a_canary() {
     let project = deployed("no-agent-rollback");
     fs::rename(project.node(".zkctl/programs"), project.node(".zkctl/away")).unwrap();

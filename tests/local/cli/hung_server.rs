@@ -8,6 +8,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn a_paused_follower_hides_no_other_server() {
     let project = Project::new("hung-follower");
     project.expect("deploy --yes", 0);

@@ -17,6 +17,7 @@ fn inventory(project: &Project, head: &str) -> String {
 }
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn remove_keeps_the_encoding_the_line_ends_and_the_other_comments() {
     let project = Project::empty("edit");
     let text = inventory(&project, "paths: { base: run }\nconfig: { preAllocSize: 64 }");
@@ -42,6 +43,7 @@ fn remove_keeps_the_encoding_the_line_ends_and_the_other_comments() {
 }
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn a_directory_named_tilde_is_left_only_when_it_is_moved() {
     let project = Project::empty("tilde");
     let home = project.path.join("home");

@@ -4,6 +4,7 @@ use harness::project::Project;
 use std::process::Command;
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn a_server_that_could_not_start_again_is_not_stopped() {
     let project = Project::new("restartable");
     project.edit("nodes:", "tls: auto\nnodes:");

@@ -37,6 +37,7 @@ fn watch_body(path: &str) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "puts load on real servers: make gate-slow"]
 fn ten_noisy_clients_among_a_thousand_are_named_with_their_paths() {
     const ROUNDS: usize = 10;
     let limit = getrlimit(Resource::Nofile);

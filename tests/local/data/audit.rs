@@ -17,6 +17,7 @@ fn last(project: &Project, arguments: &str) -> Value {
 }
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn imports_and_copies_are_recorded_with_their_result_and_without_passwords() {
     let project = Project::new("data-audit");
     project.expect("deploy -y", 0);

@@ -19,6 +19,7 @@ use zkctl::wire::opcode::OpCode;
 const TOPIC: &str = "/kafka/brokers/topics/orders";
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn the_subtree_commands_work_with_zkctl() {
     run_all(&Setup::new("data", Engine::Zkctl));
 }
@@ -134,6 +135,7 @@ fn a_later_backup_reaches_back(project: &Project, zxid: &str) {
 }
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn apache_s_snapshots_and_data_directories_are_restored() {
     let project = Project::new("data-restore");
     let golden = paths::root().join("tests/fixtures/golden");

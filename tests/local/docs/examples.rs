@@ -83,6 +83,7 @@ fn console_blocks_are_true_of_a_local_ensemble() {
 }
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn getting_started_is_true_in_both_languages() {
     assert_eq!(blocks(&read(START[0])), blocks(&read(START[1])));
     let count = follow(&Project::new("docs-start"), START[0]);
@@ -91,6 +92,7 @@ fn getting_started_is_true_in_both_languages() {
 
 /// A command without `-i` would act on the ensemble that was deployed last, which may be production.
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn the_readme_removes_the_local_ensemble_and_no_other() {
     let readme = pages().into_iter().find(|page| page.path == "README.md").unwrap();
     let advice = readme.code_spans().into_iter().find(|span| span.starts_with("zkctl destroy")).unwrap();

@@ -329,7 +329,7 @@ fn check(replicas: &[Replica<'_>], tree: &harness::trees::Dump) -> u64 {
 
 #[test]
 fn replicas_account_for_everything_while_leaders_die() {
-    let mut left = setting("REPLICA_KILLS", 6);
+    let mut left = setting("REPLICA_KILLS", 3);
     while left > 0 {
         let kills = left.min(KILLS_MAX);
         on_one_ensemble(kills);

@@ -393,6 +393,7 @@ fn no_mutant_survives() {
 }
 
 #[test]
+#[ignore = "repeats the runs of all mutants: make gate-slow"]
 fn without_a_mutant_the_same_build_holds() {
     let killing = table().into_values().filter_map(|row| row.seed);
     let all: BTreeSet<u64> = (0..50).chain(killing).collect();
@@ -403,6 +404,7 @@ fn without_a_mutant_the_same_build_holds() {
 
 /// A seed that fails for another reason would count as a kill.
 #[test]
+#[ignore = "repeats the runs of all mutants: make gate-slow"]
 fn each_killing_run_holds_without_its_mutant() {
     let table = table();
     let mut failed =

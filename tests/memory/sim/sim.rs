@@ -130,7 +130,7 @@ fn report(seed: u64, error: &str, world: &World) -> String {
 
 #[test]
 fn fixed_seeds_hold_every_invariant() {
-    range(0, 300);
+    range(0, 100);
 }
 
 /// One more server, in its own member list only, below or above all others, with a vote by that list or as

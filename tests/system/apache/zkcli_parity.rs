@@ -128,6 +128,7 @@ fn zkctl_server_is_shown_alike() {
 }
 
 #[test]
+#[ignore = "starts JVMs: make gate-slow"]
 fn apache_server_is_shown_alike() {
     compare(Engine::Apache39);
 }
@@ -168,6 +169,7 @@ fn members_are_changed_alike() {
 }
 
 #[test]
+#[ignore = "starts JVMs: make gate-slow"]
 fn single_commands_are_alike() {
     let ensemble = fresh(Engine::Apache39);
     let server = &ensemble.servers[0];

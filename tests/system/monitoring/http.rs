@@ -181,6 +181,7 @@ fn metrics_have_the_names_types_and_quantiles_of_apaches() {
 }
 
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn leaders_followers_and_observers_are_monitored_as_apaches_are() {
     let (ours, theirs) =
         (ensemble("monitored-ours", Engine::Zkctl), ensemble("monitored-theirs", Engine::Apache39));

@@ -13,6 +13,7 @@ use zkctl::wire::opcode::OpCode;
 use zkctl::wire::request::WatchedRequest;
 
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn apaches_clients_writes_and_holdings_are_shown() {
     let project = Project::new("top-apache");
     let [_, archive] = apache::archives(&project.path);

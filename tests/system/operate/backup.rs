@@ -57,6 +57,7 @@ fn write_below(parent: &'static str, runtime: &Arc<Runtime>, client: &Client) ->
 
 /// A client writes before, during and after the backup, and stays up over the restore. Its servers have had other epochs since.
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn a_backup_has_every_write_acknowledged_before_it_and_clients_go_on_after_a_restore() {
     let project = Project::new("writes");
     project.expect("deploy inventories/local.yaml --yes", 0);

@@ -12,6 +12,7 @@ use harness::wait::block_on;
 
 /// Each of them once kept the operator waiting without a word.
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn a_server_that_hangs_and_words_that_are_not_answered_are_named_soon() {
     let project = Project::new("hangs");
     project.expect("deploy --yes", 0);
@@ -78,6 +79,7 @@ fn a_backup_brings_the_ensemble_back_and_clients_go_on() {
 
 /// zkctl proves that a server serves, and has no password for it.
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn servers_that_demand_authentication_are_deployed_and_restarted() {
     let project = Project::new("enforced");
     let file = project.path.join("inventories/local.yaml");
@@ -90,6 +92,7 @@ fn servers_that_demand_authentication_are_deployed_and_restarted() {
 
 /// The leader opens no sessions then, and its followers show that writes go on.
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn a_leader_that_leaves_clients_to_the_others_is_healthy() {
     let project = Project::new("no-clients");
     let file = project.path.join("inventories/local.yaml");
@@ -218,6 +221,7 @@ async fn client_operations(project: &Project) {
 }
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn an_interrupt_ends_a_verb_between_two_steps() {
     use std::io::BufRead as _;
     let project = Project::new("interrupt");
@@ -282,6 +286,7 @@ fn quorum_ports_of_a_running_ensemble_change_without_stranding_anyone() {
 }
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn a_server_that_cannot_start_is_shown_with_what_it_said() {
     let project = Project::new("broken");
     project.expect("deploy inventories/local.yaml --yes", 0);
@@ -304,6 +309,7 @@ fn a_server_that_cannot_start_is_shown_with_what_it_said() {
 
 /// Clients on the servers' own host hold every connection that `maxClientCnxns` allows for 127.0.0.1.
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn servers_restart_while_local_clients_hold_all_connections() {
     let project = Project::new("crowded");
     project.edit("nodes:", "config: { maxClientCnxns: 2 }\nnodes:");
@@ -322,6 +328,7 @@ fn servers_restart_while_local_clients_hold_all_connections() {
 
 /// No other source address helps against `maxCnxns`, or on `::1`.
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn a_write_is_proven_while_clients_hold_all_connections_of_any_address() {
     for (host, setting) in [("127.0.0.1", "maxCnxns"), ("::1", "maxClientCnxns")] {
         let project = Project::empty("full");
@@ -346,6 +353,7 @@ fn a_write_is_proven_while_clients_hold_all_connections_of_any_address() {
 
 /// Servers list their members in Java's long form.
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn an_ipv6_address_is_the_same_in_any_spelling() {
     let project = Project::new("ipv6");
     let shipped = fs::read_to_string(project.path.join("inventories/local.yaml")).unwrap();

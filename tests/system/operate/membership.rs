@@ -26,6 +26,7 @@ fn nodes_of(project: &Project, ids: impl IntoIterator<Item = u16>) -> String {
 
 /// What a client does with `reconfig` is shown by the next deploy, which undoes it.
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn members_that_a_client_has_changed_are_shown_and_changed_back() {
     let project = Project::new("clients");
     let file = project.path.join("inventories/local.yaml");
@@ -86,6 +87,7 @@ fn weights_change_while_servers_run_and_decide_which_may_stop() {
 
 /// Whoever still has the inventory from before a move must not bring the old data back.
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn an_inventory_from_before_a_move_begins_no_second_ensemble() {
     let project = Project::new("stale");
     for (file, ids) in [("local.yaml", 1..=1), ("new.yaml", 2..=2)] {
@@ -124,6 +126,7 @@ fn an_inventory_without_any_of_its_nodes_begins_no_empty_ensemble() {
 
 /// A client has moved the leader to other ports, and the inventory follows.
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn an_inventory_that_follows_a_clients_reconfig_restarts_nobody() {
     let project = Project::new("followed");
     let file = project.path.join("inventories/local.yaml");
@@ -186,6 +189,7 @@ fn an_ensemble_grows_and_moves_to_other_nodes_while_a_client_writes() {
 
 /// A CI job deploys the commit from before a colleague added a node.
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn an_older_commit_is_refused_and_git_takes_no_key() {
     let project = Project::new("older");
     let git = |line: &str| {

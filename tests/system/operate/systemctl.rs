@@ -108,6 +108,7 @@ impl Drop for Recorded {
 }
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn under_systemd_units_are_written_enabled_and_started() {
     let world = Recorded::new("systemd");
     let (project, tools) = (&world.project, &world.tools);

@@ -66,6 +66,7 @@ fn zk_cli(project: &Project, certificate: &str, command: &str) -> String {
 }
 
 #[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
 fn a_line_of_the_inventory_locks_an_ensemble_and_opens_it_again() {
     let project = Project::new("locked");
     let zk1 = project.ports[0];

@@ -334,6 +334,7 @@ fn hex(all: &[Der]) -> String {
 }
 
 #[test]
+#[ignore = "is a long search: make gate-slow"]
 fn what_java_refuses_is_refused() {
     let pki = Pki::make(
         "generated",

@@ -101,6 +101,7 @@ fn scan(ports: &[u16], end: Instant) -> u64 {
 }
 
 #[test]
+#[ignore = "is a long search: make gate-slow"]
 fn strangers_at_every_port_are_noticed_by_no_client() {
     let seconds = setting("SCAN_SECONDS", 8);
     let made = certificates::make(&fresh_dir("scanned-certificates"));

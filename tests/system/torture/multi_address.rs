@@ -60,6 +60,7 @@ fn zkctl_servers_go_on_when_one_of_two_networks_fails() {
 }
 
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn zkctl_and_apache_servers_go_on_when_one_of_two_networks_fails() {
     survives("networks-mixed", [Zkctl, Apache39, Zkctl]);
 }

@@ -25,6 +25,7 @@ fn work([poller, reader, writer]: &mut [Client; 3]) {
 }
 
 #[test]
+#[ignore = "starts Chromium: make gate-slow"]
 fn a_person_finds_the_load_and_the_large_subtrees_in_chromium() {
     let project = Project::new("ui-load");
     project.edit("manager: process", "manager: process\nconfig: { maxSessionTimeout: 600000 }");

@@ -333,6 +333,7 @@ fn visit_crowd(znodes: usize, sessions: usize) {
 }
 
 #[test]
+#[ignore = "starts Chromium: make gate-slow"]
 fn many_znodes_and_sessions_are_shown_in_parts() {
     visit_crowd(3000, 300);
 }
@@ -345,6 +346,7 @@ fn a_million_znodes_and_ten_thousand_sessions_are_browsed() {
 }
 
 #[test]
+#[ignore = "starts Chromium: make gate-slow"]
 fn an_admin_port_shows_its_ensemble_to_anyone_and_changes_nothing() {
     let project = Project::new("ui-admin");
     let (election, admin) = (project.ports[0] + 2, project.ports[0] + 5);

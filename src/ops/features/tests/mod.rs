@@ -255,9 +255,9 @@ fn with_every_fault(name: &str, prepare: impl Fn(&World), verb: &Invocation, exp
     let mut faults = 0;
     let with_both = |fault| [(fault, false), (fault, true)];
     let all = [Fault::Before, Fault::After, Fault::Cut].into_iter().flat_map(with_both);
-    // Each of the seven kinds hits every `stride`th call, from a different one on. With 7 each call gets one kind,
-    // and with 1 all (`make soak`).
-    let stride: usize = std::env::var("FAULT_STRIDE").map_or(21, |n| n.parse().unwrap());
+    // Each of the seven kinds hits every `stride`th call, from a different one on. With 7 each call gets one kind
+    // (`make gate`), and with 1 all (`make soak`).
+    let stride: usize = std::env::var("FAULT_STRIDE").map_or(63, |n| n.parse().unwrap());
     for (kind, (fault, is_earlier_release)) in all.chain([(Fault::Gone, false)]).enumerate() {
         for call in (0..).skip(kind * stride / 7).step_by(stride) {
             let world = World::new(&format!("{name}-{call}"), "zk1 zk2 zk3");

@@ -105,6 +105,7 @@ fn with_malformed_text(prng: &mut Prng, mut request: Request) -> Request {
 }
 
 #[test]
+#[ignore = "starts JVMs: make gate-slow"]
 fn apache_and_zkctl_read_malformed_text_alike() {
     compare("malformed", setting("DIFFERENTIAL_OPS", 20_000) / 4, |prng, _| {
         let request = request(prng);

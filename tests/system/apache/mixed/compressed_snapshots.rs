@@ -11,6 +11,7 @@ fn ends_with(path: &Path, ending: &str) -> bool {
 }
 
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn compressed_snapshots_of_apache_are_read() {
     for (method, ending) in [("gz", ".gz"), ("snappy", ".snappy")] {
         let lines = format!("snapshot.compression.method={method}\n");

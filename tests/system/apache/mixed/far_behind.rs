@@ -7,6 +7,7 @@ use harness::trees::assert_equal;
 use zkctl::limits;
 
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn apache_followers_far_behind_get_the_log_of_a_zkctl_leader() {
     let mut ensemble = start("far-behind", [Apache38, Apache39, Zkctl], RECONFIGURABLE);
     let mut client = Client::of(ensemble.servers[2].address());

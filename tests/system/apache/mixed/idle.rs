@@ -26,11 +26,13 @@ fn an_apache_3_8_leader_keeps_its_followers() {
 }
 
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn an_apache_3_9_leader_keeps_its_followers() {
     stays_together("idle-39", [Zkctl, Apache38, Apache39]);
 }
 
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn a_zkctl_leader_keeps_apache_followers() {
     stays_together("idle-zkctl", [Apache38, Apache39, Zkctl]);
 }

@@ -54,11 +54,13 @@ fn become_global(name: &str, engines: [Engine; 3]) {
 }
 
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn local_sessions_write_through_a_zkctl_leader() {
     stay_local("local-zkctl", [Apache39, Zkctl, Zkctl]);
 }
 
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn local_sessions_write_through_an_apache_leader() {
     stay_local("local-apache", [Zkctl, Apache38, Apache39]);
 }

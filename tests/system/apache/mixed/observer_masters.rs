@@ -115,11 +115,13 @@ fn a_zkctl_observer_learns_from_apache_followers() {
 }
 
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn an_apache_observer_learns_from_zkctl_followers() {
     observes_through_followers("om-zkctl", [Zkctl, Zkctl, Zkctl, Apache39]);
 }
 
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn an_apache_observer_learns_from_zkctl_followers_of_an_apache_leader() {
     observes_through_followers("om-between", [Zkctl, Zkctl, Apache38, Apache38]);
 }
@@ -130,6 +132,7 @@ fn zkctl_observers_learn_from_zkctl_followers() {
 }
 
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn observers_of_followers_hear_of_a_reconfig() {
     for (name, engines) in [
         ("om-reconfig-zkctl", [Zkctl, Zkctl, Zkctl, Apache39]),

@@ -65,6 +65,7 @@ fn one_of_two_zkctl_servers_goes_on_if_the_oracle_says_so() {
 }
 
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn a_zkctl_server_and_an_apache_server_go_on_alone_if_the_oracle_says_so() {
     each_goes_on_alone("oracle-mixed", [Zkctl, Apache39]);
 }

@@ -64,6 +64,7 @@ fn a_mixed_ensemble_is_locked_under_load() {
 }
 
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn an_ensemble_is_unlocked_under_load() {
     changes("unlocking", [Zkctl; 3], &UNLOCK);
 }

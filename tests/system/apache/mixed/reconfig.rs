@@ -57,6 +57,7 @@ fn first_joins(ensemble: &Ensemble) -> impl Fn(&str) -> String + use<> {
 /// By their old list the two zkctl servers are a majority. They once elected each other, while the others went on with the new
 /// list, and both leaders acknowledged writes.
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn zkctl_goes_by_the_voters_that_an_apache_leader_has_changed() {
     let mut ensemble = start("reconfig-voters", [Zkctl, Zkctl, Apache39], SETTINGS);
     reconfig(&ensemble.servers[2], "None, '1', None");
@@ -114,6 +115,7 @@ fn apache_goes_by_the_voters_that_a_zkctl_leader_has_changed() {
 
 /// The leader takes its own vote: the others elect the next one, and it stays as a learner.
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn a_leader_of_either_kind_removes_itself() {
     for (name, engines) in [
         ("reconfig-zkctl-leaves", [Apache39, Zkctl, Zkctl]),
@@ -133,6 +135,7 @@ fn a_leader_of_either_kind_removes_itself() {
 /// After a reconfig that left the voters as they were, a zkctl server was elected, and then refused all Apache
 /// followers for their newer list.
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn a_reconfig_of_observers_keeps_no_zkctl_server_from_leading() {
     let mut ensemble = start("reconfig-observers", [Apache39, Zkctl, Apache39], SETTINGS);
     reconfig(&ensemble.servers[2], "'server.9=127.0.0.1:1:2:observer;3', None, None");

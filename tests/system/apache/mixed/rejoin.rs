@@ -51,6 +51,7 @@ fn servers_come_back_to_an_apache_3_9_leader() {
 }
 
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn servers_come_back_to_a_zkctl_leader() {
     come_back("returning-zkctl", [Apache38, Apache39, Zkctl], RECONFIGURABLE);
 }

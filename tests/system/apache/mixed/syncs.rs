@@ -14,6 +14,7 @@ const WRITES: u64 = 200;
 const SLOW_SYNC: &str = "delay_enter=5000";
 
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn apache_followers_serve_syncs_beside_writes() {
     let ensemble = start("syncs", [Apache38, Apache39, Zkctl], "");
     let addresses = ensemble.addresses();

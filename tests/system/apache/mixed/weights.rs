@@ -35,6 +35,7 @@ fn serves_alone(name: &str, engines: [Engine; 3]) {
 }
 
 #[test]
+#[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn a_zkctl_server_with_most_weight_serves_alone() {
     serves_alone("weights-zkctl", [Apache39, Zkctl, Apache38]);
 }

@@ -78,6 +78,7 @@ fn explore(seeds: impl Iterator<Item = u64> + Send, jobs: u64, limit: Duration) 
 }
 
 #[test]
+#[ignore = "deploys to hosts with sshd: make gate-slow"]
 fn a_few_bad_days_harm_no_data() {
     explore(1..3, 1, Duration::MAX);
 }

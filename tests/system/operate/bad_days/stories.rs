@@ -52,6 +52,7 @@ fn remove_marks(day: &Day<'_>) {
 }
 
 #[test]
+#[ignore = "restarts servers many times: make gate-bad-days"]
 fn no_command_takes_what_is_anothers() {
     tell(&[copies_of_the_inventory, hosts_with_other_data]);
 }

@@ -19,6 +19,7 @@ fn bastion(sshd: &str, hosts: &[(&str, &str, u32)]) -> SshHosts {
 }
 
 #[test]
+#[ignore = "deploys to hosts with sshd: make gate-slow"]
 fn the_readme_s_sequence_passes_with_a_sudo_password_behind_a_bastion() {
     let world = bastion("", &BEHIND);
     for name in ["gate", "zk1", "zk2", "zk3"] {

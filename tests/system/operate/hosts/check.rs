@@ -86,6 +86,7 @@ const SLOW_DD: &str = "#!/bin/sh\nsleep 0.1\n/run/dd \"$@\" 2>/dev/null\n\
     echo '32768 bytes (33 kB, 32 KiB) copied, 0.4 s, 82 kB/s' >&2\n";
 
 #[test]
+#[ignore = "deploys to hosts with sshd: make gate-slow"]
 fn a_check_finds_a_slow_disk_and_leaves_no_file_there_when_it_is_killed() {
     let world = SshHosts::new(&HOSTS[..1]);
     let one = INVENTORY.lines().take(4).collect::<Vec<_>>().join("\n").replace(", address: one", "");

@@ -281,6 +281,7 @@ fn the_leader_itself_is_converted() {
 }
 
 #[test]
+#[ignore = "deploys to hosts with sshd: make gate-slow"]
 fn hosts_that_cannot_be_reached_say_why() {
     let mut world = prod();
     world.zkctl("deploy --yes").expect(0);
@@ -363,6 +364,7 @@ fn hosts_behind_a_jump_host_are_operated_through_it() {
 
 /// The servers would not find each other, and the first start would fail half-way.
 #[test]
+#[ignore = "deploys to hosts with sshd: make gate-slow"]
 fn a_name_that_only_ssh_knows_is_no_address() {
     let world = prod();
     world.write("inventories/ssh_config", "Host zk-three\n  HostName 192.168.10.128\n");
@@ -430,6 +432,7 @@ fn a_taken_port_and_a_full_disk_are_named() {
 }
 
 #[test]
+#[ignore = "deploys to hosts with sshd: make gate-slow"]
 fn one_operator_at_a_time() {
     let mut world = prod();
     world.zkctl("deploy --yes").expect(0);
@@ -440,6 +443,7 @@ fn one_operator_at_a_time() {
 }
 
 #[test]
+#[ignore = "deploys to hosts with sshd: make gate-slow"]
 fn the_article_s_scripts_go_on_working() {
     let world = prod();
     world.zkctl("deploy --yes").expect(0);
@@ -514,6 +518,7 @@ fn the_page_beside_the_article_is_true() {
 
 /// ssh ends its connection after two idle minutes, and every command on the hosts failed after the answer.
 #[test]
+#[ignore = "deploys to hosts with sshd: make gate-slow"]
 fn a_plan_is_carried_out_when_ssh_has_ended_its_connections_meanwhile() {
     use std::io::{Read as _, Write as _};
 

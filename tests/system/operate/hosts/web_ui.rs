@@ -9,6 +9,7 @@ use harness::command::program;
 use harness::wait::until;
 
 #[test]
+#[ignore = "deploys to hosts with sshd: make gate-slow"]
 fn the_page_reaches_hosts_over_ssh_and_servers_that_demand_tls() {
     let world = SshHosts::new(&HOSTS);
     world

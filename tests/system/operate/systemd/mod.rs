@@ -171,6 +171,7 @@ fn an_ordinary_user_with_sudo_deploys_and_one_without_is_told_why_a_server_does_
 }
 
 #[test]
+#[ignore = "boots hosts with systemd: make gate-slow"]
 fn a_user_s_own_systemd_keeps_a_server_also_after_a_reboot() {
     let world =
         single("ssh: { user: deploy }\nservice: { scope: user }\npaths: { base: /home/deploy/server }\n");
@@ -185,6 +186,7 @@ fn a_user_s_own_systemd_keeps_a_server_also_after_a_reboot() {
 
 /// systemd reads some characters of paths otherwise than a shell does.
 #[test]
+#[ignore = "boots hosts with systemd: make gate-slow"]
 fn a_directory_may_have_any_name() {
     let world = single("paths: { base: \"/srv/zoo keeper 100%h $HOME\" }\n");
     world.zkctl("deploy --yes").expect(0).says("healthy");
@@ -193,6 +195,7 @@ fn a_directory_may_have_any_name() {
 }
 
 #[test]
+#[ignore = "boots hosts with systemd: make gate-slow"]
 fn a_disk_that_is_missing_is_named_and_its_server_starts_when_it_is_mounted() {
     let world = single("paths: { txlog: '/disk/{name}' }\n");
     world.on("zk1", "mkdir /disk /var/disk && mount --bind /var/disk /disk");
@@ -219,6 +222,7 @@ fn a_disk_that_is_missing_is_named_and_its_server_starts_when_it_is_mounted() {
 }
 
 #[test]
+#[ignore = "boots hosts with systemd: make gate-slow"]
 fn a_server_returns_when_its_port_is_free_again() {
     let world = single("");
     world.zkctl("deploy --yes").expect(0);
@@ -229,6 +233,7 @@ fn a_server_returns_when_its_port_is_free_again() {
 }
 
 #[test]
+#[ignore = "boots hosts with systemd: make gate-slow"]
 fn a_unit_that_systemd_has_given_up_starts_again() {
     let world = single("");
     world.zkctl("deploy --yes").expect(0);
@@ -259,6 +264,7 @@ END
 systemctl start zookeeper"#;
 
 #[test]
+#[ignore = "boots hosts with systemd: make gate-slow"]
 fn the_unit_of_an_imported_server_is_known() {
     let world = SystemdHosts::boot(&HOSTS[..1]);
     world.on("zk1", THEIR_UNIT);

@@ -112,6 +112,7 @@ fn no_client_notices_a_short_outage_of_all_links() {
 }
 
 #[test]
+#[ignore = "puts load on real servers: make gate-slow"]
 fn no_client_notices_a_short_outage_of_a_follower() {
     assert!(!assert_unnoticed(Victim::Follower, Kind::Outage).is_leader_replaced);
 }

@@ -69,6 +69,7 @@ fn mix(seed: u64, rounds: u64, znodes_left: u64) {
 }
 
 #[test]
+#[ignore = "is a long search: make gate-slow"]
 fn a_mix_of_loads_fits_into_128_mb() {
     mix(0, 2, 5000);
 }
@@ -92,6 +93,7 @@ fn a_snapshot_and_watchers_give_way_to_the_tree_after_deletes() {
 }
 
 #[test]
+#[ignore = "puts load on real servers: make gate-slow"]
 fn a_queue_that_fills_the_tree_can_be_listed_and_deleted() {
     let limited = Limited::start(1, Limit::Rlimit, 128, PATIENT);
     let mut load = Workload::new(&limited.ensemble, 1);
@@ -119,6 +121,7 @@ fn values_of_other_sizes_replace_each_other() {
 }
 
 #[test]
+#[ignore = "puts load on real servers: make gate-slow"]
 fn slow_readers_stay_connected_beside_an_empty_and_a_full_tree() {
     for (percent, fronts) in [(0, 0), (100, 2)] {
         let limited = Limited::start(1, Limit::Rlimit, 256, &format!("{PATIENT}zkctl.fronts={fronts}\n"));
