@@ -91,6 +91,7 @@ const PHRASES: &[(Reading, &[&str])] = &[
             "use the inventory that lists the new servers",
             "check that your inventory is current",
             "add the other voters to the inventory to destroy them too",
+            "moves the data to the new nodes",
         ],
     ),
     (

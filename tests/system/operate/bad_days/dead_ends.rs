@@ -3,7 +3,7 @@
 //! Each is an expected failure. The seeded search tolerates these violations and no others.
 
 use super::day::{Rule, Violation};
-use super::story::Move;
+use super::story::{Checkout, Disks, Event, Move, Verb};
 use super::{in_world, play};
 
 struct DeadEnd {
@@ -14,7 +14,18 @@ struct DeadEnd {
     signs: &'static [&'static str],
 }
 
-const DEAD_ENDS: &[DeadEnd] = &[];
+const DEAD_ENDS: &[DeadEnd] = &[
+    // `deploy` advises completing the move, and `move` advises `deploy`.
+    DeadEnd {
+        story: &[
+            Move::Interrupts(Verb::Move { keep_old: true }, 2),
+            Move::Happens(Event::Lose(&[1, 2, 3], Disks::Both)),
+            Move::Runs(Checkout::Main, Verb::Deploy),
+        ],
+        rule: Rule::StoryEndsWell,
+        signs: &["`zkctl move ", "there is nothing to move"],
+    },
+];
 
 impl DeadEnd {
     /// A violation of a rule that protects data never matches.
