@@ -45,7 +45,7 @@ def one_round(binary: Path, project: Path, tree: Path) -> dict[str, float]:
         seconds = {"deploy": zkctl("deploy")}
         zkctl("data", "import", str(tree), "--rate", "0")
         seconds["status"] = statistics.median(zkctl("status") for _ in range(5))
-        seconds["backup"] = zkctl("backup")
+        seconds["backup"] = zkctl("backup", "--to", "backups")
         seconds["data export"] = zkctl("data", "export", "/t", "--rate", "0")
         zkctl("delete", "-R", "/t")
         seconds["recover"] = zkctl("recover", "/t", "--rate", "0")
@@ -74,7 +74,7 @@ def main() -> None:
     print("| binary | size | " + " | ".join(f"`{command}`" for command in COMMANDS) + " |")
     print("|---|--:|" + "--:|" * len(COMMANDS))
     for binary in rounds:
-        cells = [str(binary), f"{binary.stat().st_size / 1e6:.0f} MB"]
+        cells = [str(binary), f"{binary.stat().st_size / (1 << 20):.0f} MB"]
         for command in COMMANDS:
             seconds = median(binary, command)
             cells.append(f"{seconds:.2f} s ({seconds / median(options.binaries[0], command):.2f})")
