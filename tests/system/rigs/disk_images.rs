@@ -1,5 +1,6 @@
 //! A file system of its own for each server: ext4 in an image file on a loop device.
 
+use harness::wait::until;
 use rustix::thread::UnshareFlags;
 use std::cell::Cell;
 use std::fs::{self, File};
@@ -70,7 +71,10 @@ impl Image {
     #[track_caller]
     pub(crate) fn unmount(&mut self) {
         if std::mem::take(&mut self.mounted) {
-            run("umount", &[&self.at]);
+            // A process that another test is starting holds a copy of every open file until it executes its program.
+            until("the image is no longer busy", || {
+                Command::new("umount").arg(&self.at).output().unwrap().status.success()
+            });
         }
     }
 
