@@ -47,7 +47,7 @@ def one_round(binary: Path, project: Path, tree: Path) -> dict[str, float]:
         seconds["status"] = statistics.median(zkctl("status") for _ in range(5))
         seconds["backup"] = zkctl("backup", "--to", "backups")
         seconds["data export"] = zkctl("data", "export", "/t", "--rate", "0")
-        zkctl("delete", "-R", "/t")
+        zkctl("shell", "deleteall", "/t")
         seconds["recover"] = zkctl("recover", "/t", "--rate", "0")
         return seconds
     finally:
