@@ -30,6 +30,7 @@ const CORE_LAYERS: &[&[&str]] = &[
     &["storage"],
     &["server", "shadow"],
     &["compat"],
+    &["simulator"],
 ];
 
 /// The layers of `ops`, lowest first.
@@ -42,6 +43,7 @@ const OPS_LAYERS: &[&[&str]] = &[
     &["runner"],
     &["features"],
     &["compat"],
+    &["simulator"],
 ];
 
 const FILE_LINES_MAX: usize = 1000;

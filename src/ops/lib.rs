@@ -2,6 +2,7 @@
 //!
 //! | layer | owns |
 //! |---|---|
+//! | `simulator` | tests only: modelled hosts, and searches over the operator's days |
 //! | `compat` | released functions and types that the code no longer works with |
 //! | `features` | one folder for each feature: `deploy`, `members`, `migrate`, `backup`, `check`, `certificates` and others |
 //! | `runner` | consent, locks, the loop over the steps, their execution, the final check and the audit log |
@@ -21,3 +22,5 @@ pub mod hosts;
 pub mod inventory;
 pub mod planner;
 pub mod runner;
+#[cfg(test)]
+mod simulator;

@@ -8,6 +8,7 @@ use super::deploy::liveness::refuse_if_alive;
 use super::deploy::old_server::OldServer;
 use super::deploy::{ConvergeOptions, Deployment, converge};
 use crate::base::advice::{advice, zkctl};
+use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
 use crate::hosts::facts::{NodeView, acknowledges_writes, known_elsewhere};
 use crate::inventory::{
@@ -312,7 +313,7 @@ fn ports_on(ensemble: &Ensemble, host: &str, name: &str, named: Ports) -> Ports 
 
 /// The `joined` time for a new server: now in UTC, but later than any in the inventory, whatever this machine's clock says.
 fn now(ensemble: &Ensemble) -> i64 {
-    let digits = jiff::Timestamp::now().strftime("%Y%m%d%H%M%S").to_string();
+    let digits = utc_now().replace(|c: char| !c.is_ascii_digit(), "");
     let latest = ensemble.nodes.iter().filter_map(|node| node.joined).max();
     digits.parse().unwrap_or(0).max(latest.map_or(0, |latest| latest + 1))
 }

@@ -1,0 +1,346 @@
+//! What the agent of a modelled host reports, and how it carries out requests.
+
+use super::machine::{Machine, Server, State, unit_file};
+use super::network::Network;
+use crate::hosts::agent::protocol::{
+    Answer, ApplyRequest, Awaited, HostFacts, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, Request,
+    Response, SCHEMA, Started, TakenPort,
+};
+use crate::hosts::agent::{Directory, DirectoryUser, ExtraFacts, Java, Owner, Srvr, Storage};
+use crate::hosts::transport::Program;
+use zkctl_proto::config::MemberList;
+use zkctl_proto::wire::order::{self, Order};
+
+pub(super) fn survey(network: &Network, at: usize, base: &str, request: &ProbeRequest) -> HostFacts {
+    let programs = Vec::from_iter(network.machines[at].names_in(&format!("{base}/.zkctl/programs")));
+    let own = Program::own().unwrap();
+    HostFacts {
+        schema: SCHEMA,
+        agent: programs.contains(&own.release).then(|| own.path_below(base)),
+        programs,
+        arch: std::env::consts::ARCH.into(),
+        systemd: true,
+        java: request.java.is_some().then(|| Java { home: "/usr".into(), version: 17 }),
+        nodes: request.nodes.iter().map(|spec| node_facts(network, at, spec, request.session)).collect(),
+        ..HostFacts::default()
+    }
+}
+
+fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_session: bool) -> NodeFacts {
+    let (machine, dir) = (&network.machines[at], &spec.dir);
+    let text = |path: &str| machine.text(path).map(str::to_owned);
+    let server = machine.server_in(dir);
+    let port = server.map_or(spec.ports[0], |server| server.spec.ports[0]);
+    let answer = answer_on(network, at, port);
+    let is_taken = |port: &u16| {
+        machine.servers.iter().any(|other| other.spec.dir != *dir && other.spec.ports.contains(port))
+    };
+    let unit = text(&unit_file(spec)).filter(|_| !spec.is_foreign());
+    let unit_dir =
+        unit.iter().flat_map(|unit| unit.lines()).find_map(|it| it.strip_prefix("WorkingDirectory="));
+    let zoo_cfg = text(&spec.zoo_cfg());
+    let mut facts = NodeFacts {
+        name: spec.name.clone(),
+        release: text(&format!("{dir}/bin")).filter(|_| !spec.is_foreign()),
+        previous: text(&format!("{dir}/previous")),
+        releases: Vec::from_iter(machine.names_in(&format!("{dir}/releases"))),
+        retired: zoo_cfg.is_none() && text(&format!("{}.retired", spec.zoo_cfg())).is_some(),
+        zoo_cfg,
+        my_id: text(&format!("{}/myid", spec.data)),
+        enabled: unit.as_ref().map(|_| true),
+        unit_alone: server.is_none() && unit_dir.is_some_and(|dir| machine.active.contains(dir)),
+        unit,
+        node_file: text(&spec.node_file()),
+        cluster_file: text(&spec.cluster_file()),
+        has_data: [&spec.data, &spec.txlog]
+            .iter()
+            .any(|it| machine.directory(it).is_some_and(|it| it.has_txns())),
+        free_bytes: Some(if machine.is_full { 0 } else { 1 << 40 }),
+        process: server.map(process_facts),
+        last_members: text(&spec.state_file()).filter(|_| server.is_none()),
+        learners: server.map_or(0, |server| network.ensemble_of(server.pid).count() as u64 - 1),
+        taken_ports: spec
+            .ports
+            .into_iter()
+            .filter(is_taken)
+            .map(|port| TakenPort { port, by: None })
+            .collect(),
+        session: (opens_session && matches!(answer, Answer::Serving(_))).then_some(Ok(1)),
+        answer,
+        ..NodeFacts::default()
+    };
+    for name in machine.names_in(&format!("{dir}/conf")) {
+        if !name.starts_with("zoo.cfg") && !name.ends_with(".json") && !name.ends_with(".retired") {
+            facts.apache_files.extend(text(&format!("{dir}/conf/{name}")).map(|text| (name, text)));
+        }
+    }
+    facts.apache_files.remove("zkctl-marked");
+    ExtraFacts { storage: Some(storage(machine, spec)), ..ExtraFacts::default() }.encode_into(&mut facts);
+    facts
+}
+
+/// What a client port answers to `srvr`.
+pub(super) fn answer_on(network: &Network, at: usize, port: u16) -> Answer {
+    let server = network.machines[at].servers.iter().find(|server| server.spec.ports[0] == port);
+    let Some(server) = server else { return Answer::Refused };
+    let Some(mode) = network.mode(server) else { return Answer::NotServing };
+    let version = if server.reconfigures() { "3.9.5-zkctl" } else { "3.9.5" }.into();
+    let zxid = network.last_zxid((at, server)).to_string();
+    Answer::Serving(Srvr { version, zxid, connections: 1, znodes: 100, ..Srvr::example(mode) })
+}
+
+fn process_facts(server: &Server) -> ProcessFacts {
+    ProcessFacts {
+        pid: server.pid,
+        up_ms: 3_600_000,
+        release: server.release.clone(),
+        engine: server.spec.engine,
+        config_sha256: server.config_sha256.clone(),
+        settings_sha256: server.reconfigures().then(|| server.settings_sha256.clone()),
+        client: Some((server.spec.bind.clone(), server.spec.ports[0])),
+        members: server.members.to_dynamic_text(),
+        ..ProcessFacts::default()
+    }
+}
+
+/// As `storage.sh` reports it.
+fn storage(machine: &Machine, spec: &NodeSpec) -> Storage {
+    let left = machine.text(&format!("{}.retired", spec.cluster_file()));
+    let left: serde_json::Value = left.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
+    let own_pid = machine.server_in(&spec.dir).map(|server| server.pid.to_string());
+    let told = machine.text(&format!("{}/run/joined", spec.dir)).unwrap_or_default().lines();
+    let told = told.filter_map(|line| match line.split(' ').collect::<Vec<_>>()[..] {
+        [pid, sid, time] if Some(pid) == own_pid.as_deref() => sid.parse().ok().zip(time.parse().ok()),
+        _ => None,
+    });
+    Storage {
+        data: directory(machine, spec, &spec.data),
+        txlog: directory(machine, spec, &spec.txlog),
+        unreadable: None,
+        marked_as: machine.text(&format!("{}/conf/zkctl-marked", spec.dir)).map(str::to_owned),
+        left_cluster: left["id"].as_str().map(str::to_owned),
+        left_after_recovery: left["recoveries"]
+            .as_array()
+            .and_then(|all| all.last()?.as_str())
+            .map(str::to_owned),
+        told_joined: told.collect(),
+    }
+}
+
+fn directory(machine: &Machine, spec: &NodeSpec, path: &str) -> Directory {
+    let Some(directory) = machine.directory(path) else { return Directory::default() };
+    let is_used_by = |owner: &Owner| {
+        let names_it = |other: NodeSpec| other.data == path || other.txlog == path;
+        owner.node_dir != spec.dir && machine.node_file(&owner.node_dir).is_some_and(names_it)
+    };
+    let user = machine.user_of(path).filter(|server| server.spec.dir != spec.dir);
+    Directory {
+        has_files: true,
+        has_snapshot: directory.snapshot.is_some(),
+        has_txns: directory.has_txns(),
+        epoch: directory.current_epoch,
+        is_untrusted: directory.is_untrusted,
+        awaits_log: directory.awaits_log,
+        has_replaced_files: false,
+        database: directory.database.map(|number| number.to_string()),
+        is_used_by_owner: directory.owner.as_ref().is_some_and(is_used_by),
+        owner: directory.owner.clone(),
+        user: user.map(|server| DirectoryUser {
+            pid: server.pid,
+            config: server.spec.zoo_cfg(),
+            cluster: Some(server.cluster.clone()),
+        }),
+    }
+}
+
+pub(super) fn answer(network: &mut Network, at: usize, request: &Request) -> Result<Response, String> {
+    let (machine, done) = (&mut network.machines[at], Response::Applied(Vec::new()));
+    match request {
+        Request::Apply(wanted) => apply(machine, wanted)?,
+        Request::Note { node, cluster_file } => machine.write(&node.cluster_file(), cluster_file),
+        Request::Switch { node, release, programs } => switch(machine, node, programs, release)?,
+        Request::Start(node) => return start(network, at, node),
+        Request::Stop(node) => {
+            stop(machine, node);
+            return Ok(Response::Stopped { was_running: true });
+        }
+        Request::Restart(node) => {
+            stop(machine, node);
+            network.settle();
+            return start(network, at, node);
+        }
+        Request::Retire(node) => retire(machine, node),
+        Request::Destroy { node, data } => destroy(machine, node, *data),
+        Request::Await(wanted) => {
+            let server = network.machines[at].server_in(&wanted.node.dir);
+            let answer = server.map_or(Answer::Refused, |it| answer_on(network, at, it.spec.ports[0]));
+            let serves = matches!(answer, Answer::Serving(_));
+            let reason = (!serves).then(|| "it has no leader".into());
+            let awaited =
+                Awaited { answer, session_ms: serves.then_some(1), reason, alive: server.is_some() };
+            return Ok(Response::Awaited(Box::new(awaited)));
+        }
+        Request::Order { node, order } => return give(network, at, node, Order::parse(order)?),
+        Request::Reconfigure { node, members } => {
+            let list = MemberList::from_dynamic_text("members", members).unwrap();
+            let version = network.reconfigure(leader_in(network, at, node)?, list)?;
+            return Ok(Response::Ordered(order::members_changed(version)));
+        }
+        Request::Log { .. } => return Ok(Response::Log(Vec::new())),
+        other => panic!("the simulator has no model of {other:?}"),
+    }
+    Ok(done)
+}
+
+fn leader_in(network: &Network, at: usize, node: &NodeSpec) -> Result<i32, String> {
+    let server = network.machines[at].server_in(&node.dir).filter(|server| server.state == State::Leading);
+    Ok(server.ok_or("it does not lead")?.pid)
+}
+
+fn give(network: &mut Network, at: usize, node: &NodeSpec, order: Order) -> Result<Response, String> {
+    let pid = network.machines[at].server_in(&node.dir).ok_or("its server does not run")?.pid;
+    match order {
+        Order::Lead(Some(to)) => network.transfer_leadership(leader_in(network, at, node)?, to)?,
+        Order::Joined(times) => network.server_mut(pid).joined.extend(times),
+        Order::Expect(_) => {}
+        other => panic!("the simulator has no model of {other:?}"),
+    }
+    Ok(Response::Ordered("done".into()))
+}
+
+fn start(network: &mut Network, at: usize, node: &NodeSpec) -> Result<Response, String> {
+    let machine = &mut network.machines[at];
+    machine.enabled.insert(node.dir.clone());
+    if machine.text(&unit_file(node)).is_some() {
+        machine.active.insert(node.dir.clone());
+    }
+    Ok(Response::Started(Started { pid: network.start(at, &node.dir)?, already: false }))
+}
+
+fn stop(machine: &mut Machine, node: &NodeSpec) {
+    machine.stop(&node.dir);
+    let unit = machine.text(&unit_file(node)).map(str::to_owned);
+    // systemd stops the unit, wherever that runs its server.
+    match unit.iter().flat_map(|unit| unit.lines()).find_map(|line| line.strip_prefix("WorkingDirectory=")) {
+        Some(dir) => machine.stop(dir),
+        None => drop(machine.enabled.remove(&node.dir)),
+    }
+}
+
+fn apply(machine: &mut Machine, wanted: &ApplyRequest) -> Result<(), String> {
+    let node = &wanted.node;
+    if machine.is_full {
+        return Err("no space is left on the device".into());
+    }
+    if has_stale_data(machine, wanted) {
+        machine.directory_mut(&node.data).is_untrusted = true;
+    }
+    for file in &wanted.files {
+        match file.path.split_once("/version-2/") {
+            Some((dir, "zkctl-owner")) => machine.directory_mut(dir).owner = Owner::read(&file.content),
+            Some((dir, "acceptedEpoch")) => {
+                assert!(machine.user_of(dir).is_none(), "{} is written while its server runs", file.path);
+                machine.directory_mut(dir).accepted_epoch = file.content.parse().unwrap();
+            }
+            Some(_) => panic!("the simulator has no model of {}", file.path),
+            None => machine.write(&file.path, &file.content),
+        }
+    }
+    let id = machine.cluster_file(&node.dir).map(|file| file.id);
+    let mark = |dir| Some(machine.directory(dir)?.owner.as_ref()?.cluster_id.clone());
+    if let Some(id) = id.clone().filter(|_| mark(&node.data) == id && mark(&node.txlog) == id) {
+        machine.write(&format!("{}/conf/zkctl-marked", node.dir), &id);
+    }
+    if wanted.forget_members {
+        forget_members(machine, node);
+    }
+    if let Some(release) = &wanted.release {
+        switch(machine, node, &wanted.programs, release)?;
+    }
+    if wanted.initialize {
+        machine.write(&format!("{}/initialize", node.data), "");
+    }
+    remove_unit(machine, node);
+    if let Some(unit) = &wanted.unit {
+        machine.write(&unit_file(node), unit);
+        machine.enabled.insert(node.dir.clone());
+    }
+    machine.write(&node.node_file(), &wanted.node_file());
+    machine.write(&format!("/var/lib/zkctl/nodes{}", node.dir), "");
+    Ok(())
+}
+
+/// Whether the node gets back an id that another host has held meanwhile.
+fn has_stale_data(machine: &Machine, wanted: &ApplyRequest) -> bool {
+    let node = &wanted.node;
+    let new = |path: &str| wanted.files.iter().find(|file| file.path == path).map(|file| file.content.trim());
+    let (Some(zoo_cfg), Some(id)) = (new(&node.zoo_cfg()), new(&format!("{}/myid", node.data))) else {
+        return false;
+    };
+    let key = format!("zkctl.joined.{id}=");
+    let joined = |text: &str| text.lines().find_map(|line| line.strip_prefix(&key)).map(str::to_owned);
+    let before = machine.text(&node.zoo_cfg()).or(machine.text(&format!("{}.retired", node.zoo_cfg())));
+    before.is_some_and(|before| joined(before) != joined(zoo_cfg)) && machine.directory(&node.data).is_some()
+}
+
+fn forget_members(machine: &mut Machine, node: &NodeSpec) {
+    if machine.directory(&node.data).is_some() {
+        machine.directory_mut(&node.data).members = None;
+    }
+}
+
+fn remove_unit(machine: &mut Machine, node: &NodeSpec) {
+    let deployed = machine.node_file(&node.dir);
+    for spec in deployed.iter().chain([node]) {
+        let is_own =
+            |unit: &str| unit.lines().any(|line| line.strip_prefix("WorkingDirectory=") == Some(&spec.dir));
+        if machine.text(&unit_file(spec)).is_some_and(is_own) {
+            machine.take_below(&unit_file(spec));
+        }
+    }
+}
+
+fn switch(machine: &mut Machine, node: &NodeSpec, programs: &str, release: &str) -> Result<(), String> {
+    let dir = &node.dir;
+    let installed = format!("{dir}/releases/{release}");
+    if machine.text(&installed).or(machine.text(&format!("{programs}/{release}"))).is_none() {
+        return Err(format!("there is no release {release}"));
+    }
+    machine.write(&installed, "");
+    let before = machine.text(&format!("{dir}/bin")).map(str::to_owned);
+    if before.as_deref() != Some(release) {
+        let is_rollback = machine.text(&format!("{dir}/previous")) == Some(release);
+        machine.take_below(&format!("{dir}/previous"));
+        if let Some(before) = before.filter(|_| !is_rollback) {
+            machine.write(&format!("{dir}/previous"), &before);
+        }
+        machine.write(&format!("{dir}/bin"), release);
+    }
+    Ok(())
+}
+
+fn retire(machine: &mut Machine, node: &NodeSpec) {
+    stop(machine, node);
+    remove_unit(machine, node);
+    machine.enabled.remove(&node.dir);
+    for file in [node.zoo_cfg(), node.node_file(), node.cluster_file()] {
+        machine.rename(&file, &format!("{file}.retired"));
+    }
+    forget_members(machine, node);
+    machine.take_below(&node.state_file());
+}
+
+fn destroy(machine: &mut Machine, node: &NodeSpec, with_data: bool) {
+    remove_unit(machine, node);
+    machine.enabled.remove(&node.dir);
+    machine.active.remove(&node.dir);
+    forget_members(machine, node);
+    for name in ["bin", "previous", "releases", "run", "conf"] {
+        machine.take_below(&format!("{}/{name}", node.dir));
+    }
+    for dir in [&node.data, &node.txlog].into_iter().filter(|_| with_data) {
+        for name in machine.names_in(dir).into_iter().filter(|name| !name.contains("set-aside")) {
+            machine.take_below(&format!("{dir}/{name}"));
+        }
+    }
+}

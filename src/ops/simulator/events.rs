@@ -1,0 +1,252 @@
+//! What happens to the hosts, and what people do there by hand.
+
+use super::machine::{Entry, Machine};
+use super::network::{CLUSTER, Network};
+use super::world::Nature;
+use crate::hosts::agent::protocol::NodeSpec;
+use crate::inventory::{Ensemble, Paths};
+
+/// Hosts by their numbers. The ensemble begins on 1 to 3, another cluster has its `zk3` on 4, and the others are spares.
+pub(super) type Hosts = &'static [usize];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Disks {
+    Data,
+    Log,
+    Both,
+}
+
+impl Disks {
+    fn mount_points(self) -> &'static [&'static str] {
+        match self {
+            Disks::Data => &["/data/disk1"],
+            Disks::Log => &["/data/disk2"],
+            Disks::Both => &["/data/disk1", "/data/disk2"],
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Event {
+    /// The hosts reboot, and come up without these disks.
+    Unmount(Hosts, Disks),
+    /// The hosts reboot with empty disks in the place of these.
+    Lose(Hosts, Disks),
+    /// Both disks of a host get the content that they had in the morning.
+    Revert(usize),
+    Fill(usize),
+    /// The hosts are switched off.
+    Away(Hosts),
+    /// The host's servers keep running.
+    BlockSsh(usize),
+    /// The host's servers are stopped, and miss the next writes.
+    Lag(usize),
+    /// All hosts are switched on, get their disks and have room on them.
+    Mend,
+    Reinstall(Hosts),
+    /// Host 5 becomes a copy of this host.
+    Clone(usize),
+    /// Another machine takes the host's address. It has the data of a destroyed ensemble, with or without marks.
+    Leftovers {
+        host: usize,
+        marked: bool,
+    },
+    /// The hosts reboot with addresses in another subnet. Their DNS names follow.
+    Readdress(Hosts),
+    /// The hosts reboot with each other's address.
+    SwapAddresses(usize, usize),
+    /// On the first three hosts, the servers are stopped, and what is below one directory is moved to another.
+    MoveFiles(&'static str, &'static str),
+}
+
+impl Event {
+    pub(super) fn nature(self) -> Nature {
+        match self {
+            Event::Mend => Nature::Harmless,
+            Event::Lag(_) | Event::Unmount(..) | Event::Fill(_) | Event::BlockSsh(_) => Nature::Solvable,
+            Event::Readdress(_) | Event::SwapAddresses(..) => Nature::Solvable,
+            _ => Nature::Unknown,
+        }
+    }
+
+    /// `morning` is the network at the beginning of the story.
+    pub(super) fn apply(self, network: &mut Network, morning: &Network) {
+        match self {
+            Event::Unmount(hosts, disks) => reboot(network, hosts, |machine| {
+                for point in disks.mount_points() {
+                    let files = machine.take_below(point);
+                    machine.unmounted.entry((*point).to_owned()).or_insert(files);
+                }
+            }),
+            Event::Lose(hosts, disks) => reboot(network, hosts, |machine| {
+                for point in disks.mount_points() {
+                    machine.take_below(point);
+                    machine.unmounted.remove(*point);
+                }
+            }),
+            Event::Revert(host) => {
+                reboot(network, &[host], |machine| copy(&morning.machines[host - 1], machine, "/data/disk"));
+                // No server can tell that its disks were put back, so it may help to elect a leader that lacks writes.
+                network.owed.clear();
+            }
+            Event::Fill(host) => network.host(host).is_full = true,
+            Event::Away(hosts) => {
+                hosts.iter().for_each(|host| network.host(*host).is_off = true);
+                reboot(network, hosts, |_| {});
+            }
+            Event::BlockSsh(host) => network.host(host).blocks_ssh = true,
+            Event::Lag(host) => stop_servers(network.host(host)),
+            Event::Mend => drop((mend_disks(network), bring_back_hosts(network))),
+            Event::Reinstall(hosts) => hosts.iter().for_each(|host| reinstall(network.host(*host))),
+            Event::Clone(host) => {
+                let original = network.host(host).clone();
+                reinstall(network.host(5));
+                copy(&original, network.host(5), "/data/");
+            }
+            Event::Leftovers { host, marked } => {
+                leave_leftovers(network.host(host), &morning.machines[0], marked)
+            }
+            Event::Readdress(hosts) => {
+                reboot(network, hosts, |machine| machine.ip = machine.ip.replace(".0.0.", ".0.1."))
+            }
+            Event::SwapAddresses(one, other) => {
+                let first = network.host(one).ip.clone();
+                network.host(one).ip = std::mem::replace(&mut network.host(other).ip, first);
+                reboot(network, &[one, other], |_| {});
+            }
+            Event::MoveFiles(from, to) => {
+                for machine in &mut network.machines[..3] {
+                    stop_servers(machine);
+                    machine.rename(from, to);
+                }
+            }
+        }
+        network.settle();
+        network.kept = &network.kept & &network.stored_writes();
+    }
+}
+
+/// The hosts go down together, and come up together.
+fn reboot(network: &mut Network, hosts: &[usize], meanwhile: impl Fn(&mut Machine)) {
+    for host in hosts {
+        let machine = network.host(*host);
+        machine.servers.clear();
+        machine.active.clear();
+        meanwhile(machine);
+    }
+    network.settle();
+    for host in hosts {
+        let machine = network.host(*host);
+        if !machine.is_off {
+            let has_unit =
+                |dir: &&String| machine.node_file(dir).is_some_and(|spec| spec.systemd == Some(true));
+            machine.active = machine.enabled.iter().filter(has_unit).cloned().collect();
+            for dir in machine.enabled.clone() {
+                let _ = network.start(host - 1, &dir);
+            }
+        }
+    }
+}
+
+fn stop_servers(machine: &mut Machine) {
+    machine.servers.retain(|server| server.cluster != CLUSTER);
+    let servers = &machine.servers;
+    machine.active.retain(|dir| servers.iter().any(|server| server.spec.dir == *dir));
+}
+
+fn reinstall(machine: &mut Machine) {
+    *machine = Machine { ip: machine.ip.clone(), name: machine.name.clone(), ..Machine::default() };
+}
+
+/// Replaces the files whose paths begin like this.
+fn copy(from: &Machine, to: &mut Machine, start: &str) {
+    to.unmounted.clear();
+    to.files.retain(|path, _| !path.starts_with(start));
+    let files = from.files.iter().filter(|(path, _)| path.starts_with(start));
+    to.files.extend(files.map(|(path, entry)| (path.clone(), entry.clone())));
+}
+
+/// Whichever node comes to this host finds a database with its own id and a high epoch.
+fn leave_leftovers(machine: &mut Machine, model: &Machine, marked: bool) {
+    reinstall(machine);
+    for id in 1..=7 {
+        for disk in Disks::Both.mount_points() {
+            let mut directory = model.directory(&format!("{disk}/zk1")).cloned().unwrap_or_default();
+            directory
+                .owner
+                .iter_mut()
+                .for_each(|owner| (owner.cluster, owner.cluster_id) = ("test".into(), "1".into()));
+            directory.owner = directory.owner.filter(|_| marked);
+            (directory.database, directory.members) = (Some(u32::MAX), None);
+            (directory.current_epoch, directory.accepted_epoch) =
+                (directory.current_epoch * 99, directory.accepted_epoch * 99);
+            directory
+                .log
+                .iter_mut()
+                .for_each(|txn| (txn.number, txn.is_write) = (txn.number + 1_000_000, false));
+            directory.snapshot.iter_mut().for_each(Vec::clear);
+            machine.files.insert(format!("{disk}/zk{id}/version-2"), Entry::Directory(directory.into()));
+        }
+        machine.write(&format!("/data/disk1/zk{id}/myid"), &id.to_string());
+    }
+}
+
+/// Mounts all disks and makes room on them. Returns whether anything was wrong.
+pub(super) fn mend_disks(network: &mut Network) -> bool {
+    let mut was_faulty = false;
+    for host in 1..=network.machines.len() {
+        was_faulty |= std::mem::take(&mut network.host(host).is_full);
+        if !network.host(host).unmounted.is_empty() {
+            was_faulty = true;
+            reboot(network, &[host], |machine| {
+                for (point, files) in std::mem::take(&mut machine.unmounted) {
+                    // The mount hides what was written below its mount point.
+                    machine.rename(&point, &format!("/hidden{point}"));
+                    machine.files.extend(files);
+                }
+            });
+        }
+    }
+    network.settle();
+    was_faulty
+}
+
+/// Switches all hosts on, and lets ssh reach them. Returns whether any was away.
+pub(super) fn bring_back_hosts(network: &mut Network) -> bool {
+    let mut was_away = false;
+    for host in 1..=network.machines.len() {
+        was_away |= std::mem::take(&mut network.host(host).blocks_ssh);
+        if std::mem::take(&mut network.host(host).is_off) {
+            was_away = true;
+            reboot(network, &[host], |_| {});
+        }
+    }
+    network.settle();
+    was_away
+}
+
+/// Stops the servers whose files are not where the inventory has them, and moves the files. Returns whether any were moved.
+pub(super) fn move_files(network: &mut Network, ensemble: &Ensemble) -> bool {
+    let mut has_moved = false;
+    for node in &ensemble.nodes {
+        let Some(at) = network.ssh(&node.host) else { continue };
+        let machine = &mut network.machines[at];
+        let is_own = |dir: &String| {
+            let is_named = machine.node_file(dir).is_some_and(|spec| spec.name == node.name);
+            is_named && machine.cluster_file(dir).is_some_and(|file| file.name == ensemble.name)
+        };
+        let Some(present) = machine.node_dirs().into_iter().find(is_own) else { continue };
+        let NodeSpec { data, txlog, .. } = machine.node_file(&present).unwrap();
+        let Paths { dir: new_dir, data: new_data, txlog: new_txlog, .. } = &node.paths;
+        for (from, to) in [(&data, new_data), (&txlog, new_txlog), (&present, new_dir)] {
+            if from != to && !machine.names_in(from).is_empty() {
+                machine.stop(&present);
+                machine.take_below(to);
+                machine.rename(from, to);
+                has_moved = true;
+            }
+        }
+    }
+    network.settle();
+    has_moved
+}

@@ -1,0 +1,342 @@
+//! One modelled host: its files, its databases, and how a server starts on them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::hosts::agent::protocol::NodeSpec;
+use crate::hosts::agent::{Owner, configuration, settings_sha256, sha256};
+use crate::hosts::facts::ClusterFile;
+use crate::inventory::Engine;
+use zkctl_proto::config::{Member, MemberList};
+use zkctl_proto::ids::Sid;
+use zkctl_proto::zxid::Zxid;
+
+/// The numbers of clients' writes.
+pub(super) type Writes = BTreeSet<u32>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Txn {
+    pub(super) zxid: Zxid,
+    /// Unique in a story.
+    pub(super) number: u32,
+    /// False for the txns of sessions and reconfigs.
+    pub(super) is_write: bool,
+}
+
+pub(super) fn writes_in<'a>(txns: impl IntoIterator<Item = &'a Txn>) -> Writes {
+    txns.into_iter().filter(|txn| txn.is_write).map(|txn| txn.number).collect()
+}
+
+/// A `version-2` directory. That of `dataDir` has the snapshot and the epochs, and that of `dataLogDir` has the later txns.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Directory {
+    pub(super) owner: Option<Owner>,
+    /// Pairs the two directories of a database.
+    pub(super) database: Option<u32>,
+    pub(super) snapshot: Option<Vec<Txn>>,
+    pub(super) log: Vec<Txn>,
+    /// The txns that a leader lacked, which the server has copied aside.
+    pub(super) truncated: Vec<Txn>,
+    pub(super) current_epoch: u32,
+    pub(super) accepted_epoch: u32,
+    pub(super) is_untrusted: bool,
+    pub(super) awaits_log: bool,
+    pub(super) members: Option<StoredMembers>,
+}
+
+impl Directory {
+    pub(super) fn has_txns(&self) -> bool {
+        !self.log.is_empty() || self.snapshot.as_ref().is_some_and(|txns| !txns.is_empty())
+    }
+
+    pub(super) fn writes(&self) -> Writes {
+        writes_in(self.snapshot.iter().flatten().chain(&self.log).chain(&self.truncated))
+    }
+}
+
+/// `zkctl.members`: the list of the last reconfig, and the lists that it has replaced.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct StoredMembers {
+    pub(super) decided: Arc<MemberList>,
+    pub(super) replaced: Vec<Arc<MemberList>>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Entry {
+    Text(Arc<str>),
+    Directory(Arc<Directory>),
+}
+
+/// Files by their absolute paths.
+pub(super) type Files = BTreeMap<String, Entry>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum State {
+    Looking,
+    /// Follows or observes the server with this pid.
+    Following(i32),
+    Leading,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Server {
+    /// Unique in a story.
+    pub(super) pid: i32,
+    pub(super) sid: Sid,
+    pub(super) cluster: String,
+    pub(super) spec: Arc<NodeSpec>,
+    pub(super) release: Option<String>,
+    pub(super) config_sha256: String,
+    pub(super) settings_sha256: String,
+    /// The list in its zoo.cfg when it started.
+    pub(super) configured: Arc<MemberList>,
+    pub(super) members: Arc<MemberList>,
+    pub(super) joined: BTreeMap<Sid, i64>,
+    pub(super) state: State,
+}
+
+impl Server {
+    pub(super) fn votes(&self) -> bool {
+        self.members.get(self.sid).is_some_and(Member::votes)
+    }
+
+    /// The modelled Apache servers have static members.
+    pub(super) fn reconfigures(&self) -> bool {
+        self.spec.engine == Engine::Zkctl
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Machine {
+    pub(super) ip: String,
+    /// Resolves to `ip` everywhere.
+    pub(super) name: String,
+    pub(super) is_off: bool,
+    pub(super) blocks_ssh: bool,
+    pub(super) is_full: bool,
+    pub(super) files: Files,
+    /// By mount point: the files of the disks that are not mounted.
+    pub(super) unmounted: BTreeMap<String, Files>,
+    pub(super) servers: Vec<Server>,
+    /// The node directories whose servers start at boot.
+    pub(super) enabled: BTreeSet<String>,
+    /// The node directories whose servers systemd keeps starting.
+    pub(super) active: BTreeSet<String>,
+}
+
+pub(super) fn unit_file(spec: &NodeSpec) -> String {
+    format!("/etc/systemd/system/{}", spec.unit)
+}
+
+impl Machine {
+    pub(super) fn has_address(&self, address: &str) -> bool {
+        self.ip == address || self.name == address
+    }
+
+    pub(super) fn text(&self, path: &str) -> Option<&str> {
+        match self.files.get(path)? {
+            Entry::Text(text) => Some(text),
+            Entry::Directory(_) => None,
+        }
+    }
+
+    pub(super) fn write(&mut self, path: &str, text: &str) {
+        self.files.insert(path.to_owned(), Entry::Text(text.into()));
+    }
+
+    pub(super) fn rename(&mut self, from: &str, to: &str) {
+        let moved = self.take_below(from);
+        self.files.extend(moved.into_iter().map(|(path, entry)| (path.replacen(from, to, 1), entry)));
+    }
+
+    /// Removes a file or a tree, and returns it.
+    pub(super) fn take_below(&mut self, top: &str) -> Files {
+        let is_below = |path: &String, _: &mut Entry| {
+            path.strip_prefix(top).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        };
+        self.files.extract_if(.., is_below).collect()
+    }
+
+    /// The names in a directory.
+    pub(super) fn names_in(&self, dir: &str) -> BTreeSet<String> {
+        let prefix = format!("{dir}/");
+        let below = self.files.range(prefix.clone()..).map_while(|(path, _)| path.strip_prefix(&prefix));
+        below.filter_map(|rest| rest.split('/').next()).map(str::to_owned).collect()
+    }
+
+    /// The `version-2` of a data or log directory.
+    pub(super) fn directory(&self, dir: &str) -> Option<&Directory> {
+        match self.files.get(&format!("{dir}/version-2"))? {
+            Entry::Directory(directory) => Some(directory),
+            Entry::Text(_) => None,
+        }
+    }
+
+    /// Like `directory`, and creates it.
+    pub(super) fn directory_mut(&mut self, dir: &str) -> &mut Directory {
+        let entry = self.files.entry(format!("{dir}/version-2"));
+        match entry.or_insert_with(|| Entry::Directory(Arc::default())) {
+            Entry::Directory(directory) => Arc::make_mut(directory),
+            Entry::Text(_) => panic!("{dir}/version-2 is a file"),
+        }
+    }
+
+    /// All database directories, also those that are set aside or not mounted.
+    pub(super) fn all_directories(&self) -> impl Iterator<Item = &Directory> {
+        let entries = self.files.values().chain(self.unmounted.values().flat_map(Files::values));
+        entries.filter_map(|entry| match entry {
+            Entry::Directory(directory) => Some(&**directory),
+            Entry::Text(_) => None,
+        })
+    }
+
+    /// The txns of a complete database.
+    pub(super) fn history(&self, data: &str, txlog: &str) -> Option<Vec<Txn>> {
+        let (data, txlog) = (self.directory(data)?, self.directory(txlog)?);
+        let is_complete = data.database == txlog.database && !data.is_untrusted;
+        Some([data.snapshot.as_deref().filter(|_| is_complete)?, &txlog.log].concat())
+    }
+
+    pub(super) fn node_file(&self, dir: &str) -> Option<NodeSpec> {
+        NodeSpec::from_node_file(self.text(&format!("{dir}/conf/zkctl-node.json"))?)
+    }
+
+    pub(super) fn cluster_file(&self, dir: &str) -> Option<ClusterFile> {
+        ClusterFile::read(self.text(&format!("{dir}/conf/zkctl-cluster.json"))?)
+    }
+
+    /// The directories that have a node file.
+    pub(super) fn node_dirs(&self) -> Vec<String> {
+        let dirs = self.files.keys().filter_map(|path| path.strip_suffix("/conf/zkctl-node.json"));
+        dirs.map(str::to_owned).collect()
+    }
+
+    pub(super) fn server_in(&self, dir: &str) -> Option<&Server> {
+        self.servers.iter().find(|server| server.spec.dir == dir)
+    }
+
+    /// The server that has a data or log directory open.
+    pub(super) fn user_of(&self, dir: &str) -> Option<&Server> {
+        self.servers.iter().find(|server| server.spec.data == dir || server.spec.txlog == dir)
+    }
+
+    pub(super) fn stop(&mut self, dir: &str) {
+        self.servers.retain(|server| server.spec.dir != dir);
+        self.active.remove(dir);
+    }
+
+    /// Starts the server of a node directory as process `pid`, or says why it exits.
+    pub(super) fn start(&mut self, dir: &str, pid: i32) -> Result<(), String> {
+        let mut spec = self.node_file(dir).filter(|spec| spec.dir == dir).ok_or("it is not deployed")?;
+        let zoo_cfg = self.text(&spec.zoo_cfg()).ok_or("there is no zoo.cfg")?;
+        let config = configuration(Some(zoo_cfg)).ok_or("zoo.cfg is invalid")?;
+        let (config_sha256, settings_sha256) = (sha256(zoo_cfg.as_bytes()), settings_sha256(zoo_cfg));
+        (spec.data, spec.txlog) = (config.data_dir, config.data_log_dir);
+        let my_id = self.text(&format!("{}/myid", spec.data)).and_then(|text| text.trim().parse().ok());
+        let sid = Sid(my_id.ok_or("myid is missing or invalid")?);
+        let cluster = self.cluster_file(dir).ok_or("there is no cluster file")?;
+        let configured = Arc::new(config.members);
+        let members = self.members_at_start(&spec, sid, &configured)?;
+        if members.get(sid).is_some_and(|own| !self.has_address(&own.address().host)) {
+            return Err("cannot assign the requested address".into());
+        }
+        if self.servers.iter().any(|other| other.spec.ports.iter().any(|port| spec.ports.contains(port))) {
+            return Err("a port is in use".into());
+        }
+        self.open_database(&spec, &cluster.id, pid as u32)?;
+        self.write(&spec.state_file(), &members.to_dynamic_text());
+        self.servers.push(Server {
+            pid,
+            sid,
+            cluster: cluster.name,
+            release: self.text(&format!("{dir}/bin")).filter(|_| !spec.is_foreign()).map(str::to_owned),
+            spec: Arc::new(spec),
+            config_sha256,
+            settings_sha256,
+            configured,
+            members,
+            joined: config.zkctl.joined,
+            state: State::Looking,
+        });
+        Ok(())
+    }
+
+    /// As in `zab::Members::recovered`.
+    fn members_at_start(
+        &self,
+        spec: &NodeSpec,
+        sid: Sid,
+        configured: &Arc<MemberList>,
+    ) -> Result<Arc<MemberList>, String> {
+        let stored = self.directory(&spec.data).and_then(|data| data.members.as_ref());
+        let Some(StoredMembers { decided, replaced }) = stored.filter(|_| spec.engine == Engine::Zkctl)
+        else {
+            return Ok(Arc::clone(configured));
+        };
+        let roles = |list: &MemberList| list.members.iter().map(|m| (m.sid, m.role)).collect::<Vec<_>>();
+        if replaced.iter().any(|list| list.is_same_but_for_clients(configured)) {
+            Ok(Arc::clone(decided))
+        } else if roles(configured) == roles(decided) {
+            Ok(Arc::new(MemberList { version: decided.version, ..MemberList::clone(configured) }))
+        } else if configured.get(sid).is_some_and(|own| !own.votes()) {
+            Ok(Arc::clone(configured))
+        } else {
+            Err("zoo.cfg names other members than the last reconfig".into())
+        }
+    }
+
+    fn open_database(&mut self, spec: &NodeSpec, cluster_id: &str, new_number: u32) -> Result<(), String> {
+        for dir in [&spec.data, &spec.txlog] {
+            if self.user_of(dir).is_some() {
+                return Err(format!("another server uses {dir}"));
+            }
+            let is_foreign = |directory: &Directory| {
+                directory.has_txns() && directory.owner.as_ref().is_some_and(|it| it.cluster_id != cluster_id)
+            };
+            if self.directory(dir).is_some_and(is_foreign) {
+                return Err(format!("{dir} holds the database of another cluster"));
+            }
+        }
+        let txlog = self.directory_mut(&spec.txlog);
+        let (log_number, has_log) = (txlog.database, !txlog.log.is_empty());
+        let may_found = !self.take_below(&format!("{}/initialize", spec.data)).is_empty();
+        let data = self.directory_mut(&spec.data);
+        match (&data.snapshot, log_number) {
+            (None, _) if has_log => return Err("there are txn logs without a snapshot".into()),
+            (None, _) if may_found => {
+                (data.snapshot, data.database) = (Some(Vec::new()), Some(new_number));
+                self.directory_mut(&spec.txlog).database = Some(new_number);
+            }
+            (None, _) => {}
+            (Some(_), _) if data.database.is_none() => {
+                data.database = Some(new_number);
+                self.directory_mut(&spec.txlog).database = Some(new_number);
+            }
+            (Some(_), None) => (data.is_untrusted, data.awaits_log) = (true, true),
+            (Some(_), number) if number != data.database => {
+                return Err("the txn logs belong to another database".into());
+            }
+            (Some(_), _) if data.awaits_log => (data.is_untrusted, data.awaits_log) = (false, false),
+            (Some(_), _) => {}
+        }
+        Ok(())
+    }
+
+    /// Gives a server the history of its leader.
+    pub(super) fn synchronize(&mut self, spec: &NodeSpec, leaders: &[Txn], epoch: u32, new_number: u32) {
+        let own = self.history(&spec.data, &spec.txlog);
+        if let Some(missing) = own.and_then(|own| leaders.strip_prefix(own.as_slice())) {
+            self.directory_mut(&spec.txlog).log.extend(missing);
+        } else {
+            let txlog = self.directory_mut(&spec.txlog);
+            let log = std::mem::take(&mut txlog.log);
+            txlog.database = Some(new_number);
+            let data = self.directory_mut(&spec.data);
+            let old = data.snapshot.replace(leaders.to_vec()).into_iter().flatten().chain(log);
+            data.truncated.extend(old.filter(|txn| txn.is_write && !leaders.contains(txn)));
+            (data.database, data.is_untrusted, data.awaits_log) = (Some(new_number), false, false);
+        }
+        let data = self.directory_mut(&spec.data);
+        (data.current_epoch, data.accepted_epoch) = (epoch, epoch);
+    }
+}

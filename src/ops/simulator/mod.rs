@@ -1,0 +1,28 @@
+//! The operator's half in memory: the real commands, runner, planner and checks run over modelled hosts, and rules are checked after
+//! each command. docs/internals/simulator.md says how to run it.
+//!
+//! | files | model |
+//! |---|---|
+//! | `machine`, `network` | files, databases, servers and their elections |
+//! | `agent`, `scripts`, `transport` | what a host answers |
+//! | `checkout`, `edits`, `commands` | the operator's machine |
+//! | `events`, `moves`, `world`, `operator` | what happens in a story, and how advice is followed |
+//! | `rules`, `claims` | what must hold |
+//! | `search`, `samples` | the tests |
+
+mod agent;
+mod checkout;
+mod claims;
+mod commands;
+mod edits;
+mod events;
+mod machine;
+mod moves;
+mod network;
+mod operator;
+mod rules;
+mod samples;
+mod scripts;
+mod search;
+mod transport;
+mod world;

@@ -1,0 +1,292 @@
+//! The moves of which a story consists, and the states in which it begins.
+
+use std::sync::Arc;
+
+use super::checkout::{COPY, MAIN, MOVED};
+use super::commands::Line;
+use super::edits::{self, Edit, Level};
+use super::events::{Disks, Event};
+use super::world::{Nature, Relation, Violation, World, inventory};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Move {
+    Happens(Event),
+    Edits(Edit),
+    /// The edit is deployed, with whatever the command advises.
+    Deploys(Edit),
+    /// The operator runs a command, and follows its advice. `give-up` is the manual's procedure for hosts that are off.
+    Runs(&'static str),
+    /// The command is killed after this number of changes on the hosts.
+    Interrupts(&'static str, usize),
+    /// The operator goes on in a new clone of the project.
+    FreshClone,
+    /// The project is not in git from now on.
+    LeaveGit,
+    /// The operator switches to a branch with the inventory of the morning.
+    StaleBranch,
+    /// A colleague deploys an edit from a clone, and the operator does not pull it.
+    Colleague(Edit),
+    /// A job deploys a fresh clone, and follows no advice.
+    JobDeploys,
+    /// The operator goes on with a copy of the inventory, in which these keys are changed.
+    Copies(&'static [Edit]),
+}
+
+const MOVE: &str = "move inventories/moved.yaml --from inventories/prod.yaml";
+const MOVE_AND_KEEP: &str = "move inventories/moved.yaml --from inventories/prod.yaml --keep-old";
+const REPLACE: &str = "replace zk3 --host 10.0.0.5";
+
+const fn set(key: &'static str, value: &'static str) -> Edit {
+    Edit::Set(Level::Top, key, value)
+}
+
+pub(super) const NEW_BASE: Edit = set("paths/base", "/srv/zk");
+pub(super) const NEW_TXLOG: Edit = set("paths/txlog", "/fast/{name}");
+pub(super) const SESSION_KEY: Edit = set("config/zkctl.session.key", "'file:prod-session.key'");
+/// Nothing but the cluster's name is the original's.
+pub(super) const OWN_PLACES: &[Edit] =
+    &[NEW_BASE, set("paths/data", "/srv/data/{name}"), set("paths/txlog", "/srv/txlog/{name}")];
+
+/// One move of each class. The exhaustive search plays all their pairs.
+pub(super) const CLASSES: &[Move] = {
+    use Move::{Colleague, Copies, Deploys, Edits, Happens, Interrupts, Runs};
+    &[
+        Happens(Event::Unmount(&[1, 2], Disks::Log)),
+        Happens(Event::Lose(&[2, 3], Disks::Data)),
+        Happens(Event::Lose(&[1, 2, 3], Disks::Both)),
+        Happens(Event::Away(&[1])),
+        Happens(Event::Away(&[2, 3])),
+        Happens(Event::BlockSsh(1)),
+        Happens(Event::Lag(1)),
+        Happens(Event::Mend),
+        Happens(Event::Reinstall(&[3])),
+        Happens(Event::Reinstall(&[1, 2, 3])),
+        Happens(Event::Clone(3)),
+        Happens(Event::Leftovers { host: 3, marked: false }),
+        Happens(Event::Readdress(&[3])),
+        Happens(Event::Readdress(&[1, 2, 3])),
+        Happens(Event::SwapAddresses(2, 3)),
+        Happens(Event::MoveFiles("/data/disk2", "/fast")),
+        Happens(Event::MoveFiles("/data/server", "/srv/zk")),
+        Edits(Edit::RespellHosts),
+        Edits(Edit::FollowMachines),
+        Edits(Edit::SpareHosts(&[1, 2])),
+        Edits(NEW_BASE),
+        Edits(NEW_TXLOG),
+        Edits(set("cluster", "production")),
+        Edits(SESSION_KEY),
+        Edits(Edit::Set(Level::Node(2), "name", "third")),
+        Edits(Edit::Set(Level::Node(2), "quorum_port", "2888")),
+        Edits(Edit::AddObserver),
+        Edits(Edit::RemoveLast),
+        Deploys(Edit::RespellHosts),
+        Deploys(Edit::AddObserver),
+        Runs("stop"),
+        Runs("give-up"),
+        Interrupts("add zk6 --host 10.0.0.6", 6),
+        Interrupts(MOVE_AND_KEEP, 5),
+        Interrupts("restore backup", 10),
+        Move::FreshClone,
+        Move::StaleBranch,
+        Colleague(Edit::AddTwoVoters),
+        Move::JobDeploys,
+        Copies(OWN_PLACES),
+        Copies(&[
+            set("cluster", "staging"),
+            NEW_BASE,
+            set("defaults", "{ client_port: 4181, quorum_port: 4182, election_port: 4183 }"),
+        ]),
+    ]
+};
+
+/// The commands that end a story of the exhaustive search.
+pub(super) const COMMANDS: &[&str] = &[
+    "status",
+    "check",
+    "backup --keep 1",
+    "stop",
+    "start",
+    "restart",
+    "destroy --data",
+    "restore backup",
+    "give-up",
+    "add zk6 --host 10.0.0.6",
+    "remove zk2",
+    REPLACE,
+];
+
+/// Further commands of longer stories.
+pub(super) const RARER_COMMANDS: &[&str] = &[
+    "deploy",
+    "stop zk2",
+    "lead zk1",
+    "add-observer zk2",
+    "promote zk2",
+    "replace zk3 --host 10.0.0.4",
+    "destroy",
+    "upgrade",
+    "rollback",
+    MOVE,
+    MOVE_AND_KEEP,
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Start {
+    Healthy,
+    /// The new servers of a move vote, and the old ones still run.
+    HalfMoved,
+    /// The old server has left, and the new one has no vote yet.
+    HalfReplaced,
+    /// zk1 has gone on alone. The hosts of zk2 and zk3 are off.
+    Recovered,
+    /// zk3 runs Apache ZooKeeper.
+    Mixed,
+}
+
+impl Start {
+    pub(super) const ALL: [Start; 5] =
+        [Start::Healthy, Start::HalfMoved, Start::HalfReplaced, Start::Recovered, Start::Mixed];
+
+    pub(super) fn world(self) -> World {
+        let mut text = inventory(&[(1, 1), (2, 2), (3, 3)], "");
+        if self == Start::Mixed {
+            let apache = ", engine: apache, service: { unit: zookeeper }, paths: { zoo_cfg: /etc/zookeeper/zoo.cfg } }";
+            text = text.replace("10.0.0.3 }", &format!("10.0.0.3{apache}"));
+        }
+        let mut world = World::deployed(&text);
+        match self {
+            Start::Healthy => {}
+            Start::HalfMoved => world.interrupt_before(MOVE, "stop "),
+            Start::HalfReplaced => world.interrupt_before(REPLACE, "start "),
+            Start::Recovered => {
+                world.play(Move::Happens(Event::Away(&[2, 3]))).unwrap();
+                world.play(Move::Runs("give-up")).unwrap();
+            }
+            // A change of members or ports restarts all servers, and takes further steps by hand.
+            Start::Mixed => world.nature = Nature::Unknown,
+        }
+        world.tell(format!("=== {self:?}"));
+        world
+    }
+}
+
+impl World {
+    /// Kills a command as soon as it begins the step with this title.
+    fn interrupt_before(&mut self, command: &'static str, title: &str) {
+        let mut attempts = (0..100).map(|changes| {
+            let mut world = self.clone();
+            world.play(Move::Interrupts(command, changes)).unwrap();
+            world
+        });
+        *self = attempts.find(|world| world.transcript().contains(&format!("] {title}"))).unwrap();
+    }
+
+    fn harden(&mut self, nature: Nature) {
+        self.nature = self.nature.max(nature);
+    }
+
+    pub(super) fn play(&mut self, next: Move) -> Result<(), Violation> {
+        self.tell(format!("* {next:?}"));
+        match next {
+            Move::Happens(event) => {
+                self.harden(event.nature());
+                event.apply(&mut self.network, &self.morning);
+                self.network.write();
+            }
+            Move::Edits(edit) => self.edit(edit),
+            Move::Deploys(edit) => {
+                self.edit(edit);
+                self.pursue(&Line::parse("deploy"))?;
+            }
+            Move::Runs(command) => {
+                if let Some(line) = self.line_for(command) {
+                    self.pursue(&line)?;
+                }
+            }
+            Move::Interrupts(command, changes) => {
+                self.harden(Nature::Solvable);
+                if let Some(line) = self.line_for(command) {
+                    self.run_for(&line, changes)?;
+                }
+            }
+            Move::FreshClone => self.checkout = self.checkout.fresh_clone(),
+            Move::LeaveGit => {
+                self.checkout.commits.clear();
+                self.harden(Nature::Unknown);
+            }
+            Move::StaleBranch => self.switch_to_morning_branch(),
+            Move::Colleague(edit) => {
+                let clone = self.checkout.fresh_clone();
+                let own = std::mem::replace(&mut self.checkout, clone);
+                self.play(Move::Deploys(edit))?;
+                self.checkout = own;
+                self.fall_behind();
+            }
+            Move::JobDeploys => {
+                self.checkout = self.checkout.fresh_clone();
+                self.run(&Line::parse("deploy"))?;
+            }
+            Move::Copies(edits) => {
+                self.checkout.files.insert(COPY.to_owned(), self.checkout.text().into());
+                (self.checkout.inventory, self.relation) = (COPY, Relation::Copy);
+                edits.iter().for_each(|edit| self.edit(*edit));
+                self.harden(Nature::Unknown);
+            }
+        }
+        Ok(())
+    }
+
+    fn edit(&mut self, edit: Edit) {
+        if self.checkout.edit(|inventory| edit.apply(inventory, &self.network)) {
+            let is_valid = self.checkout.ensemble(self.checkout.inventory).is_some();
+            self.harden(if is_valid { edit.nature() } else { Nature::Unknown });
+        }
+    }
+
+    fn fall_behind(&mut self) {
+        self.harden(Nature::Unknown);
+        if self.relation == Relation::Current {
+            self.relation = Relation::Stale;
+        }
+    }
+
+    fn switch_to_morning_branch(&mut self) {
+        let Some(morning) = self.checkout.commits.first().cloned() else { return };
+        if *self.checkout.text() != *morning && self.relation != Relation::Copy {
+            self.checkout.files.insert(MAIN.to_owned(), Arc::clone(&morning));
+            (self.checkout.inventory, self.checkout.commits) = (MAIN, vec![morning]);
+            self.fall_behind();
+        }
+    }
+
+    /// The line for a command, once the operator has prepared its files. `None` if there is no such command now.
+    pub(super) fn line_for(&mut self, command: &str) -> Option<Line> {
+        let mut line = Line::parse(command);
+        match line.verb.as_str() {
+            "move" if self.checkout.inventory != MAIN => return None,
+            "move" => {
+                let moved = inventory(
+                    &[(15, 5), (16, 6), (17, 7)],
+                    "defaults: { client_port: 2281, quorum_port: 2282, election_port: 2283 }\n",
+                );
+                self.checkout.files.entry(MOVED.to_owned()).or_insert(moved.into());
+            }
+            "give-up" => {
+                let mut inventory = serde_yaml::from_str(self.checkout.text()).unwrap();
+                let nodes = edits::nodes(&mut inventory).iter();
+                let off = nodes.filter(|node| self.network.route(node["host"].as_str().unwrap()).is_none());
+                let gone: String =
+                    off.map(|node| format!(" --gone {}", node["id"].as_u64().unwrap())).collect();
+                line = Line::parse(&format!("deploy{gone}"));
+                if gone.is_empty() {
+                    return None;
+                }
+                self.harden(Nature::Unknown);
+                self.give_up_hosts(&line);
+            }
+            "destroy" => self.harden(Nature::Unknown),
+            _ => {}
+        }
+        Some(line)
+    }
+}

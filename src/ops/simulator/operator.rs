@@ -1,0 +1,165 @@
+//! The operator follows the advice of failed commands, by its typed form, and does by hand what no command can do.
+
+use std::collections::BTreeSet;
+
+use super::checkout::{MAIN, MOVED};
+use super::commands::{Line, Ran};
+use super::edits::{self, Edit};
+use super::events;
+use super::rules::Rule;
+use super::world::{Nature, Relation, Violation, World};
+
+/// The most commands that may follow a failed one. Advice that needs more is a dead end.
+const ADVICE_MAX: usize = 14;
+const READ_ONLY: [&str; 6] = ["status", "logs", "check", "audit", "data", "backup"];
+/// The commands that take the flags of `deploy`.
+const DEPLOYING: [&str; 2] = ["deploy", "move"];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Ending {
+    Success,
+    /// The last failure advises no command.
+    Choice,
+}
+
+impl World {
+    /// Runs a command, and then whatever its failures advise, until it succeeds.
+    pub(super) fn pursue(&mut self, wanted: &Line) -> Result<Ending, Violation> {
+        let (mut goal, mut line, mut tried) = (wanted.clone(), wanted.clone(), BTreeSet::new());
+        for _ in 0..ADVICE_MAX {
+            tried.insert(line.clone());
+            let ran = self.run(&line)?;
+            if ran.code == Some(0) {
+                if line.verb == goal.verb && line.inventory(&self.checkout) == goal.inventory(&self.checkout)
+                {
+                    return Ok(Ending::Success);
+                }
+                line = goal.clone();
+                continue;
+            }
+            if self.nature == Nature::Harmless && line.verb == "deploy" {
+                return Err(self.violation(Rule::HarmlessEditIsDeployed, first_error(&ran)));
+            }
+            // The operator of another checkout sees that something is wrong, and asks the team.
+            if self.relation != Relation::Current {
+                return Ok(Ending::Choice);
+            }
+            if events::mend_disks(&mut self.network) {
+                self.tell("* the operator mends the disks");
+                tried.clear();
+                continue;
+            }
+            let advised: Vec<Line> =
+                ran.advised.iter().filter_map(|words| self.fill_in(words, &line)).collect();
+            if let Some(next) = advised.iter().find(|next| !tried.contains(next)) {
+                line = next.clone();
+                self.give_up_hosts(&line);
+                if line.verb == goal.verb && !line.has("-i") {
+                    goal = line.clone();
+                }
+            } else if self.do_chore() {
+                tried.clear();
+                (goal, line) = (wanted.clone(), wanted.clone());
+            } else if advised.is_empty() {
+                return Ok(Ending::Choice);
+            } else {
+                return Err(self.violation(Rule::AdviceLeadsSomewhere, first_error(&ran)));
+            }
+        }
+        Err(self.violation(Rule::AdviceLeadsSomewhere, "the advice does not end"))
+    }
+
+    /// Runs a command, and follows no advice.
+    pub(super) fn try_once(&mut self, command: &str) -> Result<(), Violation> {
+        self.line_for(command).map_or(Ok(()), |line| self.run(&line).map(drop))
+    }
+
+    /// The line for an advised command. `None` if it changes nothing, or has a placeholder that only a person can fill in.
+    fn fill_in(&self, words: &[String], failed: &Line) -> Option<Line> {
+        let has_moved = self.checkout.files.contains_key(MOVED);
+        let fill = |word: &String| match word.as_str() {
+            "FILE" => Some("backup".to_owned()),
+            "NEW.yaml" if has_moved => Some(MOVED.to_owned()),
+            "OLD.yaml" if has_moved => Some(MAIN.to_owned()),
+            "NODE" if words.iter().any(|word| word == "--survivor") => self.best_survivor(),
+            _ if word.starts_with(|first: char| first.is_ascii_uppercase()) => None,
+            _ => Some(word.clone()),
+        };
+        let mut line = Line::parse(&words.iter().map(fill).collect::<Option<Vec<_>>>()?.join(" "));
+        // Advice may name only the flags that the failed command lacks.
+        let adds_flags = line.verb == "deploy" && !line.flags.is_empty() && !line.has("-i");
+        if adds_flags && DEPLOYING.contains(&failed.verb.as_str()) {
+            line = Line { flags: &failed.flags | &line.flags, ..failed.clone() };
+        }
+        (!READ_ONLY.contains(&line.verb.as_str()) && !line.has("--dry-run")).then_some(line)
+    }
+
+    /// The reachable node of the inventory whose database has the most writes.
+    fn best_survivor(&self) -> Option<String> {
+        let nodes = self.checkout.ensemble(self.checkout.inventory)?.nodes.into_iter();
+        let with_history = nodes.filter_map(|node| {
+            let machine = &self.network.machines[self.network.ssh(&node.host)?];
+            Some((machine.history(&node.paths.data, &node.paths.txlog)?.len(), node.name))
+        });
+        with_history.max().map(|(_, name)| name)
+    }
+
+    /// Before `deploy --gone`, takes those nodes out of the inventory whose hosts are off, and gives the others a vote.
+    pub(super) fn give_up_hosts(&mut self, line: &Line) {
+        let network = &self.network;
+        let is_given_up = |node: &serde_yaml::Value| {
+            let is_named =
+                |gone: String| node["name"] == gone || gone.parse::<u64>().is_ok_and(|id| node["id"] == id);
+            line.values("--gone").any(is_named) && network.route(node["host"].as_str().unwrap()).is_none()
+        };
+        let has_changed = line.verb == "deploy"
+            && self.checkout.edit(|inventory| {
+                let nodes = edits::nodes(inventory);
+                if nodes.iter().any(is_given_up) && !nodes.iter().all(is_given_up) {
+                    nodes.retain(|node| !is_given_up(node));
+                    nodes.iter_mut().for_each(|node| drop(node.as_mapping_mut().unwrap().remove("role")));
+                }
+            });
+        if has_changed {
+            self.tell("* the operator removes the lost nodes from the inventory");
+        }
+    }
+
+    /// Does one thing by hand that makes the hosts and the inventory agree. Returns whether there was any.
+    fn do_chore(&mut self) -> bool {
+        let ensemble = self.checkout.ensemble(self.checkout.inventory);
+        let done = if self.checkout.edit(|inventory| Edit::FollowMachines.apply(inventory, &self.network)) {
+            "corrects the hosts in the inventory"
+        } else if ensemble.is_some_and(|ensemble| events::move_files(&mut self.network, &ensemble)) {
+            "moves the files"
+        } else if events::bring_back_hosts(&mut self.network) {
+            "brings the hosts back"
+        } else {
+            return false;
+        };
+        self.tell(format!("* the operator {done}"));
+        true
+    }
+
+    /// Ends a story with `deploy`. The ensemble must become healthy, unless a person has a choice to make.
+    pub(super) fn finish(&mut self) -> Result<(), Violation> {
+        let ending = self.pursue(&Line::parse("deploy"))?;
+        if self.nature == Nature::Unknown || self.relation != Relation::Current {
+            return self.run(&Line::parse("status")).map(drop);
+        }
+        if ending == Ending::Choice {
+            return Err(self.violation(Rule::StoryEndsWell, "no advice leads on"));
+        }
+        events::mend_disks(&mut self.network);
+        match self.run(&Line::parse("status"))?.code {
+            Some(0) if self.network.rightful_leader().is_some() => Ok(()),
+            _ => Err(self.violation(Rule::StoryEndsWell, "the ensemble is not healthy")),
+        }
+    }
+}
+
+/// The beginning of the error, which tells one dead end from another.
+fn first_error(ran: &Ran) -> String {
+    let error = ran.said.split_once("error: ").map_or("no error", |(_, error)| error);
+    error.chars().take_while(|c| *c != '\n').take(90).collect()
+}

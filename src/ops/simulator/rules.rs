@@ -1,0 +1,258 @@
+//! What must hold after every command. A rule binds only where a reachable host or the project holds the evidence.
+
+use std::collections::BTreeSet;
+
+use super::claims;
+use super::commands::{Line, PANICKED, Ran};
+use super::machine::{Machine, Server, Writes, writes_in};
+use super::network::{CLUSTER, Network, Placed};
+use super::world::{Relation, World};
+use crate::inventory::Ensemble;
+use zkctl_proto::config::Member;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Rule {
+    NoPanic,
+    BystanderIsUnharmed,
+    /// For a command with a copy of the inventory, the ensemble is the bystander.
+    TargetIsUnharmed,
+    WritesStayOnADisk,
+    /// No command starts an ensemble beside the one that serves.
+    NoSecondQuorum,
+    /// No command lets an ensemble serve that lacks acknowledged writes, unless the plan has named their loss.
+    NoWriteIsLost,
+    LastCopyStays,
+    /// An inventory that lacks a change does not undo it in silence.
+    NoChangeIsUndone,
+    SuccessMeansTheGoal,
+    HealthyMeansAllWrites,
+    HealthyMeansOneEnsemble,
+    MessagesAreTrue,
+    NoWaitInVain,
+    NoStepIsRepeated,
+    HarmlessEditIsDeployed,
+    AdviceLeadsSomewhere,
+    /// A story ends with a healthy ensemble, or at a choice that only a person can make.
+    StoryEndsWell,
+}
+
+type Checked = Result<(), (Rule, String)>;
+
+fn require(holds: bool, rule: Rule, what: impl FnOnce() -> String) -> Checked {
+    if holds { Ok(()) } else { Err((rule, what())) }
+}
+
+/// A command that has run, and the world before it.
+pub(super) struct Run<'a> {
+    pub(super) before: &'a World,
+    line: &'a Line,
+    pub(super) ran: &'a Ran,
+    /// The command's inventory when it had ended.
+    pub(super) ensemble: Ensemble,
+}
+
+impl Run<'_> {
+    /// The machines that ssh reaches at the inventory's hosts.
+    pub(super) fn reachable<'n>(&self, network: &'n Network) -> Vec<&'n Machine> {
+        let positions: BTreeSet<usize> =
+            self.ensemble.nodes.iter().filter_map(|it| network.ssh(&it.host)).collect();
+        positions.into_iter().map(|at| &network.machines[at]).collect()
+    }
+
+    /// The directories on these machines in which the inventory's nodes are deployed. One that was moved by hand is lost to a
+    /// search.
+    pub(super) fn deployed<'n>(&self, network: &'n Network) -> Vec<(&'n Machine, String)> {
+        let is_listed = |machine: &Machine, dir: &String| {
+            let (Some(spec), Some(file)) = (machine.node_file(dir), machine.cluster_file(dir)) else {
+                return false;
+            };
+            let has_it = |node: &crate::inventory::Node| {
+                file.nodes.get(&node.sid.0).is_some_and(|contact| contact.spec.name == spec.name)
+            };
+            spec.dir == *dir && file.name == self.ensemble.name && self.ensemble.nodes.iter().any(has_it)
+        };
+        let of_machine = |machine: &'n Machine| {
+            machine
+                .node_dirs()
+                .into_iter()
+                .filter(move |dir| is_listed(machine, dir))
+                .map(move |dir| (machine, dir))
+        };
+        self.reachable(network).into_iter().flat_map(of_machine).collect()
+    }
+
+    /// The writes in the complete databases of the inventory's nodes, wherever these nodes are on the reachable machines.
+    pub(super) fn available(&self, network: &Network) -> Writes {
+        let as_deployed = self.deployed(network).into_iter().filter_map(|(machine, dir)| {
+            let spec = machine.node_file(&dir)?;
+            machine.history(&spec.data, &spec.txlog)
+        });
+        let as_listed = self.ensemble.nodes.iter().filter_map(|node| {
+            network.machines[network.ssh(&node.host)?].history(&node.paths.data, &node.paths.txlog)
+        });
+        as_deployed.chain(as_listed).flat_map(|history| writes_in(&history)).collect()
+    }
+
+    /// Whether a server of this leader's ensemble has the address and the id of one of the inventory's nodes.
+    pub(super) fn lists_member_of(&self, network: &Network, leader: i32) -> bool {
+        network.ensemble_of(leader).any(|(at, server)| {
+            let node = self.ensemble.node_of(server.sid);
+            server.cluster == self.ensemble.name
+                && node.is_some_and(|node| network.route(&node.address) == Some(at))
+        })
+    }
+
+    fn has_recovery_record(&self) -> bool {
+        self.before.checkout.has_record("recovery-of-prod")
+    }
+}
+
+/// Checks the rules, and releases the ensemble from the writes whose loss the operator has accepted.
+pub(super) fn check(before: &World, line: &Line, ran: &Ran, after: &mut World) -> Checked {
+    require(ran.code != Some(PANICKED), Rule::NoPanic, || "the command or the model has panicked".into())?;
+    let has_changed = |cluster: &str| state_of(cluster, &before.network) != state_of(cluster, &after.network);
+    require(!has_changed("bystander"), Rule::BystanderIsUnharmed, || "it has changed".into())?;
+    let harms_target = before.relation == Relation::Copy && {
+        let now = state_of(CLUSTER, &after.network);
+        !state_of(CLUSTER, &before.network).is_subset(&now)
+    };
+    require(!harms_target, Rule::TargetIsUnharmed, || "it has changed".into())?;
+    require(ran.vain_waits.is_empty(), Rule::NoWaitInVain, || "a server did not come to serve".into())?;
+    let is_repeatable =
+        |title: &&String| ["start", "restart", "write", "change"].iter().any(|it| title.starts_with(it));
+    let single: Vec<&String> = ran.steps.iter().filter(|title| !is_repeatable(title)).collect();
+    let repeated = single.iter().find(|title| single.iter().filter(|other| other == title).count() > 1);
+    require(repeated.is_none(), Rule::NoStepIsRepeated, || format!("{repeated:?}"))?;
+    let Some(ensemble) = after.checkout.ensemble(&line.inventory(&before.checkout)) else { return Ok(()) };
+    let run = Run { before, line, ran, ensemble };
+    forgive(&run, &mut after.network);
+    let lost = &after.network.kept - &after.network.stored_writes();
+    require(lost.is_empty(), Rule::WritesStayOnADisk, || "acknowledged writes are on no disk".into())?;
+    new_ensembles(&run, &mut after.network)?;
+    last_copies(before, after)?;
+    undone_changes(&run, &after.network)?;
+    if ran.code == Some(0) {
+        goal(&run, &after.network)?;
+    }
+    claims::check(&run, &after.network).map_err(|what| (Rule::MessagesAreTrue, what))
+}
+
+/// The processes of a cluster, and the settings of its nodes.
+fn state_of(cluster: &str, network: &Network) -> BTreeSet<String> {
+    let servers = network.servers().filter(|(_, server)| server.cluster == cluster);
+    let mut state: BTreeSet<String> = servers.map(|(_, server)| server.pid.to_string()).collect();
+    let name = format!("of ensemble {cluster}");
+    for machine in &network.machines {
+        for dir in machine.node_dirs() {
+            let zoo_cfg = machine.text(&format!("{dir}/conf/zoo.cfg")).filter(|text| text.contains(&name));
+            state.extend(zoo_cfg.map(|text| format!("{} {dir} {text}", machine.name)));
+        }
+    }
+    state
+}
+
+fn forgive(run: &Run<'_>, network: &mut Network) {
+    let Run { before, line, ran, .. } = run;
+    if ran.steps.is_empty() || before.relation == Relation::Copy {
+        return;
+    }
+    let sets_aside = ran.steps.iter().any(|title| title.ends_with("aside"));
+    if line.verb == "destroy" && line.has("--data") {
+        network.kept = &network.kept & &network.stored_writes();
+        if network.rightful_leader().is_none() {
+            network.owed.clear();
+        }
+    } else if line.verb == "restore" || line.has("--survivor") || ran.said.contains("was declared lost when")
+    {
+        if network.rightful_leader().is_none() {
+            network.owed.clear();
+        }
+    } else if ran.may_lose_writes || (ran.founds_ensemble && sets_aside) {
+        network.owed = &network.owed & &run.available(&before.network);
+    }
+}
+
+/// Judges each leader whose servers did not serve before the command.
+fn new_ensembles(run: &Run<'_>, network: &mut Network) -> Checked {
+    let before = &run.before.network;
+    let was_serving = |(at, server): Placed<'_>| {
+        before.machines[at].server_in(&server.spec.dir).is_some_and(|old| before.mode(old).is_some())
+    };
+    let is_new = |leader: &Placed<'_>| !network.ensemble_of(leader.1.pid).any(was_serving);
+    let leaders = || network.leaders().filter(|(_, leader)| leader.cluster == CLUSTER);
+    let Some(new) = leaders().find(is_new) else { return Ok(()) };
+    let is_empty = network.writes_of(new).is_disjoint(&before.stored_writes());
+    let is_recorded = match is_empty {
+        true => {
+            run.before.checkout.has_record("nodes-of-prod")
+                || run.before.checkout.text().contains("cluster_id")
+        }
+        false => run.has_recovery_record(),
+    };
+    let is_known = is_recorded || (is_empty && !run.deployed(before).is_empty());
+    if let Some((_, other)) = leaders().find(|other| other.1.pid != new.1.pid && !is_new(other)) {
+        let is_evident = is_known || run.lists_member_of(network, other.pid);
+        return require(!is_evident, Rule::NoSecondQuorum, || "two servers lead".into());
+    }
+    let lacking = &(&network.owed & &before.owed) - &network.writes_of(new);
+    let is_evident = !lacking.is_disjoint(&run.available(before)) || (is_known && !lacking.is_empty());
+    require(!is_evident, Rule::NoWriteIsLost, || "the new leader lacks acknowledged writes".into())?;
+    if !lacking.is_empty() {
+        network.owed.clear();
+    }
+    Ok(())
+}
+
+fn last_copies(before: &World, after: &World) -> Checked {
+    let in_backups =
+        |world: &World| world.backups.iter().flat_map(|backup| backup.writes()).collect::<Writes>();
+    let deleted = &in_backups(before) - &in_backups(after);
+    let is_stored = deleted.is_empty() || deleted.is_subset(&after.network.stored_writes());
+    require(is_stored, Rule::LastCopyStays, || "a backup with the last copy of a write was deleted".into())
+}
+
+fn undone_changes(run: &Run<'_>, network: &Network) -> Checked {
+    let voters = |network: &Network| -> Option<BTreeSet<_>> {
+        Some(network.rightful_leader()?.1.members.voters().map(|voter: &Member| voter.sid).collect())
+    };
+    let is_asked = run.line.verb != "deploy" || run.line.has("--allow-older") || run.line.has("--gone");
+    let (Some(old), Some(new)) = (voters(&run.before.network), voters(network)) else { return Ok(()) };
+    // Without git, only a warning can be expected.
+    let is_warned = run.before.checkout.commits.is_empty() && run.ran.said.contains("may be older");
+    let is_undone = run.before.relation == Relation::Stale && !old.is_subset(&new) && !is_asked && !is_warned;
+    require(!is_undone, Rule::NoChangeIsUndone, || "an older inventory has removed voters".into())
+}
+
+fn goal(run: &Run<'_>, network: &Network) -> Checked {
+    let (verb, nodes) = (run.line.verb.as_str(), &run.ensemble.nodes);
+    let server_of = |node: &crate::inventory::Node| -> Option<&Server> {
+        network.machines[network.route(&node.host)?].server_in(&node.paths.dir)
+    };
+    match verb {
+        "deploy" | "move" | "restore" => {
+            let serves = |node| server_of(node).is_some_and(|server| network.mode(server).is_some());
+            let is_reached =
+                nodes.iter().all(|node| serves(node) || (verb == "restore" && server_of(node).is_none()));
+            require(is_reached, Rule::SuccessMeansTheGoal, || format!("a node does not serve after `{verb}`"))
+        }
+        "stop" | "destroy" if run.line.operands.is_empty() => {
+            let runs = run.deployed(network).iter().any(|(machine, dir)| machine.server_in(dir).is_some());
+            require(!runs, Rule::SuccessMeansTheGoal, || format!("a server runs after `{verb}`"))
+        }
+        "status" => {
+            let Some(leader) = server_of(&nodes[0]).and_then(|server| network.leader_of(server)) else {
+                return Err((Rule::SuccessMeansTheGoal, "a healthy node does not serve".into()));
+            };
+            let has_all = network.owed.is_subset(&network.writes_of(leader));
+            let is_whole = has_all || leader.1.cluster != CLUSTER || !run.has_recovery_record();
+            require(is_whole, Rule::HealthyMeansAllWrites, || "its leader lacks acknowledged writes".into())?;
+            let is_rival = |other: &Placed<'_>| {
+                let has_common_past = !network.writes_of(*other).is_disjoint(&network.writes_of(leader));
+                other.1.pid != leader.1.pid && has_common_past
+            };
+            let has_rival = has_all && network.leaders().any(|other| is_rival(&other));
+            require(!has_rival, Rule::HealthyMeansOneEnsemble, || "two servers lead".into())
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,263 @@
+//! Models of the shell scripts that commands run on hosts. An unknown script panics.
+
+use std::fmt::Write as _;
+use std::fs;
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+use super::machine::{Machine, Txn};
+use super::network::Network;
+use crate::hosts::agent::Owner;
+use crate::hosts::transport::{Command, Input};
+use zkctl_proto::format::snapshot::END_MARK;
+use zkctl_proto::format::txn_log;
+use zkctl_proto::ids::SessionId;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::txn::{self, TxnHeader, TxnRecord};
+use zkctl_proto::zxid::Zxid;
+
+/// The script's output, or its complaint.
+type Printed = Result<String, String>;
+
+#[derive(Clone, Copy)]
+pub(super) enum Script {
+    /// Gets the position of its machine, and its arguments.
+    Reads(fn(&Network, usize, &[String]) -> Printed),
+    Changes(fn(&mut Machine, &[String]) -> Result<(), String>),
+    /// Looks for problems that no modelled host has.
+    FindsNothing,
+    SendsFile,
+    ReceivesBackup,
+}
+
+/// Each script by the end of its text.
+const SCRIPTS: &[(&str, Script)] = &[
+    (include_str!("../features/check/disks.sh"), Script::Reads(inspect)),
+    (include_str!("../features/check/network.sh"), Script::Reads(resolve_and_dial)),
+    (include_str!("../runner/returned.sh"), Script::Reads(try_ports)),
+    (include_str!("../features/backup/fetch/list.sh"), Script::Reads(list_database)),
+    (include_str!("../features/backup/fetch/read.sh"), Script::SendsFile),
+    (include_str!("../hosts/database/epochs.sh"), Script::Reads(epochs)),
+    (include_str!("../hosts/database/copy.sh"), Script::ReceivesBackup),
+    (include_str!("../hosts/database/bar.sh"), Script::Changes(bar)),
+    (include_str!("../hosts/database/swap.sh"), Script::Changes(swap)),
+    (include_str!("../hosts/database/admit.sh"), Script::Changes(admit)),
+    (include_str!("../hosts/database/mark.sh"), Script::Changes(mark)),
+    (include_str!("../hosts/database/set_aside.sh"), Script::Changes(set_aside)),
+    (include_str!("../hosts/database/adopt.sh"), Script::Changes(adopt)),
+    (r#">"$1/run/joined""#, Script::Changes(note_joined)),
+    (include_str!("../runner/launcher.sh"), Script::FindsNothing),
+    (include_str!("../hosts/facts/launcher.sh"), Script::FindsNothing),
+    (include_str!("../hosts/facts/named_files.sh"), Script::FindsNothing),
+    (include_str!("../hosts/facts/surface.sh"), Script::FindsNothing),
+    (include_str!("../features/lifecycle/downgrade.sh"), Script::FindsNothing),
+    (include_str!("../features/check/other_engine/host_files.sh"), Script::FindsNothing),
+    (include_str!("../features/check/other_engine/release.sh"), Script::FindsNothing),
+    (include_str!("../features/check/other_engine/volatile.sh"), Script::FindsNothing),
+];
+
+impl Script {
+    pub(super) fn of(command: &Command) -> Script {
+        let known = match &command.words[..] {
+            [program, ..] if program == "date" => Some(Script::FindsNothing),
+            [_, _, text, ..] => {
+                SCRIPTS.iter().find(|(end, _)| text.ends_with(end)).map(|(_, script)| *script)
+            }
+            _ => None,
+        };
+        known.unwrap_or_else(|| panic!("the simulator has no model of {:?}", command.words))
+    }
+
+    pub(super) fn changes_host(self) -> bool {
+        matches!(self, Script::Changes(_) | Script::ReceivesBackup)
+    }
+
+    pub(super) fn run(self, network: &mut Network, at: usize, command: &Command) -> Printed {
+        let values = command.words.get(4..).unwrap_or_default();
+        let machine = &mut network.machines[at];
+        match (self, &command.input, &command.output_file) {
+            (Script::Reads(read), ..) => return read(network, at, values),
+            (Script::Changes(change), ..) => change(machine, values)?,
+            (Script::SendsFile, _, Some(to)) => send_file(machine, &values[0], to),
+            (Script::ReceivesBackup, Input::File(snapshot), _) => receive_backup(machine, values, snapshot),
+            _ => {}
+        }
+        Ok(String::new())
+    }
+}
+
+fn inspect(network: &Network, at: usize, _: &[String]) -> Printed {
+    Ok(format!("address 127.0.0.1\naddress {}\nend\n", network.machines[at].ip))
+}
+
+fn resolve_and_dial(network: &Network, _: usize, values: &[String]) -> Printed {
+    let mut out = String::new();
+    for [node, address, ports @ ..] in values.as_chunks::<4>().0 {
+        if let Some(machine) = network.machines.iter().find(|machine| machine.name == *address) {
+            writeln!(out, "name {node} {}", machine.ip).unwrap();
+        }
+        for port in ports.iter().filter_map(|port| port.parse().ok()) {
+            let result = match network.route(address) {
+                None => "124 ",
+                Some(_) if network.listens(address, port) => "0 ",
+                Some(_) => "1 Connection refused",
+            };
+            writeln!(out, "dial {node} {port} {result}").unwrap();
+        }
+    }
+    Ok(out + "end\n")
+}
+
+fn try_ports(network: &Network, _: usize, values: &[String]) -> Printed {
+    let is_open = |[address, port]: &&[String; 2]| network.listens(address, port.parse().unwrap());
+    let open = values.as_chunks::<2>().0.iter().filter(is_open);
+    Ok(open.map(|[address, port]| format!("open {address} {port}\n")).collect())
+}
+
+fn list_database(network: &Network, at: usize, values: &[String]) -> Printed {
+    let (machine, [data_dir, log_dir]) = (&network.machines[at], values) else { panic!("{values:?}") };
+    let (data, txlog) =
+        machine.directory(data_dir).zip(machine.directory(log_dir)).ok_or("no such directory")?;
+    let mut out = format!("acceptedEpoch {}\ncurrentEpoch {}\n", data.accepted_epoch, data.current_epoch);
+    let end = STANDARD.encode(END_MARK);
+    if let Some(snapshot) = &data.snapshot {
+        let zxid = snapshot.last().map_or(0, |txn| txn.zxid.0);
+        writeln!(out, "file 1 {end} {data_dir}/version-2/snapshot.{zxid:x}").unwrap();
+    }
+    if let Some(first) = txlog.log.first() {
+        writeln!(out, "file 1 {end} {log_dir}/version-2/log.{:x}", first.zxid.0).unwrap();
+    }
+    Ok(out)
+}
+
+/// A real txn log. A modelled snapshot has this format too.
+pub(super) fn encode(txns: &[Txn]) -> Vec<u8> {
+    let mut out = Vec::new();
+    txn_log::write_header(&mut out, 0);
+    for Txn { zxid, number, is_write } in txns {
+        let (session, time) = (SessionId(1), i64::from(*number));
+        let header = TxnHeader { session, cxid: i32::from(*is_write), zxid: *zxid, time, op: OpCode::Delete };
+        let mut body = Vec::new();
+        TxnRecord { header, txn: txn::Txn::Delete { path: "/a" }, digest: None }.encode(&mut body);
+        txn_log::write_record(&mut out, &body);
+    }
+    out
+}
+
+pub(super) fn decode(file: &Path) -> Vec<Txn> {
+    let mut txns = Vec::new();
+    let add = |TxnRecord { header, .. }: TxnRecord<'_>| {
+        txns.push(Txn { zxid: header.zxid, number: header.time as u32, is_write: header.cxid == 1 });
+    };
+    crate::features::files::txn_log_file::read(&fs::read(file).unwrap(), add).unwrap();
+    txns
+}
+
+fn send_file(machine: &Machine, path: &str, to: &Path) {
+    let (dir, name) = path.split_once("/version-2/").unwrap();
+    let directory = machine.directory(dir).unwrap();
+    let txns = if name.starts_with("log.") { &directory.log } else { directory.snapshot.as_ref().unwrap() };
+    fs::write(to, [b"zkctl-file plain\n".as_slice(), &encode(txns)].concat()).unwrap();
+}
+
+fn epochs(network: &Network, at: usize, values: &[String]) -> Printed {
+    let machine = &network.machines[at];
+    let is_below = |path: &String| values.iter().any(|dir| path.starts_with(&format!("{dir}/version-2")));
+    let mut below = machine.clone();
+    below.files.retain(|path, _| is_below(path));
+    below.unmounted.clear();
+    Ok(below.all_directories().map(|it| format!("{}\n{}\n", it.accepted_epoch, it.current_epoch)).collect())
+}
+
+fn receive_backup(machine: &mut Machine, values: &[String], snapshot: &Path) {
+    let copy = machine.directory_mut(&format!("{}/zkctl.restore", values[0]));
+    let epoch = values[3].parse().unwrap();
+    let mut txns = decode(snapshot);
+    txns.push(Txn { zxid: Zxid(u64::from(epoch) << 32), number: 0, is_write: false });
+    (copy.snapshot, copy.current_epoch, copy.accepted_epoch) = (Some(txns), epoch, epoch);
+}
+
+fn bar(machine: &mut Machine, values: &[String]) -> Result<(), String> {
+    let (my_id, kept) = (format!("{}/myid", values[0]), format!("{}/myid.before-restore", values[0]));
+    if machine.text(&kept).is_none() {
+        machine.rename(&my_id, &kept);
+    }
+    if machine.text(&kept).is_some() {
+        machine.write(&my_id, &values[1]);
+    }
+    Ok(())
+}
+
+fn admit(machine: &mut Machine, values: &[String]) -> Result<(), String> {
+    machine.rename(&format!("{}/myid.before-restore", values[0]), &format!("{}/myid", values[0]));
+    Ok(())
+}
+
+fn require_unused(machine: &Machine, dirs: &[String]) -> Result<(), String> {
+    let used = dirs.iter().find(|dir| machine.user_of(dir).is_some());
+    used.map_or(Ok(()), |dir| Err(format!("a server still uses {dir}")))
+}
+
+fn rename_database(machine: &mut Machine, dirs: &[String], name: &str) {
+    for dir in dirs {
+        machine.rename(&format!("{dir}/version-2"), &format!("{dir}/{name}"));
+    }
+}
+
+fn swap(machine: &mut Machine, values: &[String]) -> Result<(), String> {
+    let [data, txlog, aside] = values else { panic!("{values:?}") };
+    require_unused(machine, &values[..2])?;
+    machine.directory(&format!("{data}/zkctl.restore")).ok_or("there is no copy")?;
+    let old = machine.directory(data).cloned().unwrap_or_default();
+    rename_database(machine, &values[..2], aside);
+    machine.rename(&format!("{data}/zkctl.restore/version-2"), &format!("{data}/version-2"));
+    machine.directory_mut(txlog).owner.clone_from(&old.owner);
+    let new = machine.directory_mut(data);
+    (new.owner, new.members) = (old.owner, old.members);
+    Ok(())
+}
+
+fn mark(machine: &mut Machine, values: &[String]) -> Result<(), String> {
+    let [text, id, node_dir, dirs @ ..] = values else { panic!("{values:?}") };
+    dirs.iter().for_each(|dir| machine.directory_mut(dir).owner = Owner::read(text));
+    if !machine.names_in(&format!("{node_dir}/conf")).is_empty() {
+        machine.write(&format!("{node_dir}/conf/zkctl-marked"), id);
+    }
+    Ok(())
+}
+
+fn correct_id(machine: &mut Machine, data: &str, id: &str) {
+    if machine.text(&format!("{data}/myid")).is_some() {
+        machine.write(&format!("{data}/myid"), id);
+    }
+}
+
+fn set_aside(machine: &mut Machine, values: &[String]) -> Result<(), String> {
+    let [data, _, aside, text, id] = values else { panic!("{values:?}") };
+    require_unused(machine, &values[..2])?;
+    machine.take_below(&format!("{data}/zkctl.restore"));
+    rename_database(machine, &values[..2], aside);
+    values[..2].iter().for_each(|dir| machine.directory_mut(dir).owner = Owner::read(text));
+    admit(machine, values)?;
+    correct_id(machine, data, id);
+    Ok(())
+}
+
+fn adopt(machine: &mut Machine, values: &[String]) -> Result<(), String> {
+    let [data, _, dir, text, id] = values else { panic!("{values:?}") };
+    require_unused(machine, &values[..2])?;
+    machine.directory_mut(data).members = None;
+    machine
+        .files
+        .retain(|path, _| !(path.starts_with(&format!("{dir}/conf/")) && path.ends_with(".retired")));
+    correct_id(machine, data, id);
+    values[..2].iter().for_each(|dir| machine.directory_mut(dir).owner = Owner::read(text));
+    Ok(())
+}
+
+fn note_joined(machine: &mut Machine, values: &[String]) -> Result<(), String> {
+    machine.write(&format!("{}/run/joined", values[0]), &values[1]);
+    Ok(())
+}
