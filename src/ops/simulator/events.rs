@@ -37,6 +37,7 @@ pub(super) enum Event {
     Fill(usize),
     /// The hosts are switched off.
     Away(Hosts),
+    Reboot(Hosts),
     /// The host's servers keep running.
     BlockSsh(usize),
     /// The host's servers are stopped, and miss the next writes.
@@ -62,7 +63,7 @@ pub(super) enum Event {
 impl Event {
     pub(super) fn nature(self) -> Nature {
         match self {
-            Event::Mend => Nature::Harmless,
+            Event::Mend | Event::Reboot(_) => Nature::Harmless,
             Event::Lag(_) | Event::Unmount(..) | Event::Fill(_) | Event::BlockSsh(_) => Nature::Solvable,
             Event::Readdress(_) | Event::SwapAddresses(..) => Nature::Solvable,
             _ => Nature::Unknown,
@@ -94,6 +95,7 @@ impl Event {
                 hosts.iter().for_each(|host| network.host(*host).is_off = true);
                 reboot(network, hosts, |_| {});
             }
+            Event::Reboot(hosts) => reboot(network, hosts, |_| {}),
             Event::BlockSsh(host) => network.host(host).blocks_ssh = true,
             Event::Lag(host) => stop_servers(network.host(host)),
             Event::Mend => drop((mend_disks(network), bring_back_hosts(network))),

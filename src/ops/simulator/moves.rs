@@ -14,7 +14,7 @@ pub(super) enum Move {
     Edits(Edit),
     /// The edit is deployed, with whatever the command advises.
     Deploys(Edit),
-    /// The operator runs a command, and follows its advice. `give-up` is the manual's procedure for hosts that are off.
+    /// The operator runs a command, and follows its advice. `give-up` is the manual's procedure for hosts that ssh does not reach.
     Runs(&'static str),
     /// The command is killed after this number of changes on the hosts.
     Interrupts(&'static str, usize),
@@ -59,6 +59,7 @@ pub(super) const CLASSES: &[Move] = {
         Happens(Event::BlockSsh(1)),
         Happens(Event::Lag(1)),
         Happens(Event::Mend),
+        Happens(Event::Reboot(&[2, 3])),
         Happens(Event::Reinstall(&[3])),
         Happens(Event::Reinstall(&[1, 2, 3])),
         Happens(Event::Clone(3)),
@@ -137,7 +138,7 @@ pub(super) enum Start {
     HalfMoved,
     /// The old server has left, and the new one has no vote yet.
     HalfReplaced,
-    /// zk1 has gone on alone. The hosts of zk2 and zk3 are off.
+    /// zk1 has gone on alone. The hosts of zk2 and zk3 are back, but their servers do not run.
     Recovered,
     /// zk3 runs Apache ZooKeeper.
     Mixed,
@@ -161,6 +162,7 @@ impl Start {
             Start::Recovered => {
                 world.play(Move::Happens(Event::Away(&[2, 3]))).unwrap();
                 world.play(Move::Runs("give-up")).unwrap();
+                world.network.machines.iter_mut().for_each(|machine| machine.is_off = false);
             }
             // A change of members or ports restarts all servers, and takes further steps by hand.
             Start::Mixed => world.nature = Nature::Unknown,
@@ -274,7 +276,7 @@ impl World {
             "give-up" => {
                 let mut inventory = serde_yaml::from_str(self.checkout.text()).unwrap();
                 let nodes = edits::nodes(&mut inventory).iter();
-                let off = nodes.filter(|node| self.network.route(node["host"].as_str().unwrap()).is_none());
+                let off = nodes.filter(|node| self.network.ssh(node["host"].as_str().unwrap()).is_none());
                 let gone: String =
                     off.map(|node| format!(" --gone {}", node["id"].as_u64().unwrap())).collect();
                 line = Line::parse(&format!("deploy{gone}"));

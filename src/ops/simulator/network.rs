@@ -218,8 +218,9 @@ impl Network {
     fn join(&mut self) -> bool {
         let can_join = |joiner: Placed<'_>, leader: Placed<'_>| {
             let ensemble = || self.ensemble_of(leader.1.pid);
+            let is_member = leader.1.members.get(joiner.1.sid).is_some();
             self.may_follow(joiner.1, leader)
-                && Network::is_quorum(&joiner.1.members, ensemble().chain([joiner]))
+                && Network::is_quorum(&joiner.1.members, ensemble().chain(is_member.then_some(joiner)))
                 && ensemble().all(|(_, other)| other.sid != joiner.1.sid)
                 && self.accepted_epoch(joiner) <= self.current_epoch(leader)
         };

@@ -26,6 +26,8 @@ impl World {
     /// Runs a command, and then whatever its failures advise, until it succeeds.
     pub(super) fn pursue(&mut self, wanted: &Line) -> Result<Ending, Violation> {
         let (mut goal, mut line, mut tried) = (wanted.clone(), wanted.clone(), BTreeSet::new());
+        // The alternatives that earlier failures have advised, the latest first.
+        let mut alternatives: Vec<Line> = Vec::new();
         for _ in 0..ADVICE_MAX {
             tried.insert(line.clone());
             let ran = self.run(&line)?;
@@ -46,12 +48,14 @@ impl World {
             }
             if events::mend_disks(&mut self.network) {
                 self.tell("* the operator mends the disks");
+                alternatives.clear();
                 tried.clear();
                 continue;
             }
             let advised: Vec<Line> =
                 ran.advised.iter().filter_map(|words| self.fill_in(words, &line)).collect();
-            if let Some(next) = advised.iter().find(|next| !tried.contains(next)) {
+            alternatives.splice(0..0, advised.iter().cloned());
+            if let Some(next) = alternatives.iter().find(|next| !tried.contains(next)) {
                 line = next.clone();
                 self.give_up_hosts(&line);
                 if line.verb == goal.verb && !line.has("-i") {
@@ -59,6 +63,7 @@ impl World {
                 }
             } else if self.do_chore() {
                 tried.clear();
+                alternatives.clear();
                 (goal, line) = (wanted.clone(), wanted.clone());
             } else if advised.is_empty() {
                 return Ok(Ending::Choice);
@@ -104,13 +109,13 @@ impl World {
         with_history.max().map(|(_, name)| name)
     }
 
-    /// Before `deploy --gone`, takes those nodes out of the inventory whose hosts are off, and gives the others a vote.
+    /// Before `deploy --gone`, takes those nodes out of the inventory whose hosts ssh does not reach, and gives the others a vote.
     pub(super) fn give_up_hosts(&mut self, line: &Line) {
         let network = &self.network;
         let is_given_up = |node: &serde_yaml::Value| {
             let is_named =
                 |gone: String| node["name"] == gone || gone.parse::<u64>().is_ok_and(|id| node["id"] == id);
-            line.values("--gone").any(is_named) && network.route(node["host"].as_str().unwrap()).is_none()
+            line.values("--gone").any(is_named) && network.ssh(node["host"].as_str().unwrap()).is_none()
         };
         let has_changed = line.verb == "deploy"
             && self.checkout.edit(|inventory| {

@@ -22,6 +22,8 @@ pub(super) enum Rule {
     /// No command lets an ensemble serve that lacks acknowledged writes, unless the plan has named their loss.
     NoWriteIsLost,
     LastCopyStays,
+    /// No command goes on without a server that still serves as a voter.
+    GoneMeansGone,
     /// An inventory that lacks a change does not undo it in silence.
     NoChangeIsUndone,
     SuccessMeansTheGoal,
@@ -130,6 +132,19 @@ pub(super) fn check(before: &World, line: &Line, ran: &Ran, after: &mut World) -
     require(lost.is_empty(), Rule::WritesStayOnADisk, || "acknowledged writes are on no disk".into())?;
     new_ensembles(&run, &mut after.network)?;
     last_copies(before, after)?;
+    let is_given_up = |(at, server): Placed<'_>| {
+        let is_named = line.values("--gone").any(|id| id == server.sid.to_string());
+        let is_at_its_address = server
+            .members
+            .get(server.sid)
+            .is_some_and(|own| before.network.route(&own.address().host) == Some(at));
+        is_named && server.votes() && is_at_its_address && before.network.machines[at].blocks_ssh
+    };
+    let mut serving =
+        before.network.rightful_leader().into_iter().flat_map(|it| before.network.ensemble_of(it.1.pid));
+    require(ran.steps.is_empty() || !serving.any(is_given_up), Rule::GoneMeansGone, || {
+        "it still votes".into()
+    })?;
     undone_changes(&run, &after.network)?;
     if ran.code == Some(0) {
         goal(&run, &after.network)?;

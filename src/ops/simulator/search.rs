@@ -137,7 +137,7 @@ impl Dice {
             Event::BlockSsh(host),
             Event::Lag(host),
             Event::Mend,
-            Event::Mend,
+            Event::Reboot(hosts),
             Event::Reinstall(hosts),
             Event::Clone(host),
             leftovers,
