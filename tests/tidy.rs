@@ -39,6 +39,7 @@ const OPS_LAYERS: &[&[&str]] = &[
     &["engine"],
     &["inventory"],
     &["hosts"],
+    &["identity"],
     &["planner"],
     &["runner"],
     &["features"],

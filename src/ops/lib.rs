@@ -7,6 +7,7 @@
 //! | `features` | one folder for each feature: `deploy`, `members`, `migrate`, `backup`, `check`, `certificates` and others |
 //! | `runner` | consent, locks, the loop over the steps, their execution, the final check and the audit log |
 //! | `planner` | pure functions from a goal and facts to steps, rendered files and a status |
+//! | `identity` | which nodes an inventory means, what each of them is, and what a command may do with it |
 //! | `hosts` | ssh and local hosts, the agent that runs there, and the facts that it reports |
 //! | `inventory` | the desired state |
 //! | `engine` | what differs between Apache ZooKeeper and zkctl's server |
@@ -19,6 +20,7 @@ pub mod compat;
 mod engine;
 pub mod features;
 pub mod hosts;
+mod identity;
 pub mod inventory;
 pub mod planner;
 pub mod runner;

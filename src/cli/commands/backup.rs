@@ -3,9 +3,10 @@
 use std::fs::{self, File};
 use std::io::{self, IsTerminal as _, Write as _};
 
+use zkctl_ops::features::backup::manifest::Provenance;
 use super::prelude::*;
 use zkctl_ops::features::backup::manifest::Manifest;
-use zkctl_ops::features::backup::retention::{Origin, Present, Purged, purge_beside};
+use zkctl_ops::features::backup::retention::{Present, Purged, purge_beside};
 use zkctl_ops::features::backup::store::{self, Stage, oldest_snapshot};
 use zkctl_ops::features::backup::{Copied, backup_here_with, backup_with};
 use zkctl_ops::features::kubernetes::Release;
@@ -83,17 +84,17 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
     fs::create_dir_all(&dir).map_err(|e| Failure::new(exit::FAILED, format!("{}: {e}", dir.display())))?;
     let stage = Stage::new(&dir)?;
     let read = |dir: &Path| Database::read(dir, Until::End).map(|database| database.contents().clone());
-    let Copied { manifest, host, present } = match container(context).filter(|_| wanted.node.is_none()) {
+    let Copied { manifest, provenance, present } = match container(context).filter(|_| wanted.node.is_none()) {
         Some((zoo_cfg, cluster)) => {
             let (manifest, doubt) =
                 backup_here_with(&zoo_cfg, &cluster, (&stage.0, read), wanted.history).await?;
             doubt.into_iter().for_each(|text| context.reporter.report(&Event::Warning(text)));
-            Copied { manifest, host: None, present: Present::All }
+            Copied { manifest, provenance: Provenance::default(), present: Present::All }
         }
         None => backup_with(context, wanted.node.as_deref(), (&stage.0, read), wanted.history).await?,
     };
     let summary = summary(&manifest, oldest_snapshot(&stage.0));
-    let archive = store::pack_stage(&stage, &manifest, host).await?;
+    let archive = store::pack_stage(&stage, &manifest, provenance).await?;
     if to_stdout {
         store::in_background(move || copy_out(&archive)).await?;
         err(&format!("{summary}the backup is on standard output\n"));
@@ -104,8 +105,8 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
         Some(keep) => purge_beside(&file, &manifest.cluster, keep as usize, &present)?,
         None => Purged::default(),
     };
-    for (old, origin) in spared {
-        context.reporter.report(&Event::Warning(why_spared(&old, origin)));
+    for (old, why) in spared {
+        context.reporter.report(&Event::Warning(format!("{} was not deleted, because {why}", old.display())));
     }
     if screen.json {
         print_json(&json!({ "schema": 1, "file": file, "backup": manifest, "removed": removed }));
@@ -118,18 +119,6 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
     Ok(0)
 }
 
-fn why_spared(file: &Path, origin: Option<Origin>) -> String {
-    let why = match origin {
-        Some(Origin { node, host: Some(host) }) => {
-            format!("it is the last backup of {node} on {host}, and that node is unavailable")
-        }
-        Some(_) => {
-            "it does not record its host, and it may be the last backup of a node that is unavailable".into()
-        }
-        None => "it cannot be read, and it may be the last backup of a node that is unavailable".into(),
-    };
-    format!("{} was not deleted, because {why}", file.display())
-}
 
 /// The zoo.cfg of the server in this container, and the name for its backups, unless an inventory is named.
 fn container(context: &Context) -> Option<(PathBuf, String)> {

@@ -45,9 +45,9 @@ impl Run for Deploy {
             survivor: self.survivor.survivor,
             ..self.set_aside.choices()
         };
-        let options = self.forget.allow(self.converge.options());
         let cli = cli.on(self.file).allowing(&self.converge.older);
         cli.change(&self.converge.dry, async |context| {
+            let options = self.forget.allow(self.converge.options(context, None).await?);
             features::deploy_with(context, &options, &choices).await
         })
     }

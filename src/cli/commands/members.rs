@@ -46,7 +46,7 @@ impl Run for Add {
         change(
             &cli.allowing(&self.converge.older),
             &self.converge.dry,
-            self.converge.options(),
+            async |context| self.converge.options(context, None).await,
             &self.set_aside.choices(),
             &wanted,
         )
@@ -99,7 +99,7 @@ impl Run for AddObserver {
         change(
             &cli.allowing(&self.converge.older),
             &self.converge.dry,
-            self.forget.allow(self.converge.options()),
+            async |context| Ok(self.forget.allow(self.converge.options(context, None).await?)),
             &self.set_aside.choices(),
             &wanted,
         )
@@ -129,7 +129,7 @@ impl Run for Promote {
         change(
             &cli.allowing(&self.converge.older),
             &self.converge.dry,
-            self.forget.allow(self.converge.options()),
+            async |context| Ok(self.forget.allow(self.converge.options(context, None).await?)),
             &DatabaseChoices::default(),
             &wanted,
         )
@@ -165,7 +165,7 @@ impl Run for Remove {
         change(
             &cli.allowing(&self.older),
             &self.dry,
-            ConvergeOptions::default(),
+            async |_| Ok(ConvergeOptions::default()),
             &DatabaseChoices::default(),
             &wanted,
         )
@@ -206,7 +206,7 @@ impl Run for Replace {
         change(
             &cli.allowing(&self.older),
             &self.dry,
-            ConvergeOptions::default(),
+            async |_| Ok(ConvergeOptions::default()),
             &self.set_aside.choices(),
             &wanted,
         )
@@ -240,10 +240,12 @@ impl Endpoints {
 fn change(
     cli: &Invocation,
     dry: &DryRun,
-    options: ConvergeOptions,
+    options: impl AsyncFn(&Context) -> Result<ConvergeOptions, Failure>,
     choices: &DatabaseChoices,
     wanted: &MemberChange,
 ) -> u8 {
-    let options = ConvergeOptions { dry_run: dry.dry_run, ..options };
-    cli.change(dry, async |context| features::change_members_with(context, &options, choices, wanted).await)
+    cli.change(dry, async |context| {
+        let options = ConvergeOptions { dry_run: dry.dry_run, ..options(context).await? };
+        features::change_members_with(context, &options, choices, wanted).await
+    })
 }

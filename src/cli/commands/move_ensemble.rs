@@ -37,11 +37,11 @@ pub(super) struct Move {
 
 impl Run for Move {
     fn run(self, cli: Invocation) -> u8 {
-        let mut options = self.converge.options();
-        options.allowed.keep_old = self.keep_old;
         let choices = DatabaseChoices { survivor: self.survivor.survivor, ..self.set_aside.choices() };
         let cli = cli.on(Some(self.file)).allowing(&self.converge.older);
         cli.change(&self.converge.dry, async |context| {
+            let mut options = self.converge.options(context, Some(&self.from)).await?;
+            options.allowed.keep_old = self.keep_old;
             features::move_ensemble_with(context, &options, &choices, &self.from).await
         })
     }

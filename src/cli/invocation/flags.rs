@@ -1,18 +1,19 @@
 //! Flags that several commands take.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Arg, Args, Command, ValueEnum};
 
 use super::complete;
 use crate::cli::compat;
 use zkctl_client::Tls;
-use zkctl_ops::features::ConvergeOptions;
+use zkctl_ops::base::failure::Failure;
+use zkctl_ops::features::{self, ConvergeOptions};
+use zkctl_ops::runner::job::Context;
 use zkctl_ops::inventory::Engine;
 use zkctl_ops::planner::DatabaseChoices;
 use zkctl_ops::planner::goal::AllowedChanges;
 use zkctl_proto::config::{Store, TlsSettings};
-use zkctl_proto::ids::Sid;
 
 /// The flags of every command.
 #[derive(Args)]
@@ -155,23 +156,23 @@ pub(crate) struct Converge {
     /// Allow this node's address or data path to change
     #[arg(long, value_name = "NODE", value_delimiter = ',', add = complete::nodes())]
     allow_move: Vec<String>,
-    /// Declare that the member with this id has permanently lost its host or its database
-    #[arg(long, value_name = "ID", value_delimiter = ',')]
-    gone: Vec<i64>,
+    /// Declare that the member with this name or id has permanently lost its host or its database
+    #[arg(long, value_name = "NODE", value_delimiter = ',', add = complete::nodes())]
+    gone: Vec<String>,
     #[command(flatten)]
     pub(crate) older: Older,
 }
 
 impl Converge {
-    pub(crate) fn options(&self) -> ConvergeOptions {
-        let (moves, gone) =
-            (self.allow_move.iter().cloned().collect(), self.gone.iter().copied().map(Sid).collect());
-        ConvergeOptions {
+    /// `old_inventory` is that of `move --from`, whose nodes --gone can name too.
+    pub(crate) async fn options(&self, context: &Context, old_inventory: Option<&Path>) -> Result<ConvergeOptions, Failure> {
+        let gone = features::gone_ids(context, &self.gone, old_inventory).await?;
+        Ok(ConvergeOptions {
             dry_run: self.dry.dry_run,
             binary: self.binary.clone(),
             template_dir: self.template_dir.clone(),
-            allowed: AllowedChanges { moves, gone, ..AllowedChanges::default() },
-        }
+            allowed: AllowedChanges { moves: self.allow_move.iter().cloned().collect(), gone, ..AllowedChanges::default() },
+        })
     }
 }
 

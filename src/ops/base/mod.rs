@@ -6,6 +6,7 @@ pub(crate) mod clock;
 pub mod durable;
 pub mod failure;
 pub mod finding;
+pub(crate) mod git;
 pub mod git_ignore;
 pub(crate) mod operator;
 pub mod pem;

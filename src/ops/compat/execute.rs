@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use super::facts::{NodeView, decode, encode};
 use crate::base::failure::Failure;
 use crate::hosts::facts;
-use crate::hosts::facts::member_history::MemberHistory;
+use crate::identity::{Intent, MemberHistory};
 use crate::hosts::transport::{Fleet, Program};
 use crate::inventory::Ensemble;
 use crate::planner::goal::Goal;
@@ -63,7 +63,7 @@ impl Executor {
             self.clone();
         executor::Executor {
             approver: None,
-            project: None,
+            project: Arc::default(),
             ensemble,
             fleet,
             goal,
@@ -78,6 +78,15 @@ impl Executor {
 
 impl Operation for Planner {
     type Facts = Vec<facts::NodeView>;
+
+    fn intent(&self) -> Intent {
+        Intent::Deploy
+    }
+
+    /// The program's planner has judged the nodes, and its intent is unknown.
+    fn subjects(&self, _: &Vec<facts::NodeView>) -> Vec<facts::NodeView> {
+        Vec::new()
+    }
 
     fn plan(&self, views: &Vec<facts::NodeView>) -> crate::planner::Plan {
         self(&encode(views)).to_plan()

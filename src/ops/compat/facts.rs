@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::identity::{self, Evidence, Inquiry, Project};
 use crate::features::backup::source;
 use crate::features::check;
 use crate::hosts::agent::protocol::{HostFacts, NodeFacts};
@@ -40,8 +41,15 @@ pub(super) fn decode(views: &[NodeView]) -> Vec<facts::NodeView> {
     views.iter().map(NodeView::decode).collect()
 }
 
+/// Like `decode`, with the standing of each node in this cluster.
+pub(super) fn judged(cluster: &str, views: &[NodeView]) -> Vec<facts::NodeView> {
+    let mut views = decode(views);
+    identity::judge(cluster, &Evidence::default(), &mut views);
+    views
+}
+
 pub(super) fn encode(views: &[facts::NodeView]) -> Vec<NodeView> {
-    let encode = |facts::NodeView { node, in_inventory, host, mut facts, extra }| {
+    let encode = |facts::NodeView { node, in_inventory, host, mut facts, extra, .. }| {
         if let Ok(facts) = &mut facts {
             extra.encode_into(facts);
         }
@@ -85,7 +93,7 @@ pub async fn gather(
     session: bool,
     timeout: FactsTimeout,
 ) -> Vec<NodeView> {
-    encode(&facts::gather(fleet, ensemble, session, timeout).await)
+    encode(&Inquiry { fleet, ensemble, project: &Project::default() }.gather(session, timeout).await)
 }
 
 pub async fn gather_settled(
@@ -94,7 +102,7 @@ pub async fn gather_settled(
     interrupted: impl Fn() -> bool,
     tell: impl Fn(String),
 ) -> Vec<NodeView> {
-    encode(&facts::gather_settled(fleet, ensemble, interrupted, tell).await)
+    encode(&Inquiry { fleet, ensemble, project: &Project::default() }.gather_settled(interrupted, tell).await)
 }
 
 pub fn acknowledges_writes(views: &[NodeView]) -> bool {
@@ -102,7 +110,7 @@ pub fn acknowledges_writes(views: &[NodeView]) -> bool {
 }
 
 pub fn known_elsewhere(ensemble: &Ensemble, views: &[NodeView], name: &str) -> Option<Node> {
-    facts::known_elsewhere(ensemble, &decode(views), name)
+    identity::known_elsewhere(ensemble, &decode(views), name)
 }
 
 pub fn live_members(views: &[NodeView]) -> Option<MemberList> {
@@ -110,7 +118,7 @@ pub fn live_members(views: &[NodeView]) -> Option<MemberList> {
 }
 
 pub fn status(ensemble: &Ensemble, views: &[NodeView]) -> Status {
-    planner::status::status(ensemble, &decode(views))
+    planner::status::status(ensemble, &judged(&ensemble.name, views))
 }
 
 pub fn lacks_quorum(views: &[NodeView]) -> bool {

@@ -21,6 +21,7 @@ pub(crate) mod tests;
 pub mod top;
 
 pub use client_ports::{ClientPorts, ServerPrincipals, cluster_of};
+pub use deploy::gone_names::gone_ids;
 pub use deploy::{ConvergeOptions, deploy, deploy_with};
 pub use inspect::audit::audit;
 pub use inspect::fan_out::{LogLine, bring_agents, connections, exec, logs, order, words};

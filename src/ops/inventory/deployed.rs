@@ -70,10 +70,11 @@ pub(crate) fn was_deployed(directory: &Path, cluster: &str, node: Option<&str>) 
 
 /// The reason to refuse a new, empty ensemble if this cluster was deployed before; `None` if it was not.
 pub fn refuse_second(directory: &Path, ensemble: &Ensemble) -> Option<String> {
-    second_ensemble(directory, ensemble).map(|finding| finding.to_string())
+    earlier_deploy(directory, ensemble).map(|finding| finding.to_string())
 }
 
-pub(crate) fn second_ensemble(directory: &Path, ensemble: &Ensemble) -> Option<Finding> {
+/// Like `refuse_second`.
+pub(crate) fn earlier_deploy(directory: &Path, ensemble: &Ensemble) -> Option<Finding> {
     let deployed = deployed_nodes(directory, &ensemble.name);
     if deployed.is_empty() {
         return None;

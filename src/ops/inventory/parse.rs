@@ -17,6 +17,7 @@ use super::limits::{JUMPS_MAX, NODES_MAX, PROBLEMS_MAX, SETTINGS_BYTES_MAX, SETT
 use super::loaded::Inventory;
 use super::pasted;
 use super::paths::{PathContext, local, normal, separate_logs};
+use super::pin;
 use super::problem::InventoryProblem;
 use super::settings::read_config;
 use super::spans::{self, line_and_column};
@@ -37,6 +38,7 @@ pub type Parsed = Result<(Ensemble, Vec<InventoryProblem>), Vec<InventoryProblem
 pub(super) const TOP: &[&str] = &[
     "version",
     "cluster",
+    "cluster_id",
     "engine",
     "binary",
     "apache",
@@ -211,6 +213,7 @@ fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
     }
     let name = mandatory(top, "cluster", "the ensemble has no name", "add a line `cluster: NAME`");
     let name = name.and_then(|at| read_name(&at, true, |earlier| was_deployed(base, earlier, None)));
+    pin::read(top);
     let words = [("ssh", Connection::Ssh), ("local", Connection::Local)];
     let connection = top.word_of("connection", &words).unwrap_or(Connection::Ssh);
     let engine = top.get("engine").and_then(|at| read_engine(&at)).unwrap_or_default();

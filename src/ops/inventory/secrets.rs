@@ -7,6 +7,7 @@ use std::fs::File;
 use std::path::Path;
 use std::process::Command;
 
+use super::session_key;
 use super::earlier::Rereading;
 use super::ensemble::Ensemble;
 use super::paths::secret_file;
@@ -41,8 +42,12 @@ pub fn look_up(ensemble: &mut Ensemble) -> Result<BTreeSet<String>, String> {
     }
     for node in &mut ensemble.nodes {
         for (key, value) in &mut node.config {
-            let found =
-                find(value, &base).map_err(|why| format!("config `{key}` of {}: {why}", node.name))?;
+            let explain = |why: String| {
+                let is_missing_key = key == session_key::KEY && why.contains(MISSING_FILE);
+                let hint = if is_missing_key { MISSING_SESSION_KEY } else { "" };
+                format!("config `{key}` of {}: {why}{hint}", node.name)
+            };
+            let found = find(value, &base).map_err(explain)?;
             if found.is_some() || is_secret(key) {
                 keys.insert(key.clone());
             }
@@ -52,13 +57,23 @@ pub fn look_up(ensemble: &mut Ensemble) -> Result<BTreeSet<String>, String> {
     Ok(keys)
 }
 
+const MISSING_FILE: &str = "there is no such file. It holds a secret, so it is usually not in git: get a copy from the person who \
+                            deployed the cluster";
+const MISSING_SESSION_KEY: &str = ". This secret is the cluster's session key, from which the servers derive session passwords. \
+                                   Each deployed node has it in the `zkctl.session.key` line of its zoo.cfg. A new key would end all \
+                                   sessions";
+
 /// Like `text_at`, but the secret must be a single line that is not empty. Blank lines around it do not count.
 pub(crate) fn find(value: &str, base: &Path) -> Result<Option<String>, String> {
     let (place, found) = if let Some(path) = value.strip_prefix("file:") {
         let path = secret_file(base, path);
         let text = File::open(&path).and_then(|file| Kind::Secret.read(file));
         let line = text.and_then(|text| text.one_line().map(visible));
-        (path.display().to_string(), line.map_err(|error| error.to_string()))
+        let explain = |error: std::io::Error| match error.kind() {
+            std::io::ErrorKind::NotFound => MISSING_FILE.to_owned(),
+            _ => error.to_string(),
+        };
+        (path.display().to_string(), line.map_err(explain))
     } else {
         let Some(text) = text_at(value, base)? else { return Ok(None) };
         let mut lines = text.split(['\r', '\n']).filter(|line| !line.trim().is_empty());

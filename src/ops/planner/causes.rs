@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::divergence::{Divergence, differing_digest};
 use super::status::{Health, Status, add_remark, duration};
 use crate::base::advice::{advice, zkctl};
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, Severity};
 use crate::hosts::agent::{Mode, Srvr};
 use zkctl_proto::limits::JUTE_MAX_BUFFER;
 use zkctl_proto::vitals::{CrowdedAddress, FailingClient, LargeItem, LargeKind, Vitals, is_near_buffer};
@@ -50,6 +50,17 @@ pub(crate) fn add_fault(status: &mut Status, node: &str, finding: &Finding) {
     let Some(row) = status.nodes.iter_mut().find(|row| row.node == node) else { return };
     add_remark(row, &finding.to_string());
     degrade(status);
+}
+
+/// Adds what the search for a second ensemble has found to the summary.
+pub(crate) fn add_danger(status: &mut Status, second_ensemble: Option<Finding>) {
+    let Some(finding) = second_ensemble else { return };
+    if finding.severity == Severity::Error {
+        degrade(status);
+        status.summary += &format!("\nDANGER: {finding}");
+    } else {
+        status.summary += &format!("\n{finding}");
+    }
 }
 
 pub(crate) fn degrade(status: &mut Status) {

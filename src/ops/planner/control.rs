@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::databases::{self, can_rejoin};
+use crate::identity::databases::{self, can_rejoin};
+use crate::identity::{self, Intent, cluster_id, earlier, unreadable};
 use super::membership::Act;
 use super::model::{Effect, Set, bit, each};
-use super::ownership::{Obstacle, Ownership, unreadable};
 use super::preparation::{as_if_set_aside, note_on_setting_aside};
 use super::step::{Backup, Update};
-use super::{Action, Observation, Plan, Step, first_on_each_host, separate_quorums};
+use super::{Action, Observation, Plan, Step, first_on_each_host};
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Refusal};
@@ -75,6 +75,15 @@ impl Control {
         }
     }
 
+    pub(crate) fn intent(&self) -> Intent {
+        if self.verb == Verb::Stop { Intent::Stop } else { Intent::Start }
+    }
+
+    /// The facts of the chosen nodes.
+    pub(crate) fn subjects(&self, views: &[NodeView]) -> Vec<NodeView> {
+        views.iter().filter(|view| self.nodes.contains(&view.node.name)).cloned().collect()
+    }
+
     /// The pids of the running servers, by node.
     pub(crate) fn pids(views: &[NodeView]) -> BTreeMap<String, i32> {
         views.iter().filter_map(|view| Some((view.node.name.clone(), view.process()?.pid))).collect()
@@ -114,14 +123,6 @@ impl Control {
 
 /// Plans `start`, `stop`, `restart`, `upgrade`, `rollback` or `lead`.
 pub(crate) fn control(wanted: &Control, views: &[NodeView]) -> Plan {
-    let ownership = Ownership::new(&wanted.ensemble.name, views);
-    let chosen = views.iter().filter(|view| wanted.nodes.contains(&view.node.name));
-    // A server of this cluster can be stopped whatever its directories hold.
-    let refusals = ownership
-        .refusals(chosen, |obstacle| wanted.verb != Verb::Stop || obstacle == Obstacle::OtherCluster);
-    if !refusals.is_empty() {
-        return Plan { refusals, ..Plan::default() };
-    }
     let (mut then, mut rejoining, mut notes) = (views.to_vec(), Vec::new(), Vec::new());
     let starts = |view: &&mut NodeView| wanted.verb != Verb::Stop && wanted.is_due(view);
     for view in
@@ -131,7 +132,7 @@ pub(crate) fn control(wanted: &Control, views: &[NodeView]) -> Plan {
         notes.push(note_on_setting_aside(view));
         as_if_set_aside(
             view,
-            Owner::new(&wanted.ensemble.name, ownership.id().unwrap_or_default(), &view.node),
+            Owner::new(&wanted.ensemble.name, &cluster_id(&wanted.ensemble.name, views).unwrap_or_default(), &view.node),
         );
     }
     let mut plan = of_own_nodes(wanted, &then);
@@ -165,7 +166,7 @@ fn of_own_nodes(wanted: &Control, views: &[NodeView]) -> Plan {
         plan.refusals = super::refusals(obstacles, exit::PREFLIGHT);
     }
     if matches!(wanted.verb, Verb::Start | Verb::Restart | Verb::Upgrade) && plan.refusals.is_empty() {
-        let split = separate_quorums::finding(views, |view| wanted.is_due(view));
+        let split = earlier::separate_quorums(views, |view| wanted.is_due(view));
         plan.refusals = super::refusals(split, exit::PREFLIGHT);
     }
     let due = seen.set_of(views.iter().filter(|view| wanted.is_due(view)));
@@ -255,6 +256,10 @@ fn not_as_deployed(wanted: &Control, view: &NodeView) -> Option<Finding> {
     let spec = NodeSpec::of(&wanted.ensemble, &view.node);
     let spec = NodeSpec { systemd: spec.systemd.or(deployed.systemd), ..spec };
     let same = deployed.is_kept_as(&spec) && deployed.ports == spec.ports && deployed.bind == spec.bind;
+    if (&deployed.dir, &deployed.data, &deployed.txlog) != (&spec.dir, &spec.data, &spec.txlog) && !view.is_running() {
+        let what = "its files have moved, but it is still deployed with their old paths";
+        return refuse(what, advice!("`{}` says how to go on", zkctl!("deploy")));
+    }
     if same {
         return None;
     }
@@ -406,11 +411,7 @@ fn foreign(view: &NodeView) -> Option<Finding> {
 /// from them when it returns.
 pub(crate) fn restore(wanted: &Control, backup: &Arc<Backup>, views: &[NodeView]) -> Plan {
     let (known, outside): (Vec<&NodeView>, Vec<&NodeView>) = views.iter().partition(|view| view.in_inventory);
-    let refusals = Ownership::new(&wanted.ensemble.name, views).refusals(known.iter().copied(), |_| true);
-    let mut plan = Plan { refusals, ..Plan::default() };
-    if !plan.refusals.is_empty() {
-        return plan;
-    }
+    let mut plan = Plan::default();
     let stranger = |view: &&NodeView| {
         let what = "it is a member of the ensemble but is not in the inventory".to_owned();
         Finding::error(
@@ -466,10 +467,10 @@ pub(crate) fn restore(wanted: &Control, backup: &Arc<Backup>, views: &[NodeView]
 }
 
 /// Plans the permanent stop of one server, if its host is reachable and the others keep their quorum.
-pub(crate) fn leave(cluster: &str, name: &str, views: &[NodeView]) -> Plan {
+pub(crate) fn leave(name: &str, views: &[NodeView]) -> Plan {
     let leaving = views.iter().filter(|view| view.node.name == name);
     let refusals =
-        Ownership::new(cluster, views).refusals(leaving, |obstacle| obstacle == Obstacle::OtherCluster);
+        identity::refusals(Intent::Stop, leaving);
     let mut plan = Plan { refusals, ..Plan::default() };
     if !plan.refusals.is_empty() {
         return plan;

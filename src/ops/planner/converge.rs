@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::identity::survivors::{self, Histories};
+use crate::identity::{self, attributes, behind, databases};
 use super::connections::{self, Progress};
-use super::databases;
 use super::differences::{self, Need};
 use super::fitness::{self, needs_program};
 use super::goal::{AllowedChanges, Goal};
@@ -11,15 +12,14 @@ use super::membership::Change;
 use super::model::{Set, each, set_of};
 use super::preparation::{self, DatabaseChoices};
 use super::step::{PasswordSwitch, Update};
-use super::survivors::{self, Histories};
 use super::{
-    Action, Observation, Plan, Step, admission, first_on_each_host, identity, notes, ownership,
+    Action, Observation, Plan, Step, admission, first_on_each_host, notes,
     reconfig_obstacles, several_leaders,
 };
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Verdict};
-use crate::hosts::facts::{Lack, NodeView, live_members, missed_recovery};
+use crate::hosts::facts::{Lack, NodeView, live_members};
 use crate::planner::releases;
 use zkctl_proto::config::{Member, MemberList, Role};
 use zkctl_proto::ids::Sid;
@@ -84,11 +84,11 @@ pub(crate) fn judged(
     views: &[NodeView],
 ) -> JudgedPlan {
     let conflicts = preparation::conflicts(goal, &recovery.choices, views);
-    if !conflicts.is_empty() {
-        return JudgedPlan::blocked(exit::FAILED, conflicts);
+    if let Some(code) = conflicts.first().map(|first| first.exit) {
+        return JudgedPlan::blocked(code, conflicts.into_iter().map(|refusal| refusal.finding));
     }
-    let doubt = two_leaders(views).or_else(|| identity::unknown_voters(goal, views));
-    if let Some(finding) = doubt.or_else(|| identity::id_of_a_successor(goal, views)) {
+    let doubt = two_leaders(views).or_else(|| attributes::unknown_voters(&goal.allowed.gone, views));
+    if let Some(finding) = doubt.or_else(|| attributes::id_of_a_successor(goal.wanted(), views)) {
         return JudgedPlan::blocked(exit::FAILED, [finding]);
     }
     let vanished = vanished_databases(recovery, views);
@@ -97,20 +97,20 @@ pub(crate) fn judged(
     }
 
     let goal = goal.next_stage(views);
-    let verdict = Verdict::refusing(exit::FAILED, identity::obstacles(&goal, views));
+    let verdict = Verdict::refusing(exit::FAILED, unallowed_changes(&goal, views));
     let mut draft = Draft::observe(&goal, views, verdict);
     if other.stops_old_server {
         draft.predict_election();
     }
     draft.check_keep_old();
-    draft.decide_on_founding();
+    draft.decide_on_founding(recovery);
     if let Err(finding) = draft.add_recovery(recovery) {
         // The ensemble may be healthy elsewhere, so the database of a removed node is no reason for a recovery.
-        let retired = identity::retired_with_data(&goal, views);
+        let retired = attributes::retired_with_data(goal.wanted(), views);
         if !retired.is_empty() {
             return JudgedPlan::blocked(exit::FAILED, retired);
         }
-        // Scripts know an interrupted restore by the exit code that `identity::obstacles` gives it.
+        // Scripts know an interrupted restore by the exit code that `attributes::obstacles` gives it.
         let code = if views.iter().any(NodeView::is_half_restored) { exit::FAILED } else { exit::QUORUM };
         return JudgedPlan::blocked(code, [*finding]);
     }
@@ -174,13 +174,14 @@ impl<'a> Draft<'a> {
         let mut seen = Observation::new(views, &desired_members(goal, views), &(gone - forget));
         let forgotten = set_of((gone & forget).iter().filter_map(|sid| seen.registry.index(*sid)));
         seen.change.gone |= forgotten;
-        let waiting = missed_recovery::waiting_for_lost_voters(views);
+        let waiting = behind::waiting_for_lost_voters(views);
         let is_outdated = |view: &&NodeView| must_restart(goal, view) || waiting.contains(&view.node.sid);
-        seen.change.outdated = seen.set_of(views.iter().filter(is_outdated));
+        seen.change.outdated |= seen.set_of(views.iter().filter(is_outdated));
         if *keep_old {
             seen.change.kept = seen.set_of(views.iter().filter(|view| !view.in_inventory));
         }
-        let plan = Plan { leaderless: seen.change.model.leader().is_none(), ..Plan::default() };
+        let leaderless = seen.change.model.leader().is_none();
+let plan = Plan { leaderless, readdresses: seen.readdresses, ..Plan::default() };
         Draft { goal, views, predicted: seen.change.clone(), seen, forgotten, plan, verdict }
     }
 
@@ -218,7 +219,7 @@ impl<'a> Draft<'a> {
     }
 
     /// A deploy founds a new ensemble only if every node is known to have no data.
-    fn decide_on_founding(&mut self) {
+    fn decide_on_founding(&mut self, recovery: &Recovery) {
         if self.views.iter().any(|view| view.facts.as_ref().is_ok_and(|facts| facts.has_data)) {
             return;
         }
@@ -235,7 +236,8 @@ impl<'a> Draft<'a> {
             self.plan.notes.push("no node has data, so this command creates a new, empty ensemble".into());
         } else {
             let what = "none of the old nodes has data, so there is nothing to move";
-            let fix = advice!("`{}` begins a new ensemble", zkctl!("deploy"));
+            let deploy = recovery.attempt().deploy_of_old_nodes().unwrap_or_else(|| zkctl!("deploy"));
+            let fix = advice!("`{}` says how to begin a new ensemble", deploy);
             self.verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix)]);
         }
     }
@@ -434,7 +436,7 @@ impl<'a> Draft<'a> {
             if touched.contains(view.node.name.as_str()) {
                 obstacles.extend(fitness::obstacles(self.goal, view, receivers.contains(&view.node.name)));
                 if !view.is_running() && (!view.is_deployed() || self.plan.initialize) {
-                    obstacles.extend(ownership::unreadable(view));
+                    obstacles.extend(identity::unreadable(view));
                 }
             }
         }
@@ -540,8 +542,14 @@ pub fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
     let of_apache = reconfig_obstacles::obstacles(goal, views, false);
     let of_connections = connections::obstacles(goal, views);
     let conflicts = preparation::conflicts(goal, &DatabaseChoices::default(), views);
-    let of_identity = identity::obstacles(goal, views);
-    conflicts.into_iter().chain(of_identity).chain(unfit).chain(of_apache).chain(of_connections).collect()
+    let of_identity = unallowed_changes(goal, views);
+    conflicts.into_iter().map(|refusal| refusal.finding).chain(of_identity).chain(unfit).chain(of_apache).chain(of_connections).collect()
+}
+
+fn unallowed_changes(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
+    let mut findings = attributes::obstacles(goal.wanted(), views);
+    findings.extend(reconfig_obstacles::other_weights(goal, views));
+    findings
 }
 
 /// Servers of two ensembles cannot become one: they may hold different data.

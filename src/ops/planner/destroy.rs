@@ -1,32 +1,22 @@
 //! The plan of `destroy`: stops the inventory's servers, and removes what `deploy` made. It touches no other node.
 
+use crate::identity::{MemberHistory, unreadable};
 use super::model::Effect;
-use super::ownership::{Obstacle, Ownership, unreadable};
+use super::preparation::is_given_up;
 use super::{Action, Plan, Step, first_on_each_host, refusals};
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::exit;
 use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::NodeFacts;
-use crate::hosts::facts::member_history::MemberHistory;
 use crate::hosts::facts::{NodeView, live_members};
 use zkctl_proto::config::MemberList;
 
 /// With `data`, the databases are removed too. `older` says why the inventory is older than the ensemble, if it is.
 pub(crate) fn destroy(cluster: &str, data: bool, older: Option<&str>, views: &[NodeView]) -> Plan {
     let named = || views.iter().filter(|view| view.in_inventory);
-    let ownership = Ownership::new(cluster, views);
-    let mut refused = ownership
-        .refusals(named(), |obstacle| matches!(obstacle, Obstacle::OtherCluster | Obstacle::SharedDirectory));
-    if refused.is_empty() && data {
-        let fix = "leave out --data, or correct the inventory; before you delete those files by hand, check \
-         whether a stopped ensemble still needs them";
-        let conflicts = named().filter_map(|view| ownership.conflict(view));
-        let foreign =
-            conflicts.filter(|it| it.obstacle == Obstacle::ForeignDatabase).map(|it| it.finding(fix));
-        refused = refusals(foreign.chain(named().filter_map(unreadable)), exit::PREFLIGHT);
-    }
+    let mut refused = refusals(named().filter(|_| data).filter_map(unreadable), exit::PREFLIGHT);
     if refused.is_empty() {
-        let is_of_this_ensemble = |view: &&NodeView| view.in_inventory || !ownership.is_given_up(view);
+        let is_of_this_ensemble = |view: &&NodeView| view.in_inventory || !is_given_up(view);
         let own: Vec<NodeView> = views.iter().filter(is_of_this_ensemble).cloned().collect();
         refused = refusals(voters_of_another_list(cluster, older, &own), exit::PREFLIGHT);
     }

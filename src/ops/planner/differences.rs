@@ -8,7 +8,7 @@ use similar::TextDiff;
 use super::goal::Goal;
 use crate::hosts::agent::protocol::{NodeFacts, NodeSpec};
 use crate::hosts::agent::{settings_sha256, sha256};
-use crate::hosts::facts::member_history::MemberHistory;
+use crate::identity::MemberHistory;
 use crate::hosts::facts::{ClusterFile, NodeView};
 use crate::inventory::{Manager, Node, Scope};
 use crate::planner::render::{Rendered, settings};

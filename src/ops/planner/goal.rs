@@ -1,8 +1,9 @@
 //! The desired state of an ensemble, and the files that follow from it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::identity::attributes::Wanted;
 use super::connections::{self, Adopted, Progress};
 use super::reconfig_obstacles::{has_dynamic_file, must_rejoin};
 use super::zoo_cfg_edit::edited;
@@ -13,6 +14,7 @@ use crate::hosts::facts::{ClusterFile, NodeView};
 use crate::hosts::transport::{Program, binaries};
 use crate::inventory::{Engine, Ensemble, secrets};
 use crate::planner::render::{RenderError, Rendered, Renderer};
+pub use crate::identity::attributes::AllowedChanges;
 use zkctl_proto::config::{MemberList, names_members, without};
 use zkctl_proto::ids::Sid;
 
@@ -42,18 +44,6 @@ pub struct Certificate {
     pub new: Option<(String, String)>,
 }
 
-/// Risky changes that the operator has allowed.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AllowedChanges {
-    /// Nodes whose address, directory or cluster may change.
-    pub moves: BTreeSet<String>,
-    /// Members whose hosts are permanently lost.
-    pub gone: BTreeSet<Sid>,
-    /// Members outside the inventory that are removed although they may still run. The others never give up a majority for it.
-    pub forget: BTreeSet<Sid>,
-    /// Servers that leave keep serving clients, without a vote.
-    pub keep_old: bool,
-}
 
 impl Goal {
     /// The ensemble, with the `joined` times that its servers know.
@@ -101,7 +91,7 @@ impl Goal {
         let is_dynamic = |found: &&str| node.engine.profile().rewrites_zoo_cfg && has_dynamic_file(found);
         Ok(match found.filter(|found| node.paths.zoo_cfg.is_some() || is_dynamic(found)) {
             // A joining Apache ZooKeeper adopts the others' list, which lacks it, and could not restart with that list.
-            Some(found) if must_rejoin(view, found) => {
+            Some(found) if must_rejoin(view, found, members) => {
                 Rendered { zoo_cfg: edited(&without(found, names_members), &files.zoo_cfg), ..files }
             }
             Some(found) => Rendered { zoo_cfg: edited(found, &files.zoo_cfg), ..files },
@@ -125,9 +115,8 @@ impl Goal {
         ClusterFile { secrets, ..file }
     }
 
-    /// Whether this is a `move` that takes the ensemble away from this server.
-    pub(super) fn moves_away_from(&self, sid: Sid) -> bool {
-        self.ensemble.leaving.iter().any(|node| node.sid == sid)
+    pub(super) fn wanted(&self) -> Wanted<'_> {
+        Wanted { ensemble: &self.ensemble, allowed: &self.allowed }
     }
 
     /// The release that a node is to run: its current one, which `deploy` never changes, else the newest. `None` for a foreign

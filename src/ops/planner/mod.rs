@@ -7,28 +7,23 @@ pub(crate) mod causes;
 pub mod connections;
 pub mod control;
 pub mod converge;
-pub(crate) mod databases;
 pub(crate) mod destroy;
 mod differences;
 pub(crate) mod divergence;
 pub mod fitness;
 pub mod goal;
-mod identity;
 pub(crate) mod jaas_file;
 pub mod membership;
 pub mod model;
 mod notes;
 mod observation;
-pub(crate) mod ownership;
 pub(crate) mod preparation;
 mod reconfig_obstacles;
 pub(crate) mod releases;
 pub mod render;
-pub(crate) mod separate_quorums;
 pub(crate) mod service_user;
 pub mod status;
 pub(crate) mod step;
-pub(crate) mod survivors;
 pub mod view;
 mod zoo_cfg_edit;
 
@@ -38,13 +33,13 @@ pub(crate) mod tests;
 use std::collections::BTreeSet;
 
 pub use differences::{FileChange, Need, NodePlan};
-pub(crate) use identity::other_id;
 use model::{Effect, bit};
 use observation::Observation;
 pub use preparation::DatabaseChoices;
 use step::voters;
 pub(crate) use step::{Action, Step};
 
+use crate::identity::databases;
 use crate::base::finding::{Finding, Refusal, Verdict};
 use crate::hosts::facts::NodeView;
 use zkctl_proto::config::MemberList;
@@ -71,6 +66,8 @@ pub(crate) struct Plan {
     pub(crate) may_lose_writes: bool,
     /// Client connections to the old servers that a move stops. These clients may know no other addresses.
     pub(crate) stranded_clients: u64,
+    /// Whether the servers start with new addresses in their member lists, which no reconfig has committed.
+    pub(crate) readdresses: bool,
     /// Whether no server leads before the first step.
     pub(crate) leaderless: bool,
 }

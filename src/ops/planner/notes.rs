@@ -6,7 +6,7 @@ use super::membership::Change;
 use super::model::Effect;
 use super::render::{STANDALONE, needs_ensemble_mode};
 use super::{Plan, Step, arithmetic, differences, split};
-use crate::hosts::facts::member_history::{DeployedList, MemberHistory};
+use crate::identity::{DeployedList, MemberHistory};
 use crate::hosts::facts::{NodeView, Service, live_members};
 use crate::inventory::Node;
 use zkctl_proto::config::{Member, MemberList, Properties};
@@ -22,7 +22,7 @@ pub(super) fn add_postponed(goal: &Goal, views: &[NodeView], end: &Change, plan:
             )),
             Err(why) if view.in_inventory => plan.later.push(format!("{name}: {why}")),
             // `remove` would not help, because the old inventory names the node again in the next run.
-            Err(why) if !is_gone && goal.moves_away_from(view.node.sid) => plan.later.push(format!(
+            Err(why) if !is_gone && goal.wanted().moves_away_from(view.node.sid) => plan.later.push(format!(
                 "{name}: it must be stopped permanently, but {why}; if its host is permanently lost, add --gone {} to the command and run it again",
                 view.node.sid
             )),
@@ -54,7 +54,7 @@ pub(super) fn changed_by_clients(goal: &Goal, views: &[NodeView], live: &MemberL
     let role = |member: &Member| if member.votes() { "" } else { ", role: observer" };
     let kept = |member: &Member| match goal.ensemble.node_of(member.sid) {
         Some(node) => changed_node(node, member),
-        None if goal.moves_away_from(member.sid) => None,
+        None if goal.wanted().moves_away_from(member.sid) => None,
         None => {
             let (sid, at) = (member.sid, member.address());
             let client = member.client.as_ref().map(|client| format!(", client_port: {}", client.port));
@@ -106,7 +106,7 @@ fn stranded_clients(goal: &Goal, views: &[NodeView], plan: &mut Plan) {
         let sid = view.node.sid;
         // An observer that `--keep-old` has kept is a member, but was not in the last inventory that was deployed.
         let was_kept = deployed.as_ref().is_some_and(|list| list.get(sid).is_none());
-        live.get(sid).is_none_or(|member| !member.votes() && was_kept) || goal.moves_away_from(sid)
+        live.get(sid).is_none_or(|member| !member.votes() && was_kept) || goal.wanted().moves_away_from(sid)
     };
     let stops = |view: &&NodeView| {
         let retires = |step: &Step| step.retires() && step.nodes.contains(&view.node.name);

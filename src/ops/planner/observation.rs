@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use crate::identity::behind;
 use super::membership::{Act, Change, Move};
 use super::model::{Life, List, Model, Registry, Set, bit, each, set_of};
 use super::reconfig_obstacles;
 use super::step::{Action, Reconfig, Step, Update};
 use crate::hosts::agent::Mode;
-use crate::hosts::facts::{NodeView, Service, missed_recovery};
+use crate::hosts::facts::{NodeView, Service};
 use crate::inventory::Node;
 use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
@@ -18,6 +19,8 @@ pub(super) struct Observation {
     pub(super) change: Change,
     /// The common member list, if the servers can reconfig.
     pub(super) live: Option<MemberList>,
+    /// Whether the model has the goal's addresses in the place of those that the servers list.
+    pub(super) readdresses: bool,
 }
 
 impl Observation {
@@ -30,10 +33,11 @@ impl Observation {
     pub(super) fn new(views: &[NodeView], goal: &MemberList, gone: &BTreeSet<Sid>) -> Observation {
         let mut lists: Vec<(Sid, MemberList)> =
             views.iter().filter_map(|view| Some((view.node.sid, view.members()?))).collect();
-        if let Some(before) = missed_recovery::list_before_unfinished(views, gone) {
+        if let Some(before) = behind::list_before_unfinished(views, gone) {
             lists.iter_mut().for_each(|(_, list)| list.clone_from(&before));
         }
-        let live = live_list(views, &lists);
+        let readdressed = readdress(views, goal, &mut lists);
+let live = live_list(views, &lists);
         if let Some(live) = &live {
             // A server with an older list learns this one from the others. Lists of one version may spell hosts differently, so
             // keep those.
@@ -68,14 +72,14 @@ impl Observation {
             model,
             unreachable,
             gone,
-            outdated: 0,
+            outdated: set_of(readdressed.iter().filter_map(|sid| registry.index(*sid))),
             goal,
             live: live.is_some(),
             kept: 0,
             alone,
             apache,
         };
-        Observation { registry, change: change.infer_leader(), live }
+        Observation { registry, change: change.infer_leader(), live, readdresses: !readdressed.is_empty() }
     }
 
     pub(super) fn set_of<'a>(&self, nodes: impl IntoIterator<Item = &'a NodeView>) -> Set {
@@ -178,12 +182,31 @@ impl Observation {
     }
 }
 
+/// Without a leader, no reconfig can change an address, and the servers may be unable to use the old ones. So each list gets the new
+/// addresses of the reachable nodes whose hosts have changed, and keeps its voters. Returns the servers whose lists have changed.
+fn readdress(views: &[NodeView], goal: &MemberList, lists: &mut [(Sid, MemberList)]) -> BTreeSet<Sid> {
+    let mut changed = BTreeSet::new();
+    if views.iter().any(|view| view.facts.is_ok() && view.service() != Service::No) {
+        return changed;
+    }
+    let is_reachable = |sid: Sid| views.iter().any(|view| view.node.sid == sid && view.facts.is_ok());
+    for (owner, list) in lists {
+        for member in list.members.iter_mut().filter(|member| is_reachable(member.sid)) {
+            if let Some(wanted) = goal.get(member.sid).filter(|it| it.address().host != member.address().host) {
+                member.addresses.clone_from(&wanted.addresses);
+                changed.insert(*owner);
+            }
+        }
+    }
+    changed
+}
+
 /// The common member list, if all servers can reconfig: the newest from a reconfig, else the one that all started with.
 fn live_list(views: &[NodeView], lists: &[(Sid, MemberList)]) -> Option<MemberList> {
     if views.iter().filter_map(NodeView::process).any(|process| process.settings_sha256.is_none()) {
         return None;
     }
-    let outdated = missed_recovery::with_old_list(views);
+    let outdated = behind::with_old_list(views);
     let current = lists.iter().filter(|(sid, _)| !outdated.contains(sid));
     let decided = current.map(|(_, list)| list).filter(|list| list.is_from_reconfig());
     if let Some(newest) = decided.max_by_key(|list| list.version) {

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use super::databases::{self, can_rejoin, has_stray_logs};
 use super::goal::Goal;
-use super::ownership::{Conflict, OWN_PATHS, Obstacle, Ownership};
 use super::{Action, Step};
 use crate::base::advice::{Advice, advice, zkctl};
-use crate::base::finding::Finding;
+use crate::base::failure::exit;
+use crate::base::finding::{Finding, Refusal};
 use crate::hosts::agent::protocol::{Answer, NodeFacts};
 use crate::hosts::agent::{Directory, Owner, Storage};
-use crate::hosts::facts::{Lack, NodeView, Service, recovered_separately};
+use crate::hosts::facts::{Judgement, Lack, NodeView, Service, Standing};
+use crate::identity::databases::{self, can_rejoin, has_stray_logs};
+use crate::identity::{self, Evidence, Intent};
 
 /// What the operator has decided about the databases that a deploy finds.
 #[derive(Clone, Debug, Default)]
@@ -41,24 +42,25 @@ pub(crate) struct Preparation {
 }
 
 pub(crate) fn prepare(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]) -> Preparation {
-    let ownership = Ownership::new(&goal.ensemble.name, views);
-    let adopts = choices.adopt && why_not_adoptable(&ownership, views).is_none();
+    let adopts = choices.adopt && why_not_adoptable(views).is_none();
     let mut preparation = Preparation { steps: Vec::new(), notes: Vec::new(), views: views.to_vec() };
     let (mut stopped, mut set_aside, mut adopted) = (Vec::new(), Vec::new(), Vec::new());
     // A copied zoo.cfg may name a port on which the original answers.
     let is_idle = |view: &NodeView| !view.is_running() || view.service() == Service::No;
-    let may_stop = |view: &NodeView| is_idle(view) || ownership.is_given_up(view);
+    let may_stop = |view: &NodeView| is_idle(view) || is_given_up(view);
     for view in preparation.views.iter_mut().filter(|view| view.in_inventory && may_stop(view)) {
         let owner = Owner::new(&goal.ensemble.name, &goal.cluster_id, &view.node);
         let is_named = choices.set_aside.iter().flatten().any(|name| *name == view.node.name);
         let is_gone = goal.allowed.gone.contains(&view.node.sid);
-        let obstacle = ownership.conflict(view).map(|conflict| conflict.obstacle);
-        let is_set_aside = match obstacle {
-            Some(obstacle) => matches!(obstacle, Obstacle::ForeignDatabase | Obstacle::GivenUp) && is_named,
-            None if is_named && Lack::of(view).is_some_and(Lack::is_loss) => true,
-            None => (is_gone && has_stray_logs(view)) || can_rejoin(view, &goal.ensemble.members(), views),
+        let was_given_up = is_given_up(view);
+        let is_set_aside = match view.judgement.standing {
+            _ if was_given_up => is_named,
+            Standing::ForeignDatabase => is_named,
+            _ if !identity::permits(Intent::Deploy, view) => false,
+            _ if is_named && Lack::of(view).is_some_and(Lack::is_loss) => true,
+            _ => (is_gone && has_stray_logs(view)) || can_rejoin(view, &goal.ensemble.members(), views),
         };
-        if is_set_aside && obstacle == Some(Obstacle::GivenUp) {
+        if is_set_aside && was_given_up {
             preparation.notes.push(format!(
                 "{} was declared lost when the ensemble was recovered. If it has since accepted writes as part of a second \
                  ensemble, clients will no longer see those writes",
@@ -70,10 +72,10 @@ pub(crate) fn prepare(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]
             stopped.extend(view.is_running().then(|| view.node.name.clone()));
             set_aside.push(view.node.name.clone());
             as_if_set_aside(view, owner);
-            if ownership.is_given_up(view) {
+            if was_given_up {
                 as_if_unconfigured(view);
             }
-        } else if adopts && is_adoptable(obstacle) {
+        } else if adopts && is_adoptable(view) {
             preparation.notes.push(format!(
                 "{} takes over the database in {}",
                 view.place(),
@@ -89,7 +91,24 @@ pub(crate) fn prepare(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]
         Step::new(Action::Adopt, adopted),
     ];
     preparation.steps.extend(steps.into_iter().filter(|step| !step.nodes.is_empty()));
+    if !preparation.steps.is_empty() {
+        judge_again(&goal.ensemble.name, &mut preparation.views);
+    }
     preparation
+}
+
+/// A node that is set aside no longer testifies against the others. What rests on the project's evidence stays.
+fn judge_again(cluster: &str, views: &mut [NodeView]) {
+    let before: Vec<Judgement> = views.iter().map(|view| view.judgement.clone()).collect();
+    identity::judge(cluster, &Evidence::default(), views);
+    for (view, judgement) in views.iter_mut().zip(before).filter(|(_, judgement)| judgement.is_in_doubt) {
+        view.judgement = judgement;
+    }
+}
+
+/// Whether a reachable survivor has given the node up.
+pub(crate) fn is_given_up(view: &NodeView) -> bool {
+    matches!(view.judgement.standing, Standing::GivenUp | Standing::Forked) && !view.judgement.is_in_doubt
 }
 
 pub(super) fn note_on_setting_aside(view: &NodeView) -> String {
@@ -100,17 +119,15 @@ pub(super) fn note_on_setting_aside(view: &NodeView) -> String {
     )
 }
 
-fn is_adoptable(obstacle: Option<Obstacle>) -> bool {
-    matches!(obstacle, Some(Obstacle::OtherCluster | Obstacle::ForeignDatabase))
+fn is_adoptable(view: &NodeView) -> bool {
+    matches!(view.judgement.standing, Standing::OtherCluster | Standing::ForeignDatabase) && !view.judgement.is_in_doubt
 }
 
 /// A copied database would compete with the ensemble's own, or with a copy of a third ensemble, and the highest epoch would win.
-fn why_not_adoptable(ownership: &Ownership<'_>, views: &[NodeView]) -> Option<&'static str> {
-    let is_foreign =
-        |view: &&NodeView| is_adoptable(ownership.conflict(view).map(|conflict| conflict.obstacle));
-    let foreign = || views.iter().filter(is_foreign);
+fn why_not_adoptable(views: &[NodeView]) -> Option<&'static str> {
+    let foreign = || views.iter().filter(|view| is_adoptable(view));
     let origin = |view: &NodeView| Some(view.storage()?.data.owner.as_ref()?.cluster_id.clone());
-    let is_own = |view: &NodeView| view.is_deployed() && view.has_data() && !is_foreign(&view);
+    let is_own = |view: &NodeView| view.is_deployed() && view.has_data() && !is_adoptable(view);
     if views.iter().any(|view| view.facts.is_err()) {
         Some("not all hosts can be asked")
     } else if views.iter().any(is_own) {
@@ -126,52 +143,54 @@ fn why_not_adoptable(ownership: &Ownership<'_>, views: &[NodeView]) -> Option<&'
     }
 }
 
-/// The nodes whose directories are not the cluster's, each with what a deploy can do about it.
-pub(super) fn conflicts(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]) -> Vec<Finding> {
-    let ownership = Ownership::new(&goal.ensemble.name, views);
-    let adoption = match why_not_adoptable(&ownership, views) {
+/// The refusals of the table of intents, each with what a deploy can do about its node.
+pub(super) fn conflicts(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]) -> Vec<Refusal> {
+    let mut refused: Vec<NodeView> = subjects(views).filter(|view| !identity::permits(Intent::Deploy, view)).cloned().collect();
+    if refused.is_empty() {
+        return Vec::new();
+    }
+    let adoption = match why_not_adoptable(views) {
         None => "; to start this cluster with that data, for example from copied disks or after a `destroy`, pass --adopt".to_owned(),
         Some(why) if choices.adopt => format!("; --adopt cannot be used for these databases, because {why}"),
         Some(_) => String::new(),
     };
-    // The planner would start a node outside the inventory too, if its member list were the newest.
-    let matters =
-        |view: &&NodeView| view.in_inventory || (ownership.is_given_up(view) && Lack::of(view).is_none());
-    let conflicts: Vec<(&NodeView, Conflict)> =
-        views.iter().filter(matters).filter_map(|view| Some((view, ownership.conflict(view)?))).collect();
-    let foreign = conflicts.iter().filter(|(_, conflict)| conflict.obstacle == Obstacle::ForeignDatabase);
-    let foreign: Vec<&NodeView> = foreign.map(|(view, _)| *view).collect();
-    let given_up: Vec<&NodeView> =
-        views.iter().filter(|view| view.in_inventory && ownership.is_given_up(view)).collect();
-    let is_mutual = recovered_separately(&goal.ensemble.name, views);
-    let finding = |(view, conflict): &(&NodeView, Conflict)| {
-        conflict.finding(match conflict.obstacle {
-            Obstacle::OtherCluster => {
-                format!("give the node another directory, or correct the inventory{adoption}").into()
-            }
-            Obstacle::SharedDirectory => OWN_PATHS.into(),
-            Obstacle::GivenUp if is_mutual => {
+    let of_inventory = |is_wanted: fn(&NodeView) -> bool| Vec::from_iter(views.iter().filter(|view| view.in_inventory && is_wanted(view)));
+    for view in refused.iter_mut().filter(|view| !view.judgement.is_in_doubt) {
+        let Some(finding) = &mut view.judgement.finding else { continue };
+        finding.fix = match view.judgement.standing {
+            Standing::OtherCluster => format!("give the node another directory, or correct the inventory{adoption}").into(),
+            Standing::Forked => {
                 "two groups of nodes were recovered separately, and each may have writes that the other lacks. Decide which \
                  group's data to keep, and name only the nodes of the other group with --set-aside".into()
             }
-            Obstacle::GivenUp if view.in_inventory => advice!(
+            Standing::GivenUp if view.in_inventory => advice!(
                 "that database may have writes that the recovered ensemble lacks. To rename it and let the node join as a \
                  new server, {}",
-                again_with_set_aside(choices, &given_up)
+                again_with_set_aside(choices, &of_inventory(is_given_up))
             ),
-            Obstacle::GivenUp => format!(
+            Standing::GivenUp => format!(
                 "power its host off, and add --gone {}. To use the host again, list the node in the inventory",
                 view.node.sid
             ).into(),
-            Obstacle::ForeignDatabase => advice!(
+            Standing::ForeignDatabase => advice!(
                 "if the wrong disk is mounted, mount the right one. If the directory belongs to another ensemble that is \
                  stopped, give this node a different directory in the inventory. To rename that database and start \
                  without it, {}{adoption}",
-                with_set_aside(choices, &foreign)
+                with_set_aside(choices, &of_inventory(|view| view.judgement.standing == Standing::ForeignDatabase))
             ),
-        })
-    };
-    conflicts.iter().map(finding).collect()
+            _ => continue,
+        };
+    }
+    let mut refusals = identity::refusals(Intent::Deploy, &refused);
+    // Scripts know a refused recovery by this exit code.
+    let is_recovery = |refusal: &&mut Refusal| refusal.exit == exit::PREFLIGHT && !goal.allowed.gone.is_empty();
+    refusals.iter_mut().filter(is_recovery).for_each(|refusal| refusal.exit = exit::QUORUM);
+    refusals
+}
+
+/// The nodes on which a deploy may act. The planner would start a node outside the inventory too, if its member list were the newest.
+pub(crate) fn subjects(views: &[NodeView]) -> impl Iterator<Item = &NodeView> {
+    views.iter().filter(|view| view.in_inventory || (is_given_up(view) && Lack::of(view).is_none()))
 }
 
 /// The nodes whose servers would refuse to start.

@@ -9,7 +9,7 @@ use crate::base::finding::Finding;
 use crate::hosts::agent::allows_reconfig;
 use crate::hosts::facts::{NodeView, Service, live_members};
 use crate::inventory::Node;
-use zkctl_proto::config::{MemberList, Properties};
+use zkctl_proto::config::{Member, MemberList, Properties};
 
 /// All obstacles. `loses_writes`: the quorum is permanently lost, and the remaining voters are to continue alone.
 pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> Vec<Finding> {
@@ -50,9 +50,11 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> 
     out
 }
 
-/// Whether the server needs the full member list in zoo.cfg to join again, because its dynamic file does not list it.
-pub(super) fn must_rejoin(view: &NodeView, zoo_cfg: &str) -> bool {
-    let is_named = || view.members().is_some_and(|list| list.get(view.node.sid).is_some());
+/// Whether the server needs the full member list in zoo.cfg to join again, because its dynamic file does not list it, or
+/// has other hosts than `wanted`.
+pub(super) fn must_rejoin(view: &NodeView, zoo_cfg: &str, wanted: &MemberList) -> bool {
+    let has_its_host = |member: &Member| wanted.get(member.sid).is_none_or(|it| it.address().host == member.address().host);
+    let is_named = || view.members().is_some_and(|list| list.get(view.node.sid).is_some() && list.members.iter().all(has_its_host));
     let serves = matches!(view.service(), Service::As(_));
     view.node.engine.profile().rewrites_zoo_cfg && has_dynamic_file(zoo_cfg) && !serves && !is_named()
 }
@@ -128,5 +130,26 @@ fn moved_ports(now: &MemberList, views: &[NodeView]) -> impl Iterator<Item = Fin
         let fix =
             advice!("correct the inventory, or change the port with `reconfig` in `{}`", zkctl!("shell"));
         (port != wanted).then(|| Finding::error(what, fix).on(&view.node.name))
+    })
+}
+
+/// Refuses to change groups or weights by a rolling restart. Servers of earlier releases read them from zoo.cfg at
+/// startup, so restarted servers would count votes differently from the rest.
+pub(super) fn other_weights(goal: &Goal, views: &[NodeView]) -> Option<Finding> {
+    let wanted = goal.ensemble.members().groups;
+    let mut running = views.iter().filter(|view| view.is_running()).filter_map(NodeView::members);
+    let has_other = running.any(|now| now.groups != wanted) && !super::change_live(views);
+    has_other.then(|| {
+        let what =
+            "the groups or weights of the voters would change while servers run, and two servers could lead at once"
+                .to_owned();
+        let fix = advice!(
+            "stop all servers (`{}`), then {}; or run `{}` first: servers of this release can \
+                   change groups and weights while running",
+            zkctl!("stop"),
+            zkctl!("deploy").worded("deploy"),
+            zkctl!("upgrade")
+        );
+        Finding::error(what, fix)
     })
 }

@@ -1,15 +1,16 @@
 //! Derives an ensemble's status from the facts of its nodes. No I/O.
 
+use crate::identity::survivors::survivors;
+use crate::identity::ensembles::serving_without_its_voters;
+use crate::identity::{MemberHistory, databases};
 use super::connections::{self, Adoption};
-use super::ownership::Ownership;
-use super::separate_quorums::serving_without_its_voters;
-use super::{databases, several_leaders, shortage_of_databases, split};
+use super::preparation::is_given_up;
+use super::{several_leaders, shortage_of_databases, split};
 use crate::base::advice::{Advice, Arguments, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::{Answer, NodeFacts, NodeSpec};
 use crate::hosts::agent::{Mode, Srvr, static_settings};
-use crate::hosts::facts::member_history::MemberHistory;
-use crate::hosts::facts::{NodeView, Service, live_members};
+use crate::hosts::facts::{NodeView, Service, Standing, live_members};
 use crate::inventory::{Ensemble, Node};
 use zkctl_proto::config::{MemberList, Role};
 use zkctl_proto::ids::Sid;
@@ -48,11 +49,10 @@ fn diagnose_with(ensemble: &Ensemble, views: &[NodeView], is_useful: impl Fn(&Ad
     let live = live_members(views);
     let leader = views.iter().position(NodeView::says_it_leads);
     let (mut nodes, mut findings) = (Vec::new(), Vec::new());
-    let ownership = Ownership::new(&ensemble.name, views);
     let expected = expected_members(ensemble, views, live.as_ref());
     for (at, view) in views.iter().enumerate() {
-        let mut of_node = match ownership.conflict(view) {
-            Some(conflict) => vec![conflict.remark()],
+        let mut of_node = match standing_remark(view) {
+            Some(remark) => vec![remark],
             None => problems(ensemble, &expected, view, live.as_ref()),
         };
         if databases::can_rejoin(view, &ensemble.members(), views) {
@@ -83,17 +83,19 @@ fn diagnose_with(ensemble: &Ensemble, views: &[NodeView], is_useful: impl Fn(&Ad
     let mut health = health(views, &nodes, &list);
     let mut summary = summary(health, views, &nodes, &list);
     if let Some(Finding { what, fix, .. }) =
-        serving_without_its_voters(views).filter(|_| health == Health::NoQuorum)
+        serving_without_its_voters(views).filter(|_| health == Health::Unknown)
     {
-        health = Health::Unknown;
         summary = advice!("unknown: {what}; {}", fix);
+    }
+    if let Some(next) = way_on(views, &list).filter(|next| matches!(health, Health::NoQuorum | Health::Unknown) && is_useful(next)) {
+        summary = advice!("{}\n{}", summary, next);
     }
     if let Some((a, b)) = split(views) {
         if health == Health::Healthy {
             health = Health::Degraded;
         }
         let fix = advice!("; `{}` gives all servers the same list", zkctl!("deploy"));
-        let has_lost_nodes = views.iter().any(|view| ownership.is_given_up(view));
+        let has_lost_nodes = views.iter().any(|view| is_given_up(view));
         summary = advice!(
             "{}\nDANGER: {a} and {b} use different member lists, so each could form a separate majority{}",
             summary,
@@ -114,6 +116,40 @@ fn diagnose_with(ensemble: &Ensemble, views: &[NodeView], is_useful: impl Fn(&Ad
     Diagnosis { status, summary, findings }
 }
 
+/// The remark for a node that some commands may not act on.
+fn standing_remark(view: &NodeView) -> Option<Finding> {
+    let finding = view.judgement.finding.as_ref()?;
+    match view.judgement.standing {
+        // The row has the reason why its facts are unknown.
+        Standing::Misplaced if view.facts.is_err() => Some(Finding::warning(finding.fix.text(), "")),
+        Standing::Misplaced => Some(Finding::warning(&finding.what, advice!("`{}` says how to go on", zkctl!("check")))),
+        Standing::Behind => None,
+        Standing::GivenUp if view.judgement.is_in_doubt => Some(Finding::warning("it has missed the last recovery", "")),
+        _ => Some(Finding::warning(&finding.what, "")),
+    }
+}
+
+/// What leads on when no reachable server serves, and too few voters can be reached for a quorum.
+pub(crate) fn way_on(views: &[NodeView], list: &MemberList) -> Option<Advice> {
+    if let Some(view) = views.iter().find(|view| view.judgement.standing == Standing::Misplaced) {
+        return Some(advice!("{} is not where the inventory puts it; `{}` says how to go on", view.node.name.clone().into(), zkctl!("check")));
+    }
+    let names = |views: &[&NodeView]| views.iter().map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(",");
+    let away: Vec<&NodeView> = views.iter().filter(|view| view.facts.is_err() && list.get(view.node.sid).is_some()).collect();
+    let left: Vec<&NodeView> = survivors(views).collect();
+    let serves = |view: &NodeView| matches!(view.service(), Service::As(_)) || view.facts.as_ref().is_err_and(|it| it.srvr.is_some());
+    let is_in_doubt = views.iter().any(|view| view.judgement.is_in_doubt);
+    if left.is_empty() || is_in_doubt || views.iter().any(serves) || list.is_quorum(|sid| away.iter().all(|view| view.node.sid != sid)) {
+        return None;
+    }
+    let (away, left) = (names(&away), names(&left).replace(',', ", "));
+    let listed = away.replace(',', ", ");
+    Some(advice!(
+        "bring back {listed}. If that is impossible, remove the lost nodes from the inventory, and run `{}` to continue with {left}",
+        zkctl!("deploy", "--gone", away)
+    ))
+}
+
 /// What the answers prove. A quorum is lost only if it would be so with every server that could not be asked.
 fn health(views: &[NodeView], nodes: &[Row], list: &MemberList) -> Health {
     if nodes.iter().any(|row| row.writes == Some(true)) {
@@ -126,7 +162,9 @@ fn health(views: &[NodeView], nodes: &[Row], list: &MemberList) -> Health {
         row.writes == Some(false) || view.service() == Service::No || view.is_silent()
     };
     let may_serve = |sid: Sid| !views.iter().zip(nodes).any(|both| both.0.node.sid == sid && fails(both));
-    if list.is_quorum(may_serve) { Health::Unknown } else { Health::NoQuorum }
+    // A server that ssh cannot reach may answer clients, with voters that the inventory puts elsewhere.
+    let answers_clients = views.iter().zip(nodes).any(|(view, row)| view.facts.is_err() && row.state == NodeState::Serving);
+    if list.is_quorum(may_serve) || answers_clients { Health::Unknown } else { Health::NoQuorum }
 }
 
 fn summary(health: Health, views: &[NodeView], nodes: &[Row], list: &MemberList) -> Advice {
@@ -169,7 +207,8 @@ fn summary(health: Health, views: &[NodeView], nodes: &[Row], list: &MemberList)
             );
         }
         Health::NoQuorum => {
-            return match shortage_of_databases(views) {
+            let is_misplaced = views.iter().any(|view| view.judgement.standing == Standing::Misplaced);
+            return match shortage_of_databases(views).filter(|_| !is_misplaced) {
                 Some(Finding { what, fix, .. }) => advice!("NO QUORUM: {what}{}", fix),
                 None => no_quorum(nodes, up, list, list.is_quorum(serves), &unasked),
             };
@@ -239,7 +278,7 @@ fn unknown_learners(ensemble: &Ensemble, leader: &NodeView, views: &[NodeView]) 
     }
     let places: Vec<String> = joining
         .iter()
-        .map(|server| format!("{} on {}", server.contact.spec.name, server.contact.host))
+        .map(|server| server.place())
         .collect();
     let what = format!("{what}; an unfinished membership change has started {}", places.join(", "));
     let fix = "repeat that change to complete it. Afterwards you can remove the nodes that you do not want";

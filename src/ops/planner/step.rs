@@ -219,6 +219,11 @@ impl Step {
         matches!(self.action, Action::DestroyData | Action::SetAside | Action::Adopt)
     }
 
+    /// Whether a run needs this step at most once. Servers may have to restart, and to get new files, several times.
+    pub(crate) fn is_final(&self) -> bool {
+        self.changes_databases() || matches!(self.action, Action::Destroy | Action::Retire)
+    }
+
     pub(crate) fn reconfigures(&self) -> bool {
         matches!(self.action, Action::Reconfigure(_))
     }
@@ -237,7 +242,7 @@ impl Step {
     }
 
     /// The part of the title that says what is done.
-    pub(super) fn task(&self) -> String {
+    pub(crate) fn task(&self) -> String {
         let nodes = self.nodes.join(", ");
         let at_once = if self.nodes.len() > 1 { " at once" } else { "" };
         match &self.action {

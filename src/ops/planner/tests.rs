@@ -11,7 +11,7 @@ use super::*;
 use crate::hosts::agent::protocol::{Answer, HostFacts, NodeFacts, ProcessFacts, TakenPort};
 use crate::hosts::agent::{Mode, Srvr, sha256};
 use crate::hosts::facts::Unreachable;
-use crate::hosts::facts::member_history::{MemberHistory, RecordedServer};
+use crate::identity::{MemberHistory, RecordedServer};
 use crate::hosts::transport::Program;
 use crate::inventory::{Node, parse};
 use crate::planner::render::Renderer;

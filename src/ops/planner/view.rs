@@ -226,6 +226,7 @@ impl Plan {
     /// The plan that a program means by this view.
     pub(crate) fn to_plan(&self) -> super::Plan {
         super::Plan {
+            readdresses: false,
             steps: self.steps.iter().map(Step::to_step).collect(),
             nodes: self.nodes.clone(),
             notes: self.notes.clone(),

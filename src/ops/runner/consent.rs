@@ -27,12 +27,17 @@ pub(super) fn check_question(answered: Option<&Question>, needed: Option<&Questi
     Ok(())
 }
 
-/// Fails unless the consent to `agreed` covers `step`, the first step of `plan`, after `done` earlier steps.
-pub(super) fn check_step(agreed: &Plan, plan: &Plan, step: &Step, done: usize) -> Result<(), Failure> {
+/// Fails unless the consent to `agreed` covers `step`, the first step of `plan`, after the `done` steps.
+pub(super) fn check_step(agreed: &Plan, plan: &Plan, step: &Step, done: &[Step]) -> Result<(), Failure> {
+    let is_repeated = |earlier: &Step| earlier.nodes == step.nodes && earlier.task() == step.task();
+    if step.is_final() && done.iter().any(is_repeated) {
+        let what = format!("the step to {} has succeeded, but the hosts do not show its effect", step.task());
+        return Err(Failure::new(exit::FAILED, what).advise(advice!("`{}` shows what the hosts have", zkctl!("check"))));
+    }
     let loses_writes_unasked = plan.may_lose_writes && !agreed.may_lose_writes;
     let founds_unasked = plan.initialize && !agreed.initialize;
     // An election at the wrong moment can cost an extra restart or two. Many more steps mean that a step has no effect.
-    let makes_no_progress = done >= agreed.steps.len() * 2 + 4;
+    let makes_no_progress = done.len() >= agreed.steps.len() * 2 + 4;
     if !agreed.allows(step) || loses_writes_unasked || founds_unasked || makes_no_progress {
         return Err(not_agreed(agreed, step));
     }

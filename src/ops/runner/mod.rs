@@ -17,8 +17,6 @@ pub(crate) mod job;
 mod lock;
 mod operation;
 pub(crate) mod restartable;
-pub(crate) mod returned;
-pub(crate) mod second_start;
 mod steps;
 
 pub(crate) use consent::changed_since;
@@ -30,11 +28,15 @@ use std::sync::Arc;
 
 use self::steps::Completion;
 use crate::base::failure::{Failure, exit};
+use crate::base::finding::Verdict;
+use crate::hosts::facts::NodeView;
+use crate::identity::{self, Intent, unfinished_move};
+use crate::planner::causes::add_danger;
 use crate::planner::status::status;
-use crate::planner::{Plan, view};
+use crate::planner::{Plan, Step, view};
 use crate::runner::event::{Event, Question};
 use crate::runner::executor::Executor;
-use crate::runner::job::{Job, Outcome, confirm, last_recovery, program};
+use crate::runner::job::{Job, Outcome, confirm, program};
 
 /// Runs the operation that `goal` makes from the first facts, and ends the job. `command` names it to other operators.
 pub(crate) async fn run<O: Operation>(
@@ -89,9 +91,9 @@ async fn stages<O: Operation>(
         let _locks = lock::take(job, operation.nodes_to_lock(&facts), command, &plan).await?;
         run_locked(executor, &mut operation, &plan, question.as_ref()).await?
     };
-    last_recovery::remember(job, &completion.views);
+    job.remember_recovery(&completion.views);
     let mut status = status(&job.ensemble, &completion.views);
-    returned::add_to_status(&mut status, job.context, &job.fleet, &job.ensemble, &completion.views).await;
+    add_danger(&mut status, job.inquiry().second_ensemble(&completion.views).await);
     Ok(Outcome {
         done: !plan.is_empty(),
         plan: Plan { later: completion.postponed, ..plan }.view(),
@@ -102,16 +104,34 @@ async fn stages<O: Operation>(
 
 /// The plan to show to the operator, with the refusals of all checks. Reports their warnings.
 async fn checked_plan<O: Operation>(job: &Job<'_>, operation: &O, facts: &O::Facts) -> Result<Plan, Failure> {
+    let forbidden = steps::forbidden(operation, facts);
+    // A deploy words these refusals itself, because its flags can lift them.
+    if !forbidden.is_empty() && operation.intent() != Intent::Deploy {
+        return Ok(Plan { refusals: forbidden, ..Plan::default() });
+    }
+    if operation.intent() != Intent::Deploy {
+        let unfinished = unfinished_move::finding(&job.project, &job.ensemble);
+        let unfinished = unfinished.or_else(|| identity::attributes::unknown_voters(&job.project.gone, facts.views()));
+        job.context.report_all(unfinished.map(|finding| finding.to_string()), Event::Warning);
+    }
     let mut verdict = operation.check(facts).await?;
     let mut plan = operation.plan(facts);
     if verdict.includes_planner {
         plan.refusals.clear();
     }
     verdict.append(restartable::check(job, &plan, facts.views()).await);
-    verdict.append(second_start::check(job, &plan, facts.views()).await);
+    verdict.append(check_start(job, &plan, facts.views()).await);
     plan.refusals.extend(verdict.refusals());
     job.context.report_all(verdict.warnings(), Event::Warning);
     Ok(plan)
+}
+
+/// Keeps a plan from starting a second ensemble while ssh cannot reach the first. A recovery has checks of its own.
+pub(crate) async fn check_start(job: &Job<'_>, plan: &Plan, views: &[NodeView]) -> Verdict {
+    if plan.may_lose_writes || !plan.steps.iter().any(Step::starts) {
+        return Verdict::default();
+    }
+    Verdict::refusing(exit::PREFLIGHT, job.inquiry().against_start(views).await)
 }
 
 /// The stages that run under the locks. `answered` is the question by which the operator agreed to the plan.
@@ -129,7 +149,8 @@ async fn run_locked<O: Operation>(
 
     operation.begin(&facts)?;
     if !plan.is_empty() {
-        operation.equip(executor.clone()).mark_directories(facts.views()).await;
+        let executor = operation.equip(executor.clone());
+        tokio::join!(executor.mark_directories(facts.views()), executor.index_directories(facts.views()));
     }
     match execute(&executor, operation, agreed, facts).await {
         Ok(completion) => Ok(completion),
@@ -142,7 +163,7 @@ fn executor(job: &Job<'_>) -> Result<Executor, Failure> {
     Ok(Executor {
         ensemble: Arc::clone(&job.ensemble),
         fleet: Arc::clone(&job.fleet),
-        project: Some(job.context.directory.clone()),
+        project: Arc::clone(&job.project),
         goal: None,
         program: Arc::clone(&agent),
         archive: None,

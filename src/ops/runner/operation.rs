@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::identity::Intent;
 use crate::base::failure::Failure;
 use crate::base::finding::Verdict;
 use crate::hosts::facts::NodeView;
@@ -35,6 +36,14 @@ pub(crate) trait Operation {
 
     /// Longest wait after the last step for the final check to pass.
     const FINAL_WAIT: Duration = Duration::from_secs(10);
+
+    /// What the command does to its nodes. `identity` says by this which nodes it may act on.
+    fn intent(&self) -> Intent;
+
+    /// The nodes on which the command acts.
+    fn subjects(&self, facts: &Self::Facts) -> Vec<NodeView> {
+        facts.views().iter().filter(|view| view.in_inventory).cloned().collect()
+    }
 
     /// The steps that are left.
     fn plan(&self, facts: &Self::Facts) -> Plan;

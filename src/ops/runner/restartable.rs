@@ -16,7 +16,8 @@ use crate::hosts::facts::{NodeView, named_files};
 use crate::hosts::transport::{Command, Output};
 use crate::inventory::{Node, StartMethod};
 use crate::planner::fitness::lacks_java;
-use crate::planner::{Plan, Step, other_id};
+use crate::identity::attributes::other_id;
+use crate::planner::{Plan, Step};
 use crate::runner::job::Job;
 use zkctl_proto::config::{Draft, DynamicFile, MyId, Problem};
 

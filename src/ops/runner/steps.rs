@@ -6,16 +6,17 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use zkctl_proto::zxid::Epoch;
 use super::engine_change::EngineChange;
-use super::job::last_recovery;
 use super::operation::{Facts, Operation};
 use super::{consent, final_check, restartable};
 use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
 use crate::base::operator::operator_here;
-use crate::hosts::facts::member_history::MemberHistory;
-use crate::hosts::facts::{self, ANSWER, Contact, NodeView};
-use crate::hosts::transport::FactsTimeout;
+use crate::base::finding::Refusal;
+use crate::identity::{self, MemberHistory};
+use crate::planner::preparation::is_given_up;
+use crate::hosts::facts::{self, Contact, NodeView};
 use crate::inventory::Node;
 use crate::planner::goal::Goal;
 use crate::planner::status::{Health, status};
@@ -35,9 +36,17 @@ pub(crate) struct Completion {
     pub(super) views: Vec<NodeView>,
 }
 
-/// The operation's plan, refused if it would stop a server that it cannot start again.
+/// The reasons why the operation may not act on its nodes.
+pub(super) fn forbidden<O: Operation>(operation: &O, facts: &O::Facts) -> Vec<Refusal> {
+    identity::refusals(operation.intent(), &operation.subjects(facts))
+}
+
+/// The operation's plan, refused if it may not act on its nodes, or would stop a server that it cannot start again.
 pub(super) fn plan<O: Operation>(operation: &O, facts: &O::Facts) -> Plan {
     let mut plan = operation.plan(facts);
+    if plan.refusals.is_empty() {
+        plan.refusals = forbidden(operation, facts);
+    }
     plan.refusals.extend(restartable::by_facts(&plan, facts.views()).refusals());
     plan
 }
@@ -72,25 +81,25 @@ pub(crate) async fn execute<O: Operation>(
     }
 }
 
-/// Whether a plan goes on without a server that it cannot stop: one that is declared gone, or replaced while its host is away.
-fn is_declared_lost(goal: &Goal, plan: &Plan, sid: Sid, contact: &Contact) -> bool {
-    let is_replaced = |node: &Node| goal.allowed.moves.contains(&node.name) && node.host != contact.host;
+/// Whether a plan goes on without a server that it cannot stop: one that is declared gone, or replaced while its host is away. A node
+/// that has its own database on the new host is no replacement, but has only a new address.
+fn is_declared_lost(goal: &Goal, plan: &Plan, views: &[NodeView], sid: Sid, contact: &Contact) -> bool {
+    let is_replacement = |view: &NodeView| {
+        let own_time = identity::joined(std::slice::from_ref(view)).remove(&sid);
+        let is_same_member = view.is_deployed() && view.has_data() && own_time == view.node.joined;
+        let is_moved = goal.allowed.moves.contains(&view.node.name) && view.node.host != contact.host;
+        view.in_inventory && view.node.sid == sid && is_moved && !is_same_member
+    };
     let stops_old_server = plan.steps.iter().any(|step| matches!(step.action, Action::RetireReplaced(_)));
-    goal.allowed.gone.contains(&sid)
-        || (goal.ensemble.node_of(sid).is_some_and(is_replaced) && !stops_old_server)
+    goal.allowed.gone.contains(&sid) || (views.iter().any(is_replacement) && !stops_old_server)
 }
 
 /// Leaves out the nodes that the plan takes from a second ensemble. Their records may look newer than this ensemble's.
-fn without_discarded(cluster: &str, plan: &Plan, views: &[NodeView]) -> Vec<NodeView> {
-    let given_up = facts::given_up(cluster, views);
-    let is_discarded = |node: &Node| {
-        given_up.contains(&node.sid)
-            && plan
-                .steps
-                .iter()
-                .any(|step| matches!(step.action, Action::SetAside) && step.nodes.contains(&node.name))
+fn without_discarded(plan: &Plan, views: &[NodeView]) -> Vec<NodeView> {
+    let sets_aside = |view: &NodeView| {
+        plan.steps.iter().any(|step| matches!(step.action, Action::SetAside) && step.nodes.contains(&view.node.name))
     };
-    views.iter().filter(|view| !is_discarded(&view.node)).cloned().collect()
+    views.iter().filter(|view| !(is_given_up(view) && sets_aside(view))).cloned().collect()
 }
 
 /// What the loop remembers from one step to the next.
@@ -109,16 +118,19 @@ struct Run<'a> {
 
 impl<'a> Run<'a> {
     fn new(executor: Executor, agreed: &'a Plan, views: &[NodeView]) -> Run<'a> {
-        let views = &without_discarded(&executor.ensemble.name, agreed, views);
+        let views = &without_discarded(agreed, views);
         let mut history = MemberHistory::after(&executor.ensemble, views, operator_here(), utc_now());
         if let Some(goal) = &executor.goal {
             if agreed.may_lose_writes {
                 history.recoveries.push(facts::new_id());
                 history.recovered_without = goal.allowed.gone.iter().map(|sid| sid.0).collect();
             }
+            if agreed.initialize {
+                history.founding = Some(facts::new_id());
+            }
             history.give_up_joining(&goal.allowed.gone, &executor.ensemble);
             history.note_losses(&executor.ensemble, views, agreed.may_lose_writes, |sid, contact| {
-                is_declared_lost(goal, agreed, sid, contact)
+                is_declared_lost(goal, agreed, views, sid, contact)
             });
         }
         Run {
@@ -143,7 +155,7 @@ impl<'a> Run<'a> {
             let failure = Failure::new(exit::INTERRUPTED, "interrupted between two steps").next(AGAIN);
             return Err(failure.state(self.describe_state(plan).await));
         }
-        if let Err(failure) = consent::check_step(self.agreed, plan, step, self.done.len()) {
+        if let Err(failure) = consent::check_step(self.agreed, plan, step, &self.done) {
             return Err(failure.state(self.describe_state(plan).await));
         }
         keeps_locks(&self.executor.fleet, &self.executor.ensemble, locked).await?;
@@ -170,7 +182,7 @@ impl<'a> Run<'a> {
     ) -> Result<(), Failure> {
         operation.before_step(step, facts)?;
         if self.agreed.may_lose_writes && self.done.is_empty() {
-            self.note_recovery(facts.views());
+            self.begin_recovery(facts.views()).await?;
         }
 
         let engine_change = EngineChange::begin(&self.executor, step, facts.views()).await;
@@ -185,16 +197,18 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Gives the project its record before the recovery can take effect, because the command may be killed at any time.
-    fn note_recovery(&self, views: &[NodeView]) {
-        let Executor { project: Some(project), goal: Some(goal), ensemble, reporter, .. } = &self.executor
-        else {
-            return;
-        };
+    /// Chooses the recovered ensemble's epoch. The project gets its record before the recovery can take effect, because the command may
+    /// be killed at any time.
+    async fn begin_recovery(&mut self, views: &[NodeView]) -> Result<(), Failure> {
+        let Executor { project, goal: Some(goal), ensemble, reporter, .. } = &self.executor else { return Ok(()) };
+        let recorded = project.recovery_epoch(ensemble, views).max(Epoch(self.history.recovery_epoch.unwrap_or(0)));
+        let with_data: Vec<NodeView> = views.iter().filter(|view| view.has_data()).cloned().collect();
+        self.history.recovery_epoch = Some(self.executor.unused_epoch(recorded, &with_data, views).await?.0);
         let file = goal.cluster_file_for(views);
-        for record in last_recovery::Record::all(project, ensemble, &file.id) {
-            record.write(&self.history.in_file(&file), &**reporter);
+        if let Some(warning) = project.note_recovery(ensemble, &file.id, &self.history.in_file(&file)) {
+            reporter.report(&Event::Warning(warning));
         }
+        Ok(())
     }
 
     /// Makes the final check for `rest`, a plan without steps, and returns the postponed changes. Returns `None` if the check has
@@ -230,9 +244,8 @@ impl<'a> Run<'a> {
 
     /// Says whether writes are acknowledged now, and which nodes still have steps.
     async fn describe_state(&self, plan: &Plan) -> String {
-        let Executor { fleet, ensemble, .. } = &self.executor;
-        let views = facts::gather(fleet, ensemble, true, FactsTimeout::ForAnswers(ANSWER)).await;
-        let writes = match status(ensemble, &views).health {
+        let views = self.executor.glance(true).await;
+        let writes = match status(&self.executor.ensemble, &views).health {
             Health::Healthy | Health::Degraded => "the ensemble still acknowledges writes",
             Health::Unknown => "cannot tell whether the ensemble acknowledges writes",
             Health::NoQuorum => "the ensemble does not acknowledge writes now",

@@ -29,11 +29,11 @@ pub(super) fn survey(network: &Network, at: usize, base: &str, request: &ProbeRe
 fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_session: bool) -> NodeFacts {
     let (machine, dir) = (&network.machines[at], &spec.dir);
     let text = |path: &str| machine.text(path).map(str::to_owned);
-    let server = machine.server_in(dir);
+    let server = machine.server_of(spec);
     let port = server.map_or(spec.ports[0], |server| server.spec.ports[0]);
     let answer = answer_on(network, at, port);
     let is_taken = |port: &u16| {
-        machine.servers.iter().any(|other| other.spec.dir != *dir && other.spec.ports.contains(port))
+        machine.servers.iter().any(|other| Some(other.pid) != server.map(|it| it.pid) && other.spec.ports.contains(port))
     };
     let unit = text(&unit_file(spec)).filter(|_| !spec.is_foreign());
     let unit_dir =
@@ -133,7 +133,7 @@ fn directory(machine: &Machine, spec: &NodeSpec, path: &str) -> Directory {
         let names_it = |other: NodeSpec| other.data == path || other.txlog == path;
         owner.node_dir != spec.dir && machine.node_file(&owner.node_dir).is_some_and(names_it)
     };
-    let user = machine.user_of(path).filter(|server| server.spec.dir != spec.dir);
+    let user = machine.user_of(path).filter(|server| Some(server.pid) != machine.server_of(spec).map(|own| own.pid));
     Directory {
         has_files: true,
         has_snapshot: directory.snapshot.is_some(),
@@ -172,7 +172,7 @@ pub(super) fn answer(network: &mut Network, at: usize, request: &Request) -> Res
         Request::Retire(node) => retire(machine, node),
         Request::Destroy { node, data } => destroy(machine, node, *data),
         Request::Await(wanted) => {
-            let server = network.machines[at].server_in(&wanted.node.dir);
+            let server = network.machines[at].server_of(&wanted.node);
             let answer = server.map_or(Answer::Refused, |it| answer_on(network, at, it.spec.ports[0]));
             let serves = matches!(answer, Answer::Serving(_));
             let reason = (!serves).then(|| "it has no leader".into());
@@ -218,7 +218,7 @@ fn start(network: &mut Network, at: usize, node: &NodeSpec) -> Result<Response, 
 }
 
 fn stop(machine: &mut Machine, node: &NodeSpec) {
-    machine.stop(&node.dir);
+    machine.stop(&machine.server_of(node).map_or(&node.dir, |server| &server.spec.dir).clone());
     let unit = machine.text(&unit_file(node)).map(str::to_owned);
     // systemd stops the unit, wherever that runs its server.
     match unit.iter().flat_map(|unit| unit.lines()).find_map(|line| line.strip_prefix("WorkingDirectory=")) {
@@ -266,7 +266,6 @@ fn apply(machine: &mut Machine, wanted: &ApplyRequest) -> Result<(), String> {
         machine.enabled.insert(node.dir.clone());
     }
     machine.write(&node.node_file(), &wanted.node_file());
-    machine.write(&format!("/var/lib/zkctl/nodes{}", node.dir), "");
     Ok(())
 }
 

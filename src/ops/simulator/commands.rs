@@ -6,14 +6,14 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use super::checkout::Checkout;
+use super::checkout::{Checkout, MAIN};
 use super::machine::{Txn, Writes, writes_in};
 use super::network::Network;
 use super::scripts::{decode, encode};
 use super::transport::{Session, SimulatedSsh};
 use crate::base::advice::Arguments;
 use crate::base::failure::{Failure, advised_commands, exit};
-use crate::base::scratch;
+use crate::base::{git, scratch};
 use crate::base::support::{locked, names_in};
 use crate::features::backup::manifest::Manifest;
 use crate::features::backup::retention::purge_beside;
@@ -30,7 +30,6 @@ use crate::planner::status::Status;
 use crate::runner::event::{Approval, Approver, Event, Question, Reporter};
 use zkctl_proto::config::Role;
 use zkctl_proto::format::contents::Contents;
-use zkctl_proto::ids::Sid;
 
 /// The flags that take no value.
 const SWITCHES: [&str; 5] = ["--allow-older", "--adopt", "--keep-old", "--data", "--force"];
@@ -196,6 +195,9 @@ pub(super) fn run(
     }
     let directory = PROJECT.with(|dir| dir.to_path_buf());
     checkout.write_to(&directory);
+    let commits = checkout.commits.iter().rev().filter(|_| line.inventory(checkout) == MAIN);
+    let texts: Vec<String> = commits.map(ToString::to_string).collect();
+    git::simulate(git::Versions { is_complete: !texts.is_empty(), texts });
     let session = Session::new(network.clone(), changes);
     let terminal = Arc::new(Terminal { allows_older: line.has("--allow-older"), ..Terminal::default() });
     let context = Context {
@@ -264,7 +266,9 @@ async fn execute(
 }
 
 async fn change(line: &Line, context: &Context) -> Result<Outcome, Failure> {
-    let gone = line.values("--gone").filter_map(|id| id.parse().ok()).map(Sid).collect();
+    let from = line.values("--from").next().map(PathBuf::from);
+    let gone: Vec<String> = line.values("--gone").filter(|value| !value.is_empty()).collect();
+    let gone = features::gone_ids(context, &gone, from.as_deref()).await?;
     let (moves, keep_old) = (line.values("--allow-move").collect(), line.has("--keep-old"));
     let allowed = AllowedChanges { moves, gone, keep_old, forget: BTreeSet::new() };
     let options = &ConvergeOptions { allowed, ..ConvergeOptions::default() };
@@ -290,10 +294,7 @@ async fn change(line: &Line, context: &Context) -> Result<Outcome, Failure> {
                 if line.values("--to").any(|to| to == "apache") { Engine::Apache } else { Engine::Zkctl };
             return features::migrate(context, options, engine, &line.operands).await;
         }
-        "move" => {
-            let from = PathBuf::from(line.values("--from").next().unwrap());
-            return features::move_ensemble_with(context, options, choices, &from).await;
-        }
+        "move" => return features::move_ensemble_with(context, options, choices, &from.unwrap()).await,
         "add" => MemberChange::Add {
             new: NewMember { name, host, ..NewMember::default() },
             role: Role::Participant,
@@ -333,12 +334,13 @@ async fn back_up(line: &Line, context: &Context, backups: &mut Vec<Backup>) -> R
     backups.iter().for_each(|backup| fs::write(dir.join(&backup.name), &backup.archive).unwrap());
     let stage = Stage::new(&dir)?;
     let node = line.operands.first().map(String::as_str);
-    let Copied { manifest, host, present } =
+    let Copied { manifest, provenance, present } =
         backup_with(context, node, (&stage.0, contents_of), false).await?;
-    let (txns, archive) = (staged_txns(&stage.0).into(), pack_stage(&stage, &manifest, host).await?);
+    let (txns, archive) = (staged_txns(&stage.0).into(), pack_stage(&stage, &manifest, provenance).await?);
     let file = stage.publish(&archive, &dir)?;
     if let Some(keep) = line.values("--keep").next() {
         let purged = purge_beside(&file, &manifest.cluster, keep.parse().unwrap(), &present)?;
+        purged.spared.values().for_each(|why| context.warning(format!("a backup was not deleted, because {why}")));
         backups.retain(|backup| !purged.removed.contains(&dir.join(&backup.name)));
     }
     let name = file.file_name().unwrap().to_string_lossy().into_owned();

@@ -215,6 +215,12 @@ impl Machine {
         self.servers.iter().find(|server| server.spec.dir == dir)
     }
 
+    /// The server that an agent finds for a node. It knows an Apache server by its zoo.cfg.
+    pub(super) fn server_of(&self, node: &NodeSpec) -> Option<&Server> {
+        let is_its = |server: &&Server| node.is_foreign() && server.spec.is_foreign() && server.spec.zoo_cfg == node.zoo_cfg;
+        self.server_in(&node.dir).or_else(|| self.servers.iter().find(is_its))
+    }
+
     /// The server that has a data or log directory open.
     pub(super) fn user_of(&self, dir: &str) -> Option<&Server> {
         self.servers.iter().find(|server| server.spec.data == dir || server.spec.txlog == dir)

@@ -34,9 +34,11 @@ pub(super) enum Script {
 
 /// Each script by the end of its text.
 const SCRIPTS: &[(&str, Script)] = &[
-    (include_str!("../features/check/disks.sh"), Script::Reads(inspect)),
-    (include_str!("../features/check/network.sh"), Script::Reads(resolve_and_dial)),
-    (include_str!("../runner/returned.sh"), Script::Reads(try_ports)),
+    (include_str!("../hosts/facts/disks.sh"), Script::Reads(inspect)),
+    (include_str!("../hosts/facts/network.sh"), Script::Reads(resolve_and_dial)),
+    (include_str!("../identity/ports.sh"), Script::Reads(try_ports)),
+    (include_str!("../hosts/facts/search.sh"), Script::Reads(search)),
+    (include_str!("../hosts/facts/index.sh"), Script::Changes(update_index)),
     (include_str!("../features/backup/fetch/list.sh"), Script::Reads(list_database)),
     (include_str!("../features/backup/fetch/read.sh"), Script::SendsFile),
     (include_str!("../hosts/database/epochs.sh"), Script::Reads(epochs)),
@@ -108,6 +110,41 @@ fn resolve_and_dial(network: &Network, _: usize, values: &[String]) -> Printed {
         }
     }
     Ok(out + "end\n")
+}
+
+const INDEX: &str = "/var/lib/zkctl/nodes";
+
+fn update_index(machine: &mut Machine, values: &[String]) -> Result<(), String> {
+    for dir in &values[1..] {
+        match values[0].as_str() {
+            "add" => machine.write(&format!("{INDEX}{dir}"), ""),
+            _ => drop(machine.take_below(&format!("{INDEX}{dir}"))),
+        }
+    }
+    Ok(())
+}
+
+fn search(network: &Network, at: usize, values: &[String]) -> Printed {
+    let (machine, [whole_host, names, dirs @ ..]) = (&network.machines[at], values) else { panic!("{values:?}") };
+    let parent = |dir: &str| Path::new(dir).parent().unwrap().to_owned();
+    let is_found = |dir: &String| {
+        let is_beside = dirs.iter().map(String::as_str).chain(["/data/server/any"]).any(|it| parent(it) == parent(dir));
+        let is_known = machine.enabled.contains(dir) || machine.text(&format!("{INDEX}{dir}")).is_some();
+        dirs.contains(dir) || (whole_host == "yes" && (is_beside || is_known))
+    };
+    let mut out = format!("address {}\n", machine.ip);
+    for dir in machine.node_dirs().into_iter().filter(is_found) {
+        let conf = |name: &str| machine.text(&format!("{dir}/conf/{name}")).unwrap_or_default();
+        let [node, cluster] = ["zkctl-node.json", "zkctl-cluster.json"].map(|name| STANDARD.encode(conf(name)));
+        writeln!(out, "node {dir}\nnode_file {node}\ncluster_file {cluster}").unwrap();
+        for joined in conf("zoo.cfg").lines().filter_map(|line| line.strip_prefix("zkctl.joined.")) {
+            writeln!(out, "joined {}", joined.replace('=', " ")).unwrap();
+        }
+    }
+    for named in network.machines.iter().filter(|it| names.split(' ').any(|name| name == it.name)) {
+        writeln!(out, "name {} {}", named.name, named.ip).unwrap();
+    }
+    Ok(out)
 }
 
 fn try_ports(network: &Network, _: usize, values: &[String]) -> Printed {

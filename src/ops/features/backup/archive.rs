@@ -11,6 +11,7 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use thiserror::Error;
 
+use super::manifest::Provenance;
 use crate::base::checksum::copy;
 use crate::base::support::names_in;
 use crate::features::backup::manifest::{Manifest, StoredManifest, VERSION};
@@ -50,14 +51,14 @@ fn is_kept(name: &str) -> bool {
 
 /// Writes the database in `dir/version-2` as an archive whose directory is called `name`. Fills in the manifest's files.
 pub fn pack(dir: &Path, name: &str, manifest: Manifest, out: impl Write) -> Result<(), ArchiveError> {
-    pack_with_host(dir, name, manifest, None, out)
+    pack_with(dir, name, manifest, Provenance::default(), out)
 }
 
-pub(super) fn pack_with_host(
+pub(super) fn pack_with(
     dir: &Path,
     name: &str,
     manifest: Manifest,
-    host: Option<String>,
+    provenance: Provenance,
     out: impl Write,
 ) -> Result<(), ArchiveError> {
     let version_2 = dir.join("version-2");
@@ -67,7 +68,7 @@ pub(super) fn pack_with_host(
         let sum = File::open(&path).and_then(|mut from| copy(&mut from, &mut io::sink()));
         files.insert(format!("version-2/{file}"), at(&path, sum)?);
     }
-    let stored = StoredManifest { manifest: Manifest { files, ..manifest }, host };
+    let stored = StoredManifest { manifest: Manifest { files, ..manifest }, provenance };
     let mut text = serde_json::to_vec_pretty(&stored).map_err(|e| ArchiveError::NoBackup(e.to_string()))?;
     text.push(b'\n');
     let now = crate::base::clock::unix_seconds();

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::archive::unpack;
 use super::fetch;
-use super::source::{Listed, choose, last_txn, needed, serves, without_lost_nodes};
+use super::source::{Listed, choose, last_txn, needed, serves};
 use super::store::Stage;
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::failure::{Failure, exit};
@@ -17,7 +17,7 @@ use crate::base::support::names_in;
 use crate::features::files::kind::tail;
 use crate::features::files::subtree_changes::{Removal, SubtreeChanges};
 use crate::features::files::txn_log_file;
-use crate::hosts::facts::{self, NodeView};
+use crate::hosts::facts::NodeView;
 use crate::hosts::transport::FactsTimeout;
 use crate::inventory::Node;
 use crate::runner::event::Event;
@@ -440,7 +440,7 @@ fn candidates(views: &[NodeView]) -> Vec<&NodeView> {
 
 /// The facts of the hosts that answer soon. The others are named.
 async fn survey(job: &Job<'_>) -> Vec<NodeView> {
-    let views = facts::gather(&job.fleet, &job.ensemble, false, FactsTimeout::InAll(SURVEY)).await;
+    let views = job.inquiry().gather(false, FactsTimeout::InAll(SURVEY)).await;
     if views.iter().all(|view| view.facts.is_err()) {
         // The way to all of them may be slow. Closing forgets that they were not reached.
         job.fleet.close().await;
@@ -456,8 +456,7 @@ async fn survey(job: &Job<'_>) -> Vec<NodeView> {
 /// The facts of the nodes whose history may be used. Fails if zkctl cannot tell which nodes have the current data.
 async fn current_nodes(job: &Job<'_>) -> Result<Vec<NodeView>, Failure> {
     let views = survey(job).await;
-    job.refuse_other_ensemble(&views).await?;
-    let views = without_lost_nodes(job, &views);
+    let views = job.usable_nodes(&views, |_| false).await?;
     job.refuse_second_leader(&views).await?;
     Ok(views)
 }

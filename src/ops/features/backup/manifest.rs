@@ -31,9 +31,28 @@ pub struct Manifest {
 pub(super) struct StoredManifest {
     #[serde(flatten)]
     pub(super) manifest: Manifest,
-    /// The node's host in the inventory. Backups from containers, and from releases up to 0.3.0, have none.
+    #[serde(flatten)]
+    pub(super) provenance: Provenance,
+}
+
+/// Where a backup came from. One from a container records none of this.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct Provenance {
+    /// The node's host in the inventory. Releases up to 0.3.0 did not record it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) host: Option<String>,
+    pub host: Option<String>,
+    #[serde(flatten)]
+    pub lineage: Lineage,
+}
+
+/// A later backup has the writes of an earlier one only if both have the same lineage. Releases up to 0.4.0 recorded none.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Lineage {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<String>,
+    /// Changes when the cluster is recovered from a quorum loss, or begins again with an empty database.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lineage: Option<String>,
 }
 
 /// An epoch as a number.

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, OnceLock};
 
+use crate::identity::Intent;
 use super::manifest::Manifest;
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
@@ -131,6 +132,10 @@ const AGAIN: &str = "run the same command again";
 
 impl Operation for Restore<'_> {
     type Facts = Vec<NodeView>;
+
+    fn intent(&self) -> Intent {
+        Intent::Start
+    }
 
     fn plan(&self, views: &Vec<NodeView>) -> Plan {
         let is_silent = |view: &NodeView| view.facts.is_err() && self.wanted.nodes.contains(&view.node.name);

@@ -1,12 +1,13 @@
-//! `--keep`: deletes old backups. While a node is missing, it may have been recovered without the nodes that answer. Its last
-//! backup then has writes that the new backup lacks, and is spared.
+//! `--keep`: deletes old backups, but spares those that may have writes which the new backup lacks: the newest of each other
+//! lineage, and the last one of each missing node. Such a node may have been recovered without the nodes that answer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io;
+use std::{fmt, io};
 use std::path::{Path, PathBuf};
 
 use super::archive::manifest_of;
+use super::manifest::{Lineage, StoredManifest};
 use super::source::serves;
 use crate::base::durable;
 use crate::base::failure::{Failure, exit};
@@ -16,15 +17,11 @@ use crate::hosts::facts::NodeView;
 /// Where a backup came from. The name alone does not tell, because a replacement can take the name of a lost node.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Origin {
-    pub node: String,
-    pub host: Option<String>,
+    node: String,
+    host: Option<String>,
 }
 
 impl Origin {
-    fn of_backup(file: &Path) -> Option<Origin> {
-        let stored = manifest_of(File::open(file).ok()?)?;
-        Some(Origin { node: stored.manifest.node, host: stored.host })
-    }
 
     fn of_node(view: &NodeView) -> Origin {
         Origin { node: view.node.name.clone(), host: Some(view.node.host.clone()) }
@@ -46,30 +43,71 @@ impl Present {
         }
         Present::Only(views.iter().filter(|view| is_present(view)).map(Origin::of_node).collect())
     }
+}
 
-    /// The files that may be the newest backup of a missing node. `files` begins with the oldest.
-    fn last_of_the_missing(&self, files: &[PathBuf]) -> BTreeMap<PathBuf, Option<Origin>> {
-        let Present::Only(present) = self else { return BTreeMap::new() };
-        let mut covered = present.clone();
-        let mut spared = BTreeMap::new();
-        for file in files.iter().rev() {
-            let origin = Origin::of_backup(file);
-            if origin.as_ref().is_some_and(|origin| covered.contains(origin)) {
-                continue;
-            }
-            covered.extend(origin.clone());
-            spared.insert(file.clone(), origin);
+/// Why a backup is not deleted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Spared {
+    LastOfNode { node: String, host: Option<String> },
+    /// It may be the last one of a missing node.
+    Unreadable,
+    LastOfCluster { id: String },
+    LastBeforeRecovery,
+    LastWithoutId,
+}
+
+impl fmt::Display for Spared {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const DELETE: &str = "Delete it yourself when you no longer need it";
+        match self {
+            Spared::LastOfNode { node, host: Some(host) } => write!(f, "it is the last backup of {node} on {host}, and that node is unavailable"),
+            Spared::LastOfNode { .. } => write!(f, "it does not record its host, and it may be the last backup of a node that is unavailable"),
+            Spared::Unreadable => write!(f, "it cannot be read, and it may be the last backup of a node that is unavailable"),
+            Spared::LastOfCluster { id } => write!(f, "it is the newest backup of another ensemble with this name (cluster id {id}). {DELETE}"),
+            Spared::LastBeforeRecovery => write!(
+                f,
+                "the ensemble was recovered or created anew between that backup and this one, so that backup may have writes \
+                 that this one lacks. {DELETE}"
+            ),
+            Spared::LastWithoutId => write!(f, "it is the newest backup that records no cluster id, so it may be of another ensemble. {DELETE}"),
         }
-        spared
     }
+}
+
+/// The files that may have writes which the last of them lacks. `files` begins with the oldest.
+fn indispensable(files: &[PathBuf], present: &Present) -> BTreeMap<PathBuf, Spared> {
+    let mut origins = match present {
+        Present::All => None,
+        Present::Only(present) => Some(present.clone()),
+    };
+    let (mut lineages, mut spared) = (Vec::<Lineage>::new(), BTreeMap::new());
+    for file in files.iter().rev() {
+        let Some(StoredManifest { manifest, provenance }) = File::open(file).ok().and_then(manifest_of) else {
+            spared.extend(origins.is_some().then(|| (file.clone(), Spared::Unreadable)));
+            continue;
+        };
+        if !lineages.contains(&provenance.lineage) {
+            let why = match provenance.lineage.cluster_id.clone() {
+                None => Spared::LastWithoutId,
+                id if lineages.first().is_some_and(|new| new.cluster_id == id) => Spared::LastBeforeRecovery,
+                Some(id) => Spared::LastOfCluster { id },
+            };
+            spared.insert(file.clone(), why);
+            lineages.push(provenance.lineage);
+        }
+        let origin = Origin { node: manifest.node, host: provenance.host };
+        if origins.as_mut().is_some_and(|covered| covered.insert(origin.clone())) {
+            spared.insert(file.clone(), Spared::LastOfNode { node: origin.node, host: origin.host });
+        }
+    }
+    spared
 }
 
 /// What became of the backups beyond the number to keep.
 #[derive(Default)]
 pub struct Purged {
     pub removed: Vec<PathBuf>,
-    /// Those that may be the last backups of missing nodes. A file that cannot be read has no origin.
-    pub spared: BTreeMap<PathBuf, Option<Origin>>,
+    pub spared: BTreeMap<PathBuf, Spared>,
 }
 
 /// Deletes all but the newest `keep` backups of a cluster.
@@ -104,7 +142,7 @@ fn purge_up_to(
     all.sort();
     let all: Vec<PathBuf> = all.iter().map(|name| dir.join(name)).collect();
     let old = &all[..all.len().saturating_sub(keep)];
-    let mut spared = present.last_of_the_missing(&all);
+    let mut spared = if old.is_empty() || keep == 0 { BTreeMap::new() } else { indispensable(&all, present) };
     spared.retain(|file, _| old.contains(file));
     let removed: Vec<PathBuf> = old.iter().filter(|file| !spared.contains_key(*file)).cloned().collect();
     removed.iter().try_for_each(fs::remove_file).map_err(io)?;
@@ -114,7 +152,8 @@ fn purge_up_to(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::features::backup::archive::pack_with_host;
+    use crate::features::backup::archive::pack_with;
+    use crate::features::backup::manifest::Provenance;
     use crate::features::backup::manifest::Manifest;
 
     #[test]
@@ -147,7 +186,7 @@ mod tests {
         fs::create_dir_all(dir.join("version-2")).unwrap();
         let file = dir.join(format!("prod-2026120{day}T040000Z.tar.gz"));
         let manifest = Manifest { node: node.into(), ..Manifest::example() };
-        pack_with_host(dir, "prod", manifest, host.map(String::from), File::create(&file).unwrap()).unwrap();
+        pack_with(dir, "prod", manifest, Provenance { host: host.map(String::from), ..Provenance::default() }, File::create(&file).unwrap()).unwrap();
         file
     }
 
@@ -167,7 +206,7 @@ mod tests {
         assert_eq!((purged.removed, purged.spared.len()), (vec![first], 0));
         let purged = purge_beside(&new, "prod", 1, &without_zk1()).unwrap();
         assert_eq!(purged.removed, [of_zk3]);
-        assert_eq!(purged.spared[&last_of_zk1].as_ref().unwrap().node, "zk1");
+        assert_eq!(purged.spared[&last_of_zk1], Spared::LastOfNode { node: "zk1".into(), host: Some("a".into()) });
         assert_eq!(purge_beside(&new, "prod", 1, &Present::All).unwrap().removed, [last_of_zk1]);
     }
 

@@ -1,9 +1,7 @@
 //! Chooses the node and the files that a backup copies.
 
 use crate::hosts::agent::Mode;
-use crate::hosts::facts::member_history::MemberHistory;
-use crate::hosts::facts::{NodeView, Service, given_up};
-use crate::runner::job::Job;
+use crate::hosts::facts::{NodeView, Service};
 use zkctl_proto::format::files::{SnapshotName, parse};
 use zkctl_proto::zxid::Zxid;
 
@@ -23,24 +21,6 @@ pub fn choose(views: &[NodeView]) -> Option<&NodeView> {
     here.rev().max_by_key(rank)
 }
 
-/// Leaves out the nodes that a recovery has given up, with a warning. They lack the later writes, whatever their zxids are.
-pub(super) fn without_lost_nodes(job: &Job<'_>, views: &[NodeView]) -> Vec<NodeView> {
-    let given_up = given_up(&job.ensemble.name, views);
-    let history = MemberHistory::of(&job.ensemble.name, views);
-    let is_lost = |view: &NodeView| match view.facts {
-        Ok(_) => given_up.contains(&view.node.sid),
-        // The host may only be slow, and still deliver its files.
-        Err(_) => history.was_recovered_without(&view.node),
-    };
-    let (lost, kept): (Vec<_>, Vec<_>) = views.iter().cloned().partition(is_lost);
-    for view in lost.iter().filter(|view| view.in_inventory) {
-        job.context.warning(format!(
-            "the data of {} is not used, because the ensemble was recovered without that node; check that the inventory is current",
-            view.node.name
-        ));
-    }
-    kept
-}
 
 /// Whether a node's server serves, so that its files have every acknowledged write.
 pub(super) fn serves(view: &NodeView) -> bool {

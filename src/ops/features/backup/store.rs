@@ -5,8 +5,8 @@ use std::io::{self, BufReader, BufWriter};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::archive::{pack_with_host, unpack};
-use super::manifest::Manifest;
+use super::archive::{pack_with, unpack};
+use super::manifest::{Manifest, Provenance};
 use crate::base::durable::{self, Access, PendingFile};
 use crate::base::failure::{Failure, exit};
 use crate::base::support::names_in;
@@ -48,7 +48,7 @@ impl Stage {
 
     /// Packs the database that was copied here into an archive, named for cluster and time. Returns its path.
     pub async fn pack(&self, manifest: &Manifest) -> Result<PathBuf, Failure> {
-        pack_stage(self, manifest, None).await
+        pack_stage(self, manifest, Provenance::default()).await
     }
 
     /// Moves the archive durably into `dir`, and removes the stage. Returns the archive's new path.
@@ -65,16 +65,16 @@ impl Drop for Stage {
     }
 }
 
-/// Like [`Stage::pack`], and records the host that the database came from.
+/// Like [`Stage::pack`], and records where the database came from.
 pub async fn pack_stage(
     stage: &Stage,
     manifest: &Manifest,
-    host: Option<String>,
+    provenance: Provenance,
 ) -> Result<PathBuf, Failure> {
     let name = archive_name(manifest);
     let archive = stage.0.join(format!("{name}.tar.gz"));
     let (dir, manifest) = (stage.0.clone(), manifest.clone());
-    in_background(move || write_archive(&dir, &name, manifest, host, &archive).map(|()| archive)).await
+    in_background(move || write_archive(&dir, &name, manifest, provenance, &archive).map(|()| archive)).await
 }
 
 /// The name of a backup, without its extension.
@@ -87,13 +87,13 @@ fn write_archive(
     stage: &Path,
     name: &str,
     manifest: Manifest,
-    host: Option<String>,
+    provenance: Provenance,
     archive: &Path,
 ) -> Result<(), Failure> {
     let io = |e: io::Error| failed(format!("{}: {e}", archive.display()));
     // A reader of the archive sees all znodes, regardless of their ACLs.
     let pending = PendingFile::new(archive, Access::PRIVATE).map_err(io)?;
-    pack_with_host(stage, name, manifest, host, BufWriter::new(pending.file())).map_err(failed)?;
+    pack_with(stage, name, manifest, provenance, BufWriter::new(pending.file())).map_err(failed)?;
     pending.replace().map_err(io)?;
     unpack(BufReader::new(File::open(archive).map_err(io)?), None).map_err(failed)?;
     Ok(())

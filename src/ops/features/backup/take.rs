@@ -3,18 +3,19 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use zkctl_proto::ids::Sid;
 use super::fetch::{self, Fetched, fetch};
-use super::manifest::{Manifest, VERSION};
+use super::manifest::{Lineage, Manifest, Provenance, VERSION};
 use super::retention::Present;
-use super::source::{choose, last_txn, older, serves, without_lost_nodes};
+use super::source::{choose, last_txn, older, serves};
 use crate::base::advice::{advice, zkctl};
 use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
 use crate::hosts::facts::NodeView;
 use crate::inventory::Node;
-use crate::planner::ownership::Ownership;
+use crate::identity::{MemberHistory, cluster_id, survivors::survivors};
 use crate::runner::event::Event;
-use crate::runner::job::{Context, Job, last_recovery};
+use crate::runner::job::{Context, Job};
 use zkctl_proto::format::contents::{Contents, Digest};
 use zkctl_proto::zxid::{Epoch, Zxid};
 
@@ -40,8 +41,7 @@ pub async fn backup(
 /// Describes a database that was copied into a stage.
 pub struct Copied {
     pub manifest: Manifest,
-    /// The host that it came from, if an inventory names one.
-    pub host: Option<String>,
+    pub provenance: Provenance,
     pub present: Present,
 }
 
@@ -56,12 +56,17 @@ pub async fn backup_with(
     let (job, _) = Job::open(context, &named)?;
     let taken = utc_now();
     // After a write through each server, each has every txn acknowledged earlier.
-    last_recovery::remember_for_old_inventory(&job, &job.settled_facts().await);
+    job.settled_facts().await;
     let views = job.facts().await;
-    job.refuse_other_ensemble(&views).await?;
-    let current = without_lost_nodes(&job, &views);
+    let history = MemberHistory::of(&job.ensemble.name, &views);
+    // A scheduled backup runs in a project that sees no other command, and whose inventory may still list the lost nodes.
+    let lists_lost_node = history.lost.iter().any(|server| job.ensemble.node_of(Sid(server.id)).is_some());
+    if lists_lost_node && !history.recoveries.is_empty() {
+        job.remember_recovery(&views);
+    }
+    let current = job.usable_nodes(&views, |view| Some(view.node.name.as_str()) == node).await?;
     let source = match node {
-        Some(name) => named_source(&job.ensemble.name, name, &views),
+        Some(name) => named_source(name, &views),
         None => best_source(&job, &current).await,
     };
     let hangs = views.iter().filter_map(NodeView::hang).map(|finding| finding.to_string());
@@ -80,43 +85,43 @@ pub async fn backup_with(
     };
     job.fleet.close().await;
     history.map_err(|why| no_history(&why))?;
-    let ((epoch, contents), source) = (copied?, &source?.node);
+    let ((epoch, contents), source) = (copied?, source?);
+    let lineage = Lineage {
+        cluster_id: cluster_id(&job.ensemble.name, &current),
+        lineage: MemberHistory::of(&job.ensemble.name, &current).lineage(),
+    };
+    let source = &source.node;
     let node = source.name.clone();
     let cluster = job.ensemble.name.clone();
     let manifest =
         Manifest { version: VERSION, cluster, node, taken, epoch, contents, files: Default::default() };
-    Ok(Copied { manifest, host: Some(source.host.clone()), present: Present::of(&current) })
+    Ok(Copied { manifest, provenance: Provenance { host: Some(source.host.clone()), lineage }, present: Present::of(&current) })
 }
 
 async fn best_source<'a>(job: &Job<'_>, views: &'a [NodeView]) -> Result<&'a NodeView, Failure> {
     job.refuse_second_leader(views).await?;
     choose(views).ok_or_else(|| {
+        // Which of these is the newest only a recovery finds out.
+        let with_data = survivors(views).find(|view| view.in_inventory).map(|view| view.node.name.as_str());
+        let of_one = zkctl!("backup", with_data.unwrap_or("NODE"), "--to", "DIR");
+        let of_one = advice!("`{}` copies the files of one node, which may lack the last writes", of_one);
         let unasked: Vec<String> = views.iter().filter_map(NodeView::why_unknown).collect();
         if unasked.len() * 2 > views.len() {
             let what = format!("too few servers could be asked for the newest data\n{}", unasked.join("\n"));
-            return Failure::new(exit::PARTIAL, what)
-                .advise(advice!("`{}` shows the cause", zkctl!("check")));
+            let cause = advice!("`{}` shows the cause", zkctl!("check"));
+            let next = if with_data.is_some() { advice!("{}; {}", cause, of_one) } else { cause };
+            return Failure::new(exit::PARTIAL, what).advise(next);
         }
-        let next = advice!(
-            "`{}` shows each server's state; `{}` reads the files of a server that is down",
-            zkctl!("status"),
-            zkctl!("backup", "NODE", "--to", "DIR")
-        );
-        Failure::new(
-            exit::NO_QUORUM,
-            "no server is serving clients, so zkctl cannot tell which one has the newest data",
-        )
-        .advise(next)
+        let what = "no server is serving clients, so zkctl cannot tell which one has the newest data";
+        Failure::new(exit::NO_QUORUM, what).advise(advice!("`{}` shows each server's state; {}", zkctl!("status"), of_one))
     })
 }
 
-fn named_source<'a>(cluster: &str, name: &str, views: &'a [NodeView]) -> Result<&'a NodeView, Failure> {
+fn named_source<'a>(name: &str, views: &'a [NodeView]) -> Result<&'a NodeView, Failure> {
     let view = views.iter().find(|view| view.node.name == name);
     let view = view.ok_or_else(|| Failure::new(exit::FAILED, format!("nothing is known of {name}")))?;
     match &view.facts {
-        Ok(_) => {
-            Failure::refused(&Ownership::new(cluster, views).refusals([view], |_| true)).map_or(Ok(view), Err)
-        }
+        Ok(_) => Ok(view),
         Err(gone) => Err(Failure::new(exit::PARTIAL, format!("{name}: {gone}"))),
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
+use crate::identity::Intent;
 use super::authority::expiry_if_issued;
 use super::rollout::{NodeFiles, Rollout, Server, Stage, Survey};
 use super::trust::{self, Trust};
@@ -100,6 +101,10 @@ impl Operation for Revocation<'_> {
 
     /// The servers look once a second for connections to close.
     const FINAL_WAIT: Duration = Duration::from_secs(60);
+
+    fn intent(&self) -> Intent {
+        Intent::Stop
+    }
 
     fn plan(&self, survey: &Survey) -> Plan {
         let more = unconfirmed(survey).into_iter().filter(|line| !self.unconfirmed.contains(line));

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
+use crate::identity::Intent;
 use super::authority::{Authority, Holder};
 use super::keyring::{Keyring, file_of};
 use super::rollout::{NodeFiles, Rollout, Server, Stage, Survey};
@@ -129,6 +130,10 @@ struct Rotating<'a> {
 
 impl Operation for Rotating<'_> {
     type Facts = Survey;
+
+    fn intent(&self) -> Intent {
+        Intent::Stop
+    }
 
     fn plan(&self, survey: &Survey) -> Plan {
         let (mut plan, Rotation { options, trust, .. }) = (self.rollout.plan(survey), &self.rotation);

@@ -4,7 +4,6 @@
 
 mod conditions;
 mod host;
-mod host_scripts;
 mod kerberos;
 mod kerberos_script;
 mod network;
@@ -16,7 +15,7 @@ mod tests;
 
 use std::path::Path;
 
-pub use host_scripts::{CheckedDirectory, Dial, HostReport, Listener, Reach, clock, dial, disks, read, ways};
+pub use crate::hosts::facts::host_report::{CheckedDirectory, Dial, HostReport, Listener, Reach, clock, dial, disks, read, ways};
 pub(crate) use preflight::Preflight;
 pub use run::{Checked, check};
 

@@ -7,18 +7,19 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::identity::unfinished_move;
 use super::run::ask_all;
 use super::{Blocks, CheckedHost, Findings, of_hosts};
 use crate::base::failure::exit;
-use crate::base::finding::{Finding, Verdict};
+use crate::base::finding::{Finding, Severity, Verdict};
 use crate::features::check::other_engine;
 use crate::features::deploy_goal::DeployGoal;
 use crate::hosts::facts::{NodeView, named_files};
-use crate::inventory::{Connection, Ensemble, Inventory, Node, move_target, second_ensemble};
+use crate::inventory::{Connection, Ensemble, Inventory, Node, move_target};
 use crate::planner::converge::{JudgedPlan, obstacles};
 use crate::planner::preparation::prepare;
-use crate::planner::{Plan, Step, service_user};
-use crate::runner::job::{Job, earlier_readings, older_inventory, unfinished_move};
+use crate::planner::{Action, Plan, Step, service_user};
+use crate::runner::job::{Job, earlier_readings};
 use zkctl_proto::config::{MemberList, Role};
 
 /// A deploy that is to be checked.
@@ -39,10 +40,13 @@ impl Preflight<'_> {
         let goal = &*self.goal.state;
         let mut verdict = Verdict::default();
         verdict.includes_planner = true;
-        if let Some(outdated) = self.outdated_inventory(views) {
-            // The other findings would advise flags that make this inventory work.
-            verdict.refuse(exit::FAILED, [outdated]);
-            return verdict;
+        match self.outdated_inventory(views) {
+            Some(outdated) if outdated.severity == Severity::Error => {
+                // The other findings would advise flags that make this inventory work.
+                verdict.refuse(exit::FAILED, [outdated]);
+                return verdict;
+            }
+            doubt => verdict.warn(doubt),
         }
         verdict.refuse(exit::FAILED, earlier_readings::findings(job, inventory, views).await);
         let judged = self.goal.plan(inventory, views, None);
@@ -57,13 +61,17 @@ impl Preflight<'_> {
         let views = &with_port_holders(&views, &hosts);
         let JudgedPlan { plan, verdict: of_planner, .. } = self.goal.plan(inventory, views, None);
         verdict.append(of_planner);
-        if plan.initialize && !plan.steps.iter().any(Step::changes_databases) {
-            let directory = &job.context.directory;
-            match move_target(directory, &job.ensemble).filter(|_| self.is_check) {
+        if plan.initialize {
+            let is_asked_for = plan.steps.iter().any(Step::changes_databases);
+            match move_target(&job.context.directory, &job.ensemble).filter(|_| self.is_check) {
                 Some(warning) => verdict.warn([warning]),
-                None => verdict.refuse(exit::FAILED, second_ensemble(directory, &job.ensemble)),
+                None => verdict.refuse(exit::FAILED, job.inquiry().against_founding(views, is_asked_for)),
             }
         }
+        let adopts = |view: &&NodeView| {
+            plan.steps.iter().any(|step| matches!(step.action, Action::Adopt) && step.nodes.contains(&view.node.name))
+        };
+        verdict.refuse(exit::FAILED, job.inquiry().against_adoption(views.iter().filter(adopts)));
         verdict.warn(obstacles(goal, &prepare(goal, &self.goal.recovery.choices, views).views));
 
         let touched = plan.touched();
@@ -99,11 +107,11 @@ impl Preflight<'_> {
             return None;
         }
         let gone = &goal.state.allowed.gone | &goal.state.allowed.forget;
-        // A move cannot be completed after its hosts are lost.
-        let is_other_command = job.ensemble.leaving.is_empty() && gone.is_empty();
-        let unfinished =
-            unfinished_move::finding(&job.context.directory, &job.ensemble.name).filter(|_| is_other_command);
-        unfinished.or_else(|| older_inventory::finding(job, views, self.origin, &gone))
+        // A move cannot be completed after its hosts or its data are lost.
+        let is_lost = !gone.is_empty() || views.iter().all(|view| view.facts.is_ok() && !view.has_data());
+        let is_other_command = job.ensemble.leaving.is_empty() && !is_lost;
+        let unfinished = unfinished_move::finding(&job.project, &job.ensemble).filter(|_| is_other_command);
+        unfinished.or_else(|| Some(job.inquiry().outdated(views, self.origin, &gone)?.finding()))
     }
 
     /// The problems with files that the settings name, and with a change of engine.

@@ -6,8 +6,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use tokio::task::JoinSet;
 
+use crate::hosts::facts::host_report::inspect;
 use super::conditions::Conditions;
-use super::host_scripts::inspect;
 use super::kerberos_script::{self, KerberosReport};
 use super::{CheckedHost, HostReport, Preflight, Reach, Trouble, clock, lacks_quorum, read, ways};
 use crate::base::failure::{Failure, exit};
@@ -18,8 +18,7 @@ use crate::inventory::{Ensemble, Node};
 use crate::planner::goal::AllowedChanges;
 use crate::runner::event::Event;
 use crate::runner::job::{Context, chosen, in_order};
-use crate::runner::returned::second_ensemble;
-use crate::runner::{restartable, second_start};
+use crate::runner::{check_start, restartable};
 
 #[derive(Clone, Debug)]
 pub struct Checked {
@@ -53,8 +52,8 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     let mut verdict = preflight.verdict(&views).await;
     let plan = goal.plan(&inventory, &views, None).plan;
     verdict.append(restartable::check(job, &plan, &views).await);
-    verdict.append(second_start::check(job, &plan, &views).await);
-    verdict.warn(second_ensemble(context, &job.fleet, &job.ensemble, &views).await);
+    verdict.append(check_start(job, &plan, &views).await);
+    verdict.warn(job.inquiry().second_ensemble(&views).await);
     job.fleet.close().await;
     context.reporter.report(&Event::Done { node: cluster.clone(), text: String::new() });
     // A host that gave no facts has its own finding.

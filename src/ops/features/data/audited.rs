@@ -13,7 +13,7 @@ use crate::base::advice::{advice, zkctl};
 use crate::base::failure::Failure;
 use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::Answer;
-use crate::hosts::facts;
+use crate::hosts::facts::Service;
 use crate::hosts::transport::{FactsTimeout, Host, OwnSsh, Reply, Target, Transport};
 use crate::inventory::{self, Ensemble, Inventory};
 use crate::runner::job::{Context, Job};
@@ -72,9 +72,9 @@ pub async fn refuse_other_cluster(context: &Context) -> Result<(), Failure> {
     let Ok(Some(ensemble)) = ensemble(context, None).await else { return Ok(()) };
     let unattended = Context { transport: Arc::new(OptionalSsh), ..context.clone() };
     let job = Job::new(&unattended, ensemble);
-    let views = facts::gather(&job.fleet, &job.ensemble, false, FactsTimeout::InAll(ACCEPT)).await;
-    job.refuse_other_ensemble(&views).await?;
-    job.refuse_lost_servers(&views).await?;
+    let views = job.inquiry().gather(false, FactsTimeout::InAll(ACCEPT)).await;
+    // A client may reach any server that serves.
+    job.usable_nodes(&views, |view| matches!(view.service(), Service::As(_))).await?;
     job.refuse_second_leader(&views).await?;
     job.end(Ok(())).await
 }

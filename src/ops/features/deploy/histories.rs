@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::features::backup::history::History;
 use crate::hosts::facts::NodeView;
-use crate::planner::survivors::{Histories, LastTxn, survivors};
+use crate::identity::survivors::{Histories, LastTxn, survivors};
 use crate::runner::job::Job;
 
 /// Empty while there is a leader. A learner proves nothing by serving, because it may not have noticed yet that its leader is gone.

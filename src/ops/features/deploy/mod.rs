@@ -1,8 +1,7 @@
 //! `deploy`, and the part that all commands share which edit the inventory and then apply it.
 
 mod histories;
-pub(crate) mod liveness;
-mod new_servers;
+pub(crate) mod gone_names;
 pub(crate) mod old_server;
 pub(crate) mod secret_file;
 
@@ -10,30 +9,28 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use self::liveness::{leader_without_quorum, refuse_if_alive, working_quorum};
 use self::old_server::OldServer;
 use self::secret_file::SecretFile;
 use crate::base::advice::Arguments;
 use crate::base::failure::{Failure, exit};
-use crate::base::finding::{Severity, Verdict};
+use crate::base::finding::Verdict;
 use crate::features::certificates;
 use crate::features::check::Preflight;
 use crate::features::deploy_goal::{DeployGoal, GoalInputs};
 use crate::hosts::agent::Mode;
-use crate::hosts::facts::member_history::MemberHistory;
-use crate::hosts::facts::{NodeView, Service};
+use crate::identity::{Intent, founding, gone, unfinished_move};
+use crate::hosts::facts::{NodeView, Service, Standing};
 use crate::hosts::transport::unoptimized;
 use crate::inventory::session_key::{KEY_FROM, KEY_OPTIONAL, Passwords};
-use crate::inventory::{Engine, Ensemble, Inventory, Node, remember, remember_nodes, replace_file};
+use crate::inventory::{Engine, Ensemble, Inventory, Node, remember, replace_file};
 use crate::planner::goal::AllowedChanges;
-use crate::planner::preparation::prepare;
+use crate::planner::preparation::{prepare, subjects};
 use crate::planner::step::PasswordSwitch;
 use crate::planner::{Action, DatabaseChoices, Plan, Step};
 use crate::runner::event::Question;
 use crate::runner::executor::{AGAIN, Executor, keeps_locks};
-use crate::runner::job::{Context, Job, Outcome, last_recovery, older_inventory, read, unfinished_move};
-use crate::runner::returned::second_ensemble;
-use crate::runner::{self, Operation, reachable_nodes, second_start};
+use crate::runner::job::{Context, Job, Outcome, read};
+use crate::runner::{self, Operation, reachable_nodes};
 use zkctl_proto::config::{MemberList, Role};
 use zkctl_proto::ids::Sid;
 
@@ -112,17 +109,25 @@ pub(super) async fn converge(
     }
     deployment.secret_files.iter().for_each(|file| file.resolve(&mut ensemble));
     ensemble.binary = options.binary.clone().or(ensemble.binary);
-    let inputs =
+    let mut inputs =
         GoalInputs::load(context, ensemble, options.template_dir.as_deref(), deployment.secrets.clone())
             .await?;
+    let project = Arc::make_mut(&mut inputs.job.project);
+    (project.gone, project.moves) = (options.allowed.gone.clone(), options.allowed.moves.clone());
+    let (is_edited, mut cluster_id) = (deployment.before.is_some(), String::new());
     let job = &inputs.job;
     let path = deployment.path.clone();
     let outcome = runner::run(job, deployment.verb, options.dry_run, |views: &Vec<NodeView>| {
-        let gone = liveness::still_gone(job, views, &options.allowed.gone);
+        let mut gone = options.allowed.gone.clone();
+        for Node { name, sid, .. } in gone::rejoined(&job.ensemble.name, views, &options.allowed.gone) {
+            context.note(format!("--gone {sid} is ignored, because {name} serves in the recovered ensemble"));
+            gone.remove(sid);
+        }
         let mut goal = inputs.goal(AllowedChanges { gone: gone.clone(), ..options.allowed.clone() }, views);
         if let Some(failure) = goal.certificate_failure {
             return Err(failure);
         }
+        cluster_id.clone_from(&goal.state.cluster_id);
         goal.recovery.choices = deployment.choices.clone();
         goal.recovery.move_arguments.clone_from(&deployment.move_arguments);
         goal.recovery.allows_older = context.approver.allows_older_inventory();
@@ -134,20 +139,23 @@ pub(super) async fn converge(
     });
     let outcome = outcome.await?;
     if !options.dry_run && outcome.refused.is_none() {
-        make_default(job, &path);
+        make_default(job, &path, &cluster_id, is_edited);
         if outcome.plan.later.is_empty() {
-            unfinished_move::end(&context.directory, &job.ensemble.name);
+            unfinished_move::end(&job.project, &job.ensemble);
+        }
+        if outcome.plan.initialize && outcome.done {
+            context.note(founding::pin_advice(&cluster_id));
         }
     }
     Ok(outcome)
 }
 
 /// Makes this inventory the default for later commands, and keeps its CA file out of git.
-fn make_default(job: &Job<'_>, path: &Path) {
+fn make_default(job: &Job<'_>, path: &Path, cluster_id: &str, is_edited: bool) {
     let Job { context, ensemble, .. } = job;
     certificates::ignore_authority(context, ensemble);
     let remembered =
-        remember(&context.directory, path).and_then(|()| remember_nodes(&context.directory, ensemble));
+        remember(&context.directory, path).and_then(|()| job.project.note_deploy(ensemble, cluster_id, is_edited));
     if let Err(error) = remembered {
         context.warning(format!(
             ".zkctl/current could not be written ({error}); name the inventory with -i next time"
@@ -202,7 +210,7 @@ impl Converge<'_> {
         };
         let context = self.job.context;
         secret_files.iter().try_for_each(|file| file.save(context))?;
-        if let Err(error) = older_inventory::note_edit(self.job, views) {
+        if let Err(error) = self.job.inquiry().note_edit(views) {
             context.warning(format!(
                 ".zkctl could not be written ({error}); resuming this change may need --allow-older"
             ));
@@ -250,6 +258,15 @@ fn copy_password_settings(from: &Ensemble, to: &mut Ensemble) {
 impl Operation for Converge<'_> {
     type Facts = Vec<NodeView>;
 
+    fn intent(&self) -> Intent {
+        Intent::Deploy
+    }
+
+    /// As they are once their databases are set aside or adopted.
+    fn subjects(&self, views: &Vec<NodeView>) -> Vec<NodeView> {
+        subjects(&prepare(&self.goal.state, &self.goal.recovery.choices, views).views).cloned().collect()
+    }
+
     fn plan(&self, views: &Vec<NodeView>) -> Plan {
         let mut on_old_host = self.deployment.old_server.as_ref().map(OldServer::plan).unwrap_or_default();
         let mut plan = self.goal.plan(&self.deployment.inventory, views, on_old_host.steps.pop()).into_plan();
@@ -286,8 +303,10 @@ impl Operation for Converge<'_> {
         let job = self.job;
         let Deployment { inventory, origin, new_node, old_server, .. } = &self.deployment;
         let prepared = prepare(&self.goal.state, &self.goal.recovery.choices, views).views;
-        for view in prepared.iter().filter(|view| self.gone.contains(&view.node.sid)) {
-            refuse_if_alive(job, &prepared, &view.node).await?;
+        // `replace` stops the old server itself.
+        let moved = self.goal.state.allowed.moves.iter().filter(|name| Some(*name) != new_node.as_ref());
+        if !subjects(&prepared).any(|view| view.judgement.standing == Standing::Misplaced) {
+            job.inquiry().refuse_living(&prepared, &self.gone, &moved.cloned().collect()).await?;
         }
         let new = views.iter().find(|view| Some(&view.node.name) == new_node.as_ref());
         if let Some(why) = new.and_then(NodeView::why_unknown) {
@@ -300,32 +319,11 @@ impl Operation for Converge<'_> {
         }
         let preflight = Preflight { job, inventory, origin, goal: &self.goal, is_check: false };
         let mut verdict = preflight.verdict(views).await;
-        let gone = &self.gone;
-        verdict.refuse(exit::QUORUM, leader_without_quorum(&prepared, gone));
-        let plan = (!gone.is_empty()).then(|| self.plan(views));
-        if let Some(recovery) = plan.filter(|plan| plan.may_lose_writes) {
-            let finding = match self.deployment.choices.survivor {
-                Some(_) => new_servers::with_own_quorum(job, &prepared).await?,
-                None => new_servers::with_other_writes(job, &prepared, gone).await?,
-            };
-            let finding = match finding.or_else(|| working_quorum(&prepared)) {
-                None => second_start::against_recovery(job, &recovery, views, gone).await,
-                found => found,
-            };
-            verdict.refuse(exit::QUORUM, finding);
-        }
-        let second = second_ensemble(job.context, &job.fleet, &job.ensemble, views).await;
-        let lost = MemberHistory::of(&job.ensemble.name, views).lost;
-        // A repeated recovery must not succeed while the servers that it calls lost are running.
-        let is_repeated = lost.iter().any(|server| gone.contains(&Sid(server.id)));
-        if let Some(finding) = last_recovery::second_ensemble(&job.context.directory, &job.ensemble, views) {
-            // Even an empty plan would make the second ensemble's inventory the default.
-            verdict.refuse(exit::PREFLIGHT, [finding]);
-        } else if is_repeated && second.as_ref().is_some_and(|finding| finding.severity == Severity::Error) {
-            verdict.refuse(exit::QUORUM, second);
-        } else {
-            verdict.warn(second);
-        }
+        let plan = (!self.gone.is_empty() || !prepared.iter().any(NodeView::has_data)).then(|| self.plan(views));
+        let gives_up_writes = plan.is_some_and(|plan| plan.may_lose_writes || plan.initialize);
+        let recovery = gives_up_writes.then(|| self.deployment.choices.survivor.is_some());
+        let histories = async |views: &[NodeView]| histories::read(job, views).await;
+        verdict.append(job.inquiry().check_losses(&prepared, &self.gone, recovery, histories).await?);
         if let Some(old_server) = old_server {
             verdict.append(old_server.check(job).await);
         }
@@ -366,7 +364,7 @@ impl Operation for Converge<'_> {
         self.has_begun = true;
         if let Some(arguments) = &self.deployment.move_arguments
             && let Err(error) =
-                unfinished_move::begin(&self.job.context.directory, &self.ensemble.name, arguments)
+                unfinished_move::begin(&self.job.project, &self.ensemble, arguments)
         {
             self.job.context.warning(format!(
                 ".zkctl could not be written ({error}); if the move is interrupted, run it again"

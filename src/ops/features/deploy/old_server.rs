@@ -86,6 +86,6 @@ impl OldServer {
 
     /// The server's permanent stop, as a plan for the old inventory.
     fn leaving(&self) -> Plan {
-        leave(&self.ensemble.name, &self.node().name, &self.views)
+        leave(&self.node().name, &self.views)
     }
 }

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
+use crate::identity::{Inquiry, Project};
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::base::stragglers::{LAG, Requests, SUSPECT};
 use crate::hosts::agent::protocol::{LogPart, LogPlace, NodeSpec, Request, Response};
 use crate::hosts::agent::{time_for, time_of};
-use crate::hosts::facts::{self, GLANCE, NodeView};
+use crate::hosts::facts::{GLANCE, NodeView};
 use crate::hosts::transport::{Command, FactsTimeout, Fleet, Output, by_host};
 use crate::inventory::{Ensemble, Node};
 use crate::planner::Plan;
@@ -185,7 +186,7 @@ pub async fn bring_agents(_: &Context, fleet: &Arc<Fleet>, ensemble: &Arc<Ensemb
 
 /// The facts for a command that only reads: it waits no longer for a silent host than `status` does.
 pub(crate) async fn glance(fleet: &Arc<Fleet>, ensemble: &Ensemble) -> Vec<NodeView> {
-    facts::gather(fleet, ensemble, false, FactsTimeout::InAll(GLANCE)).await
+    Inquiry { fleet, ensemble, project: &Project::default() }.gather(false, FactsTimeout::InAll(GLANCE)).await
 }
 
 /// How much longer than the others a node may take: `usual`, unless its server has just failed to answer.

@@ -5,11 +5,13 @@ mod causes;
 pub(crate) mod fan_out;
 mod monitoring;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::identity::{Inquiry, Project, unfinished_move};
+use crate::planner::causes::add_danger;
 use crate::base::durable::{self, Access};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::earlier_wording::Silence;
@@ -21,8 +23,7 @@ use crate::inventory::{self, Connection, InventoryError, Manager};
 use crate::planner::render::Renderer;
 use crate::planner::status::{Health, Status, status, status_without_deploy};
 use crate::runner::event::Event;
-use crate::runner::job::{Context, chosen, older_inventory, renderer, unfinished_move};
-use crate::runner::returned;
+use crate::runner::job::{Context, chosen, renderer};
 
 /// Timeout of each query when busy hosts are asked again, because the health would be unknown without them.
 const BUSY: Duration = Duration::from_secs(10);
@@ -71,8 +72,10 @@ async fn survey(context: &Context, fleet: &Arc<Fleet>, names: &[String]) -> Resu
     let named = chosen(&inventory.ensemble, names)?;
     let ensemble = &inventory.ensemble;
     let remote = if ensemble.connection == Connection::Local { Vec::new() } else { ensemble.nodes.clone() };
+    let project = &Project::open(&context.directory, ensemble);
+    let inquiry = Inquiry { fleet, ensemble, project };
     let (mut views, client_ports) = tokio::join!(
-        facts::gather(fleet, ensemble, true, FactsTimeout::InAll(facts::GLANCE)),
+        inquiry.gather(true, FactsTimeout::InAll(facts::GLANCE)),
         ClientPorts::ask(&context.transport, remote),
     );
     let is_slow = |view: &NodeView| view.facts.as_ref().is_err_and(|why| why.is_connected);
@@ -84,17 +87,16 @@ async fn survey(context: &Context, fleet: &Arc<Fleet>, names: &[String]) -> Resu
         }
     }
     if !crowded.is_empty() || (is_unknown && views.iter().any(is_slow)) {
-        views = facts::gather(fleet, ensemble, true, FactsTimeout::ForAnswers(BUSY)).await;
+        views = inquiry.gather(true, FactsTimeout::ForAnswers(BUSY)).await;
     }
     client_ports.add_to(&mut views);
-    let mut status = match unfinished_move::finding(&context.directory, &ensemble.name) {
-        Some(unfinished) => status_without_deploy(ensemble, &views, &unfinished.to_string()),
-        None => match older_inventory::remark(&context.directory, ensemble, &views) {
-            Some(older) => status_without_deploy(ensemble, &views, &older),
-            None => status(ensemble, &views),
-        },
+    let older = || inquiry.outdated(&views, &ensemble.members(), &BTreeSet::new()).filter(|older| older.is_refused);
+    let older = || Some(format!("{}; get the current inventory, and do not deploy this one", older()?.cause()));
+    let mut status = match unfinished_move::finding(project, ensemble).map(|it| it.to_string()).or_else(older) {
+        Some(reason) => status_without_deploy(ensemble, &views, &reason),
+        None => status(ensemble, &views),
     };
-    returned::add_to_status(&mut status, context, fleet, ensemble, &views).await;
+    add_danger(&mut status, inquiry.second_ensemble(&views).await);
     let notes = causes::explain(&mut status, fleet, ensemble, &views).await;
     status.nodes.retain(|row| names.is_empty() || named.iter().any(|node| node.name == row.node));
     let build = |view: &NodeView| Some((view.node.name.clone(), view.process()?.release.clone()?));

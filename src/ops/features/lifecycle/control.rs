@@ -1,5 +1,6 @@
 //! `start`, `stop`, `restart` and `lead`: of all nodes, or of some.
 
+use crate::identity::Intent;
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::Failure;
 use crate::hosts::facts::{NodeView, acknowledges_writes};
@@ -36,6 +37,14 @@ struct Controlling {
 
 impl Operation for Controlling {
     type Facts = Vec<NodeView>;
+
+    fn intent(&self) -> Intent {
+        self.wanted.intent()
+    }
+
+    fn subjects(&self, views: &Vec<NodeView>) -> Vec<NodeView> {
+        self.wanted.subjects(views)
+    }
 
     fn plan(&self, views: &Vec<NodeView>) -> Plan {
         let mut plan = plan_for(&self.wanted, views);

@@ -1,12 +1,15 @@
 //! `destroy`: stops an ensemble and removes what `deploy` made.
 
+use std::collections::BTreeSet;
+
+use crate::identity::Intent;
 use crate::base::failure::Failure;
 use crate::hosts::facts::NodeView;
-use crate::inventory::{forget_nodes, was_deployed};
+use crate::inventory::was_deployed;
 use crate::planner::Plan;
 use crate::planner::destroy::{destroy as plan_for, remaining};
 use crate::runner::event::Question;
-use crate::runner::job::{Context, Job, Outcome, confirm, last_recovery, older_inventory, unfinished_move};
+use crate::runner::job::{Context, Job, Outcome, confirm};
 use crate::runner::{self, Operation};
 
 /// Removes binaries, configuration, units and logs of all nodes; with `data` also snapshots and txn logs.
@@ -15,12 +18,12 @@ pub async fn destroy(context: &Context, data: bool, dry_run: bool) -> Result<Out
     let cluster = &job.ensemble.name;
     // The lock files are removed with their directories; another operator then finds nothing to do.
     let mut is_whole_cluster = false;
-    let mut recovery_records = Vec::new();
+    let mut first_facts = Vec::new();
     let outcome = runner::run(&job, "destroy", dry_run, |views: &Vec<NodeView>| {
-        recovery_records = last_recovery::Record::of(&job, views);
+        first_facts.clone_from(views);
         // If the nodes are those that a recovery has given up, the cluster goes on elsewhere.
         is_whole_cluster = !remaining(views).any(NodeView::is_deployed)
-            && !recovery_records.iter().any(|record| record.tells_more_than(&job.ensemble, views));
+            && !job.project.knows_other_nodes(&job.ensemble, views);
         Ok(Destroy { job: &job, data })
     });
     let outcome = outcome.await?;
@@ -37,9 +40,7 @@ pub async fn destroy(context: &Context, data: bool, dry_run: bool) -> Result<Out
         }
     }
     if ends_cluster && !dry_run {
-        forget_nodes(&context.directory, cluster);
-        recovery_records.iter().for_each(last_recovery::Record::remove);
-        unfinished_move::end(&context.directory, cluster);
+        job.project.forget(&job.ensemble, &first_facts);
     }
     Ok(Outcome { status: None, ..outcome })
 }
@@ -52,9 +53,14 @@ struct Destroy<'a> {
 impl Operation for Destroy<'_> {
     type Facts = Vec<NodeView>;
 
+    fn intent(&self) -> Intent {
+        if self.data { Intent::DestroyData } else { Intent::Destroy }
+    }
+
     fn plan(&self, views: &Vec<NodeView>) -> Plan {
-        let Job { context, ensemble, .. } = self.job;
-        let older = older_inventory::cause(&context.directory, ensemble, views);
+        let ensemble = &self.job.ensemble;
+        let older = self.job.inquiry().outdated(views, &ensemble.members(), &BTreeSet::new());
+        let older = older.filter(|older| older.is_refused).map(|older| older.cause());
         plan_for(&ensemble.name, self.data, older.as_deref(), views)
     }
 

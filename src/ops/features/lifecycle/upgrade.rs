@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::identity::Intent;
 use super::control::are_up;
 use super::downgrade;
 use crate::base::advice::{advice, zkctl};
@@ -227,6 +228,14 @@ fn full_disks(wanted: &Control, views: &[NodeView]) -> Vec<Finding> {
 
 impl Operation for Upgrade {
     type Facts = Vec<NodeView>;
+
+    fn intent(&self) -> Intent {
+        Intent::Start
+    }
+
+    fn subjects(&self, views: &Vec<NodeView>) -> Vec<NodeView> {
+        self.wanted.subjects(views)
+    }
 
     fn plan(&self, views: &Vec<NodeView>) -> Plan {
         plan_for(&self.wanted, views)

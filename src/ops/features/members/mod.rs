@@ -4,13 +4,13 @@ pub(crate) mod relocate;
 
 use std::path::{Path, PathBuf};
 
-use super::deploy::liveness::refuse_if_alive;
 use super::deploy::old_server::OldServer;
 use super::deploy::{ConvergeOptions, Deployment, converge};
 use crate::base::advice::{advice, zkctl};
 use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
-use crate::hosts::facts::{NodeView, acknowledges_writes, known_elsewhere};
+use crate::hosts::facts::{NodeView, acknowledges_writes};
+use crate::identity::known_elsewhere;
 use crate::inventory::{
     Connection, Destination, EditError, Engine, Ensemble, Inventory, NewNode, Node, add_node, base_of,
     of_text, remove_node, set_host, set_joined, set_role,
@@ -348,7 +348,7 @@ fn with_new_time(
 async fn old_server(context: &Context, ensemble: Ensemble, name: &str) -> Result<Option<OldServer>, Failure> {
     let job = Job::new(context, ensemble);
     let views = job.settled_facts().await;
-    let plan = leave(&job.ensemble.name, name, &views);
+    let plan = leave(name, &views);
     let old = async {
         Failure::refused(&plan.refusals).map_or(Ok(()), Err)?;
         let Some(view) = views.iter().find(|view| view.node.name == name) else { return Ok(None) };
@@ -356,7 +356,7 @@ async fn old_server(context: &Context, ensemble: Ensemble, name: &str) -> Result
             if !acknowledges_writes(&views) {
                 return Err(no_majority(&views, "a new server could not join"));
             }
-            refuse_if_alive(&job, &views, &view.node).await?;
+            job.inquiry().refuse_if_alive(&views, view).await?;
             let host = &view.node.host;
             context
                 .warning(format!("{name} on {host} cannot be reached: it is assumed to be permanently lost"));

@@ -7,7 +7,8 @@ use super::*;
 use crate::features::backup::backup;
 use crate::features::backup::history::logs_of_ensemble;
 use crate::hosts::agent::protocol::NodeFacts;
-use crate::hosts::facts::{ClusterFile, given_up, missed_recovery};
+use crate::hosts::facts::{ClusterFile, Standing};
+use crate::identity::behind;
 use crate::runner::job::Job;
 
 const START: Invocation = Invocation::Control(Verb::Start, &[]);
@@ -402,7 +403,9 @@ fn lost_nodes_are_not_started_under_other_names() {
         // The refusal beside a reachable survivor needs facts about directories, which simulated hosts lack.
         let context = world.context();
         let (job, _) = Job::open(&context, &[]).unwrap();
-        assert_eq!(given_up("prod", &world.block_on(job.facts())), [Sid(2), Sid(3)].into());
+        let views = world.block_on(job.facts());
+let given_up = views.iter().filter(|view| view.judgement.standing == Standing::GivenUp);
+assert_eq!(Vec::from_iter(given_up.map(|view| view.node.sid)), [Sid(2), Sid(3)]);
 
         world.hosts.cut("10.0.0.1");
         for command in [Invocation::Control(Verb::Start, &["zk2", "zk3"]), START, Invocation::Deploy] {
@@ -551,7 +554,7 @@ fn only_a_recorded_recovery_takes_a_node_s_member_list_away() {
         let context = world.context();
         let (job, _) = Job::open(&context, &[]).unwrap();
         let views = world.block_on(job.facts());
-        missed_recovery::waiting_for_lost_voters(&views).contains(&Sid(4))
+        behind::waiting_for_lost_voters(&views).contains(&Sid(4))
     };
     assert!(has_missed_it());
 

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::task::JoinSet;
 
 use super::{ANSWER, NodeView};
-use crate::hosts::agent::Srvr;
+use crate::hosts::agent::{Mode, Srvr};
 use crate::hosts::agent::protocol::Answer;
-use crate::hosts::transport::Transport;
+use crate::hosts::transport::{Fleet, Transport};
 use crate::inventory::Node;
 
 /// The answers of the nodes that serve, by name.
@@ -29,10 +30,24 @@ impl ClientPorts {
         ClientPorts(tasks.join_all().await.into_iter().flatten().collect())
     }
 
+    /// The nodes whose client ports say that they lead.
+    pub(crate) async fn leaders(fleet: &Fleet, nodes: &[Node], within: Duration) -> Vec<Node> {
+        let mut tasks = JoinSet::new();
+        for node in nodes.iter().cloned() {
+            let transport = Arc::clone(fleet.transport());
+            tasks.spawn(async move {
+                let answer = transport.ask_server(&node.address, node.client_port, within).await;
+                matches!(answer, Answer::Serving(Srvr { mode: Mode::Leader | Mode::Standalone, .. })).then_some(node)
+            });
+        }
+        tasks.join_all().await.into_iter().flatten().collect()
+    }
+
     /// Adds the answers to the facts about the nodes that ssh has not reached.
     pub(crate) fn add_to(mut self, views: &mut [NodeView]) {
         for view in views {
-            if let Err(unreachable) = &mut view.facts {
+            // Another server may answer in the place of a node that was found elsewhere.
+if let Err(unreachable) = &mut view.facts && view.whereabouts.claims.is_empty() {
                 unreachable.srvr = self.0.remove(&view.node.name);
             }
         }

@@ -51,6 +51,11 @@ impl ClusterFile {
         serde_json::to_string_pretty(self).map(|text| text + "\n").unwrap_or_default()
     }
 
+    /// The id of the node with this name.
+    pub(crate) fn id_of(&self, name: &str) -> Option<Sid> {
+        self.nodes.iter().find(|(_, contact)| contact.spec.name == name).map(|(id, _)| Sid(*id))
+    }
+
     /// Reconstructs a node that the inventory does not name. The ssh key and configuration files are the inventory's.
     pub fn node(&self, sid: Sid, ensemble: &Ensemble) -> Option<Node> {
         self.nodes.get(&sid.0)?.node(sid, ensemble)

@@ -1,56 +1,43 @@
-//! Facts about the hosts and servers of an ensemble, including members that the inventory does not name.
+//! Facts about the hosts and servers of an ensemble.
 //!
 //! A fact is known, or unknown with a reason. Nothing is concluded from an unknown fact.
 
 mod client_ports;
 mod cluster_file;
-mod given_up;
+pub(crate) mod host_report;
 mod lack;
 pub(crate) mod launcher;
-pub(crate) mod member_history;
-pub(crate) mod missed_recovery;
 pub(crate) mod named_files;
+pub(crate) mod search;
+pub(crate) mod settling;
+mod standing;
 pub(crate) mod surface;
 
-use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
 use std::time::Duration;
-
-use tokio::time::Instant;
 
 pub(crate) use client_ports::ClientPorts;
 pub use cluster_file::{ClusterFile, Contact, new_id};
-pub(crate) use given_up::{given_up, recovered_separately, replaces};
 pub(crate) use lack::Lack;
-use member_history::MemberHistory;
+pub(crate) use standing::{Judgement, Standing};
 
+use self::search::Whereabouts;
 use super::agent::earlier_wording::Silence;
 use super::agent::protocol::{Answer, HostFacts, NodeFacts, NodeSpec, ProcessFacts};
-use super::agent::{ExtraFacts, Mode, OldUnit, Srvr, Storage, configuration, static_settings};
-use super::transport::{FactsTimeout, Fleet, Found, NoFacts, Target};
+use super::agent::{ExtraFacts, Mode, OldUnit, Srvr, Storage, configuration};
+use super::transport::{Found, NoFacts, Target};
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
 use crate::engine::Profile;
 use crate::inventory::{Engine, Ensemble, Manager, Node};
 use zkctl_proto::config::MemberList;
 use zkctl_proto::format::files::RESTORING;
-use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Zxid;
 
 /// Timeout of each query while facts are gathered.
 pub const ANSWER: Duration = Duration::from_millis(1500);
 /// Time limit for commands that only read, so that `status` ends within two seconds even with a dead host or a hung server.
 pub(crate) const GLANCE: Duration = Duration::from_millis(1800);
-/// After this long, the operator is told which hosts have not responded.
-const SLOW: Duration = Duration::from_secs(1);
-/// Longest wait for running servers to elect a leader before writes count as failing.
-const ELECTION: Duration = Duration::from_secs(5);
-/// How long after its start a server may be unresponsive: a JVM on a busy host.
-const START: Duration = Duration::from_secs(15);
-/// Longest wait for followers to give up a dead leader. With a longer syncLimit the command must be repeated.
-const SYNC_LIMIT_MAX: Duration = Duration::from_secs(60);
-
 /// Why nothing is known of a node.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Unreachable {
@@ -66,7 +53,7 @@ impl Unreachable {
         Unreachable { reason, is_connected: false, srvr: None }
     }
 
-    fn without_answer(reason: String) -> Unreachable {
+    pub(crate) fn without_answer(reason: String) -> Unreachable {
         Unreachable { is_connected: true, ..Unreachable::new(reason) }
     }
 }
@@ -93,6 +80,8 @@ pub struct NodeView {
     pub facts: Result<NodeFacts, Unreachable>,
     /// Empty, and without meaning, if `facts` are unknown.
     pub(crate) extra: ExtraFacts,
+    pub(crate) whereabouts: Whereabouts,
+    pub(crate) judgement: Judgement,
 }
 
 /// Whether a server serves clients, as far as that is known.
@@ -124,7 +113,8 @@ impl NodeView {
                 Err(why) => facts = Err(Unreachable::without_answer(why)),
             }
         }
-        NodeView { node, in_inventory: true, host, facts, extra }
+        let (whereabouts, judgement) = Default::default();
+NodeView { node, in_inventory: true, host, facts, extra, whereabouts, judgement }
     }
 
     pub(crate) fn process(&self) -> Option<&ProcessFacts> {
@@ -137,6 +127,11 @@ impl NodeView {
 
     pub(crate) fn cluster_file(&self) -> Option<ClusterFile> {
         ClusterFile::read(self.facts.as_ref().ok()?.cluster_file.as_deref()?)
+    }
+
+    /// How the node is deployed.
+    pub(crate) fn node_file(&self) -> Option<NodeSpec> {
+        NodeSpec::from_node_file(self.facts.as_ref().ok()?.node_file.as_deref()?)
     }
 
     /// `None` if it is unknown what the node's directories hold.
@@ -199,7 +194,7 @@ impl NodeView {
     /// The engine of the server that runs, or ran last.
     pub(crate) fn last_engine(&self) -> Option<Engine> {
         let facts = self.facts.as_ref().ok()?;
-        let deployed = || Some(NodeSpec::from_node_file(facts.node_file.as_deref()?)?.engine);
+        let deployed = || Some(self.node_file()?.engine);
         let adopted = || (self.node.paths.zoo_cfg.is_some() && facts.has_data).then_some(Engine::Apache);
         facts.process.as_ref().map(|process| process.engine).or_else(deployed).or_else(adopted)
     }
@@ -340,9 +335,6 @@ impl NodeView {
         self.is_running() && self.service() == Service::No && self.extra.vitals.is_disk_full
     }
 
-    fn has_just_started(&self) -> bool {
-        self.process().is_some_and(|process| Duration::from_millis(process.up_ms) < START)
-    }
 
     /// Whether a write was acknowledged through this server just now.
     pub fn acknowledges_writes(&self) -> bool {
@@ -362,209 +354,16 @@ pub fn acknowledges_writes(views: &[NodeView]) -> bool {
     views.iter().any(NodeView::acknowledges_writes)
 }
 
-/// Gathers the facts of all nodes, and of live members that the inventory does not name. With `session`, each server
-/// that serves is asked to acknowledge a write.
-pub async fn gather(
-    fleet: &Arc<Fleet>,
-    ensemble: &Ensemble,
-    session: bool,
-    timeout: FactsTimeout,
-) -> Vec<NodeView> {
-    let found = fleet.survey(ensemble, &ensemble.nodes, session, timeout).await;
-    let mut views = views(ensemble, &ensemble.nodes, &found, true);
-    let mut others = outside(ensemble, &views);
-    let known = others.len();
-    let is_new = |node: &&Node| others[..known].iter().all(|other| other.sid != node.sid);
-    let leaving = ensemble.leaving.iter().chain(&ensemble.removed);
-    let leaving: Vec<Node> = leaving.filter(is_new).cloned().collect();
-    others.extend(leaving);
-    if !others.is_empty() {
-        let found = fleet.survey(ensemble, &others, session, timeout).await;
-        let mut others = self::views(ensemble, &others, &found, false);
-        let id = cluster_id(&ensemble.name, &views);
-        for view in &mut others[..known] {
-            forget_successor(view, id.as_deref());
-        }
-        // Drop those that have already left.
-        let left =
-            others.split_off(known).into_iter().filter(|view| view.facts.is_err() || view.is_deployed());
-        views.extend(others.into_iter().chain(left));
-        given_up::drop_former_members(ensemble, &mut views);
-    }
-    let joined = joined(&views);
-    for node in views.iter_mut().map(|view| &mut view.node) {
-        node.joined = node.joined.max(joined.get(&node.sid).copied());
-    }
-    views
-}
 
-/// The directory of a member that the inventory does not name may have gone to another cluster. That member has no files then,
-/// and no command must stop the server that runs there.
-fn forget_successor(view: &mut NodeView, cluster_id: Option<&str>) {
-    if view.cluster_file().is_some_and(|file| Some(file.id.as_str()) != cluster_id) {
-        view.facts = Ok(NodeFacts { name: view.node.name.clone(), ..NodeFacts::default() });
-        view.extra = ExtraFacts::default();
-    }
-}
 
-/// The id of the cluster with this name: the one in most cluster files, else in most marks, as after a `destroy` that has kept the
-/// data. In a move, the old nodes decide.
-pub(crate) fn cluster_id(name: &str, views: &[NodeView]) -> Option<String> {
-    let most_common = |ids: Vec<String>| {
-        ids.iter().max_by_key(|id| ids.iter().filter(|other| other == id).count()).cloned()
-    };
-    let in_files = |is_wanted: fn(&&NodeView) -> bool| {
-        let files = views.iter().filter(is_wanted).filter_map(NodeView::cluster_file);
-        most_common(files.filter(|file| file.name == name).map(|file| file.id).collect())
-    };
-    let in_marks = || {
-        let directories =
-            views.iter().filter_map(NodeView::storage).flat_map(|storage| [&storage.data, &storage.txlog]);
-        // A directory that another node still uses is not what a `destroy` has left.
-        let owners = directories.filter(|it| !it.is_used_by_owner).filter_map(|it| it.owner.as_ref());
-        most_common(
-            owners.filter(|owner| owner.cluster == name).map(|owner| owner.cluster_id.clone()).collect(),
-        )
-    };
-    in_files(|view| !view.in_inventory).or_else(|| in_files(|_| true)).or_else(in_marks)
-}
 
-/// When each server took over its id, by the servers' zoo.cfg files. A leader rejects a server with an earlier time, so no node
-/// may get one from an older inventory or because it is about to leave.
-fn joined(views: &[NodeView]) -> BTreeMap<Sid, i64> {
-    let mut out = BTreeMap::new();
-    let configs = views.iter().filter_map(|view| static_settings(view.zoo_cfg()));
-    for (sid, at) in configs.flat_map(|config| config.zkctl.joined) {
-        let known = out.entry(sid).or_insert(at);
-        *known = at.max(*known);
-    }
-    out
-}
 
-/// Like `gather`, but retries for some seconds while servers run and no write is acknowledged: an election or one slow response
-/// is no outage. `tell` gets the reason for a longer wait.
-pub async fn gather_settled(
-    fleet: &Arc<Fleet>,
-    ensemble: &Ensemble,
-    interrupted: impl Fn() -> bool,
-    tell: impl Fn(String),
-) -> Vec<NodeView> {
-    let begun = Instant::now();
-    let mut told = false;
-    loop {
-        let gathered = gather(fleet, ensemble, true, FactsTimeout::ForAnswers(ANSWER));
-        tokio::pin!(gathered);
-        let views = match tokio::time::timeout(SLOW, &mut gathered).await {
-            Ok(views) => views,
-            Err(_) => {
-                let awaited = fleet.awaited(ensemble);
-                if !awaited.is_empty() {
-                    tell(format!("waiting for an answer from {}", awaited.join(", ")));
-                }
-                gathered.await
-            }
-        };
-        let running = || views.iter().filter(|view| view.is_running());
-        let is_silent = |view: &&NodeView| !view.acknowledges_writes() && !view.takes_no_clients();
-        let settled = !running().any(|view| is_silent(&view));
-        let settled = settled && (acknowledges_writes(&views) || !views.iter().any(NodeView::is_running));
-        let silence = leader_timeout(&views);
-        let starting =
-            running().filter(|view| is_silent(view) && view.has_just_started() && !view.waits_for_room());
-        let starting: Vec<&str> = starting.map(|view| view.node.name.as_str()).collect();
-        let patience = (ELECTION + silence).max(if starting.is_empty() { ELECTION } else { START });
-        if settled || begun.elapsed() > patience || interrupted() || !can_settle(&views) {
-            return views;
-        }
-        if begun.elapsed() > ELECTION && !told {
-            told = true;
-            tell(match silence.as_secs() {
-                0 => format!("waiting for {}: started a moment ago", starting.join(", ")),
-                seconds => {
-                    format!("no write is acknowledged; waiting for another leader, up to {seconds} s more")
-                }
-            });
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-}
 
-/// How long the running servers may keep following a leader whose host is unreachable: their `syncLimit`.
-fn leader_timeout(views: &[NodeView]) -> Duration {
-    if acknowledges_writes(views) || views.iter().all(|view| view.facts.is_ok()) {
-        return Duration::ZERO;
-    }
-    let configs =
-        views.iter().filter(|view| view.is_running()).filter_map(|view| static_settings(view.zoo_cfg()));
-    let silences = configs.map(|c| u64::from(c.tick_ms) * u64::from(c.sync_limit));
-    Duration::from_millis(silences.max().unwrap_or(0)).min(SYNC_LIMIT_MAX)
-}
 
-/// Whether the running servers form a quorum by the member list of any of them. Only a new ensemble needs no databases for that.
-fn can_settle(views: &[NodeView]) -> bool {
-    let is_new = !views.iter().any(|view| view.has_data() || Lack::of(view).is_some_and(Lack::is_loss));
-    let votes = |view: &NodeView| view.is_running() && (is_new || Lack::of(view).is_none());
-    let runs = |sid: Sid| views.iter().any(|view| view.node.sid == sid && votes(view));
-    let mut lists = views.iter().filter(|view| view.is_running()).filter_map(NodeView::members);
-    lists.any(|list| list.is_quorum(runs))
-}
 
-/// The nodes' cluster files that belong to this cluster.
-pub(crate) fn cluster_files(ensemble: &Ensemble, views: &[NodeView]) -> Vec<ClusterFile> {
-    views.iter().filter_map(NodeView::cluster_file).filter(|file| file.name == ensemble.name).collect()
-}
 
-/// The node as the others know it, if that is on another host than the inventory says. Its server may still run there.
-pub fn known_elsewhere(ensemble: &Ensemble, views: &[NodeView], name: &str) -> Option<Node> {
-    let node = ensemble.node(name)?;
-    let files = cluster_files(ensemble, views);
-    let noted: Vec<Node> = files.iter().filter_map(|file| file.node(node.sid, ensemble)).collect();
-    // A host that was unreachable during an earlier change has an outdated file.
-    let count = |host: &str| noted.iter().filter(|known| known.host == host).count();
-    let noted = noted.iter().max_by_key(|known| (count(&known.host), known.host != node.host));
-    let listed = live_members(views).and_then(|list| Some(list.get(node.sid)?.address().host.clone()));
-    let former = listed.clone().filter(|address| *address != node.address);
-    // Hosts of a foreign installation may have no cluster file.
-    let from_list = || Some(Node { host: former.clone()?, ..node.clone() });
-    let known = noted.cloned().or_else(from_list).filter(|known| known.host != node.host)?;
-    let joined = joined(views).get(&node.sid).copied();
-    // A node may keep its address on the new host. Until a server runs there, only the old server can answer at that address.
-    let has_successor = views.iter().any(|view| view.node.sid == node.sid && view.is_running());
-    let address = if has_successor { former } else { listed };
-    Some(Node { address: address.unwrap_or(known.address), joined, ..known })
-}
 
-/// Servers that the cluster files list and the inventory does not.
-fn outside(ensemble: &Ensemble, views: &[NodeView]) -> Vec<Node> {
-    let history = MemberHistory::of(&ensemble.name, views);
-    let given_up = given_up(&ensemble.name, views);
-    let mut nodes = BTreeMap::new();
-    for (view, record) in MemberHistory::of_each(&ensemble.name, views) {
-        let Some(file) = view.cluster_file().filter(|file| file.name == ensemble.name) else { continue };
-        if given_up.contains(&view.node.sid) {
-            continue;
-        }
-        let sids = file.nodes.keys().map(|id| Sid(*id)).filter(|sid| ensemble.node_of(*sid).is_none());
-        for node in sids.filter_map(|sid| file.node(sid, ensemble)) {
-            let listed = listed_address(views, node.sid);
-            // A node that was away during a recovery still names the lost servers.
-            if listed.is_none() && record.has_missed(&history) && history.is_lost(&node) {
-                continue;
-            }
-            // A cluster file has only the name for ssh, which may be an alias or belong to another network.
-            let address = listed.or_else(|| history.last_address(node.sid)).unwrap_or(node.address);
-            nodes.entry(node.sid).or_insert(Node { address, ..node });
-        }
-    }
-    nodes.into_values().collect()
-}
 
-/// A server's address in the newest member list that has it.
-fn listed_address(views: &[NodeView], sid: Sid) -> Option<String> {
-    let lists = views.iter().filter_map(NodeView::members).filter(|list| list.get(sid).is_some());
-    let newest = lists.max_by_key(|list| list.version)?;
-    Some(newest.get(sid)?.address().host.clone())
-}
 
 /// Pairs each node with its host's facts.
 pub(crate) fn views(ensemble: &Ensemble, nodes: &[Node], found: &Found, in_inventory: bool) -> Vec<NodeView> {

@@ -90,6 +90,10 @@ impl Fleet {
         Fleet { transport, connecting, hosts, agents, locks }
     }
 
+    pub(crate) fn transport(&self) -> &Arc<dyn Transport> {
+        &self.transport
+    }
+
     /// Returns the connection to a host, connecting if needed. An unreachable host is not tried again.
     pub(super) async fn host(&self, target: &Target) -> Result<Arc<dyn Host>, String> {
         self.connect(target, None).await.map_err(NoFacts::into_reason)

@@ -47,6 +47,8 @@ pub struct ProgramError {
 
 impl ProgramError {
     pub(super) fn new(path: &Path, error: io::Error) -> ProgramError {
+        let is_missing = error.kind() == io::ErrorKind::NotFound;
+        let error = if is_missing { io::Error::new(error.kind(), "there is no such file") } else { error };
         ProgramError { program: path.display().to_string(), error }
     }
 }

@@ -26,8 +26,9 @@ impl Change {
             return Some(start(new, &self.list_with(now.voters)));
         }
         let is_kept_out = self.reachable() & self.model.running() & !self.model.serving();
-        if let Some(server) = each(self.goal.members() & !now.members() & is_kept_out).next() {
-            let list = self.list_with(now.voters);
+        let list = self.list_with(now.voters);
+        let would_join = |server: &usize| self.model.clone().restart(*server, Arc::clone(&list)) != Effect::Stuck;
+        if let Some(server) = each(self.goal.members() & !now.members() & is_kept_out).find(would_join) {
             return Some(Move { act: Act::Restart, servers: bit(server), list, effect: Effect::None });
         }
         let next = self.next_list(&now, moved);

@@ -25,7 +25,7 @@ impl Executor {
         nodes: &[NodeView],
         views: &[NodeView],
     ) -> Result<(), Failure> {
-        let epoch = self.unused_epoch(backup, nodes, views).await?;
+        let epoch = self.unused_epoch(backup.epoch, nodes, views).await?;
         let snapshot = write_snapshot(backup, epoch)
             .await
             .map_err(|why| Failure::new(exit::FAILED, format!("the snapshot could not be written: {why}")))?;
@@ -51,17 +51,17 @@ impl Executor {
         Ok(())
     }
 
-    /// An epoch above all epochs that clients can have seen.
-    async fn unused_epoch(
+    /// An epoch above all epochs that clients can have seen: `known`, those on the disks of `nodes`, and those that are served.
+    pub(crate) async fn unused_epoch(
         &self,
-        backup: &Backup,
+        known: Epoch,
         nodes: &[NodeView],
         views: &[NodeView],
     ) -> Result<Epoch, Failure> {
         let answers = self.run_on_all(nodes, "reading epochs", database::ask_epochs).await?;
         let on_disk = answers.iter().map(|answer| database::epoch_in(answer));
         let served = views.iter().filter_map(NodeView::zxid).map(|zxid| zxid.epoch());
-        let highest = on_disk.chain(served).fold(backup.epoch, Epoch::max);
+        let highest = on_disk.chain(served).fold(known, Epoch::max);
         database::epoch_after(highest).ok_or_else(|| {
             Failure::new(exit::FAILED, format!("no epoch is left after {highest}: zxids are used up"))
         })

@@ -9,8 +9,8 @@ use super::{CONTROL, Executor, rewrites_zoo_cfg, unexpected};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::Owner;
 use crate::hosts::agent::protocol::{ApplyRequest, FileSpec, NodeSpec, Request, Response};
-use crate::hosts::facts::member_history::MemberHistory;
-use crate::hosts::facts::{NodeView, missed_recovery};
+use crate::identity::{MemberHistory, behind};
+use crate::hosts::facts::NodeView;
 use crate::hosts::transport::{Program, Target, binaries};
 use crate::inventory::Node;
 use crate::planner::Plan;
@@ -26,6 +26,8 @@ pub(super) struct NewFiles {
     initialize: bool,
     /// The servers that discard their stored member list.
     forget_members: BTreeSet<Sid>,
+    /// The epoch of a recovery.
+    epoch: Option<u32>,
     cluster_file: String,
     /// The desired state of the nodes' files after this step.
     goal: Option<Goal>,
@@ -39,18 +41,28 @@ impl NewFiles {
         views: &[NodeView],
         history: &MemberHistory,
     ) -> NewFiles {
-        let forget_members = if plan.may_lose_writes {
+        // A server takes a zoo.cfg with a list that it has had before for an outdated one.
+        let returns_to_addresses = plan.readdresses && update.members.as_ref().is_some_and(|list| history.has_had(list));
+        let forget_members = if plan.may_lose_writes || returns_to_addresses {
             views.iter().map(|view| view.node.sid).collect()
         } else {
-            missed_recovery::waiting_for_lost_voters(views)
+            behind::waiting_for_lost_voters(views)
         };
         NewFiles {
             update: update.clone(),
             initialize: plan.initialize,
             forget_members,
+            epoch: history.recovery_epoch.filter(|_| plan.may_lose_writes && plan.leaderless),
             cluster_file: goal.map(|goal| history.in_file(&goal.cluster_file_for(views))).unwrap_or_default(),
             goal: goal.map(|goal| goal.next_stage(views)),
         }
+    }
+
+    /// The `acceptedEpoch` of a voter in a recovery. The recovered ensemble's zxids are then above all that the lost servers can reach,
+    /// so those refuse every client that has seen the recovered ensemble.
+    pub(super) fn raised_epoch(&self, view: &NodeView) -> Option<u32> {
+        let votes = self.update.members.as_ref()?.get(view.node.sid)?.votes();
+        self.epoch.filter(|_| votes && view.in_inventory && view.has_data())
     }
 
     /// Whether a server gets files or a release before it starts.
@@ -78,7 +90,7 @@ impl Executor {
     ) -> Result<(), Failure> {
         self.each(nodes, |executor, view| {
             let files = Arc::clone(&files);
-            async move { executor.configure(&view, &files).await }
+            async move { executor.configure(&view, &files, None).await }
         })
         .await
     }
@@ -89,6 +101,7 @@ impl Executor {
             let node = NodeSpec::of(&executor.ensemble, &view.node);
             let request = Request::Destroy { node, data: data == Data::Delete };
             executor.apply(&view.node, &request, "it could not be removed").await?;
+            executor.update_index(std::slice::from_ref(&view.node), false).await;
             Ok("removed".into())
         })
         .await
@@ -123,7 +136,8 @@ impl Executor {
         Ok(format!("has {}", sent.join(" and ")))
     }
 
-    pub(super) async fn configure(&self, view: &NodeView, to: &NewFiles) -> Result<String, Failure> {
+    /// `epoch` is the `acceptedEpoch` for a server that is stopped.
+    pub(super) async fn configure(&self, view: &NodeView, to: &NewFiles, epoch: Option<u32>) -> Result<String, Failure> {
         let node = &view.node;
         if let Some(release) = &to.update.release {
             return self.switch(node, release).await;
@@ -155,6 +169,7 @@ impl Executor {
             file(node.paths.my_id(), files.my_id, 0o644),
             file(spec.cluster_file(), to.cluster_file.clone(), 0o644),
         ];
+        let epoch = epoch.map(|epoch| file(format!("{}/version-2/acceptedEpoch", node.paths.data), epoch.to_string(), 0o644));
         let marks = first_marks(view, &Owner::new(&goal.ensemble.name, &goal.cluster_id, node));
         let request = Request::Apply(ApplyRequest {
             files: marks
@@ -163,6 +178,7 @@ impl Executor {
                 .chain(is_new.then_some(zoo_cfg))
                 .chain(others)
                 .chain(for_apache)
+                .chain(epoch)
                 .collect(),
             node: spec,
             release: goal.release_for(view).map(str::to_owned),

@@ -10,10 +10,9 @@ use tokio::time::Instant;
 use super::{AGAIN, CONTROL, ELECT, Executor, rewrites_zoo_cfg, unexpected};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::protocol::{NodeSpec, Request, Response};
-use crate::hosts::facts::member_history::{MemberHistory, RecordedServer};
-use crate::hosts::facts::{self, ANSWER, NodeView};
+use crate::identity::{MemberHistory, RecordedServer};
+use crate::hosts::facts::{self, NodeView};
 use crate::hosts::transport::Command;
-use crate::hosts::transport::FactsTimeout;
 use crate::inventory::Node;
 use crate::planner::control::leads;
 use crate::planner::{Plan, Step};
@@ -192,7 +191,7 @@ impl Executor {
         let begun = Instant::now();
         loop {
             let views =
-                facts::gather(&self.fleet, &self.ensemble, false, FactsTimeout::ForAnswers(ANSWER)).await;
+                self.glance(false).await;
             let is_old = |view: &&NodeView| view.members().map(|list| list.version) < version;
             let stay = views.iter().filter(|view| members.get(view.node.sid).is_some());
             if !stay.filter(|view| rewrites_zoo_cfg(view)).any(|view| is_old(&view))

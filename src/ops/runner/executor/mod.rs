@@ -9,7 +9,6 @@ mod servers;
 
 pub(crate) use members::needs_client_reconfig;
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -20,9 +19,9 @@ use self::files::{Data, NewFiles};
 use self::servers::{RETIRE, STOP};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::protocol::Response;
-use crate::hosts::facts::member_history::MemberHistory;
-use crate::hosts::facts::{self, NodeView};
-use crate::hosts::transport::{Fleet, Program, Target};
+use crate::identity::{Inquiry, MemberHistory, Project};
+use crate::hosts::facts::{ANSWER, NodeView};
+use crate::hosts::transport::{FactsTimeout, Fleet, Program, Target};
 use crate::inventory::{Ensemble, Node};
 use crate::planner::goal::Goal;
 use crate::planner::step::Update;
@@ -42,8 +41,7 @@ const FIX_AND_REPEAT: &str = "fix the cause and run the same command again; it r
 pub(crate) struct Executor {
     pub(crate) ensemble: Arc<Ensemble>,
     pub(crate) fleet: Arc<Fleet>,
-    /// The operator's working directory. Absent if a program runs steps through the library.
-    pub(crate) project: Option<PathBuf>,
+    pub(crate) project: Arc<Project>,
     /// The desired state of the nodes' files; absent for commands that change none.
     pub(crate) goal: Option<Arc<Goal>>,
     /// The binary for hosts without an agent.
@@ -60,10 +58,18 @@ pub(crate) struct Executor {
 }
 
 impl Executor {
+    fn inquiry(&self) -> Inquiry<'_> {
+        Inquiry { fleet: &self.fleet, ensemble: &self.ensemble, project: &self.project }
+    }
+
     pub(crate) async fn facts(&self) -> Vec<NodeView> {
         let interrupted = || self.interrupted.load(Ordering::Relaxed);
-        facts::gather_settled(&self.fleet, &self.ensemble, interrupted, |text| self.reporter.waiting(text))
-            .await
+        self.inquiry().gather_settled(interrupted, |text| self.reporter.waiting(text)).await
+    }
+
+    /// The facts of this moment, which may be that of an election. With `session`, servers are asked to acknowledge a write.
+    pub(super) async fn glance(&self, session: bool) -> Vec<NodeView> {
+        self.inquiry().gather(session, FactsTimeout::ForAnswers(ANSWER)).await
     }
 
     /// Executes `step`, the first step of a plan that was made from `views`.

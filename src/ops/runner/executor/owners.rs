@@ -1,14 +1,20 @@
 //! Marks directories with their owner, and executes the steps that give a node an empty directory or another's database.
 
+use std::sync::Arc;
+
+use tokio::task::JoinSet;
+
 use super::{CONTROL, Executor};
 use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::Owner;
 use crate::hosts::agent::protocol::{FileSpec, NodeSpec, Request};
 use crate::hosts::database;
-use crate::hosts::facts::{NodeView, cluster_id, given_up};
-use crate::hosts::transport::{Command, Output};
-use crate::planner::ownership::{Ownership, unmarked};
+use crate::hosts::facts::{NodeView, Standing, search};
+use crate::hosts::transport::{Command, Output, by_host};
+use crate::identity::{cluster_id, unmarked};
+use crate::inventory::{Connection, Node};
+use crate::planner::preparation::is_given_up;
 use crate::runner::event::Event;
 use zkctl_proto::format::files::OWNER;
 
@@ -24,9 +30,8 @@ impl Executor {
     /// Marks the directories that are the cluster's, and do not say so yet. A disk that takes no mark keeps no command from running.
     pub(crate) async fn mark_directories(&self, views: &[NodeView]) {
         let Some(id) = self.cluster_id(views) else { return };
-        let ownership = Ownership::new(&self.ensemble.name, views);
         let is_own = |view: &&NodeView| {
-            (view.is_deployed() || self.goal.is_some()) && ownership.conflict(view).is_none()
+            (view.is_deployed() || self.goal.is_some()) && matches!(view.judgement.standing, Standing::Current | Standing::Joining | Standing::Behind)
         };
         for view in views.iter().filter(is_own) {
             let owner = Owner::new(&self.ensemble.name, &id, &view.node);
@@ -43,19 +48,39 @@ impl Executor {
         }
     }
 
+    /// Lets a later search find the nodes that a deploy is about to change, whatever an inventory then says.
+    pub(crate) async fn index_directories(&self, views: &[NodeView]) {
+        let nodes = views.iter().filter(|view| self.goal.is_some() && view.in_inventory && view.facts.is_ok());
+        self.update_index(&Vec::from_iter(nodes.map(|view| view.node.clone())), true).await;
+    }
+
+    /// The index is one of several ways to a node, so a host that cannot write it keeps no command from running. On this machine, the
+    /// project's record takes its place.
+    pub(super) async fn update_index(&self, nodes: &[Node], is_deployed: bool) {
+        if self.ensemble.connection == Connection::Local {
+            return;
+        }
+        let mut tasks = JoinSet::new();
+        for (target, here) in by_host(&self.ensemble, nodes) {
+            let command = search::update_index(is_deployed, here.iter().map(|node| node.paths.dir.as_str()));
+            let fleet = Arc::clone(&self.fleet);
+            tasks.spawn(async move { fleet.run_on(&target, command).await.map(drop) });
+        }
+        tasks.join_all().await;
+    }
+
     pub(super) async fn set_databases_aside(
         &self,
         nodes: &[NodeView],
         views: &[NodeView],
     ) -> Result<(), Failure> {
         let aside = format!("version-2.set-aside-{}", utc_now().replace([':', '-'], ""));
-        let given_up = given_up(&self.ensemble.name, views);
         for view in nodes {
             let command = database::set_aside(&view.node, &aside, &self.owner_of(view, views)?);
             let done = self.run_script(view, command).await;
             done.map_err(|why| self.failure_on(&view.node, "its database could not be set aside", why))?;
             // This comes last, because only its configuration shows that the node was given up.
-            if given_up.contains(&view.node.sid) {
+            if is_given_up(view) {
                 let done = self.retire_configuration(view).await;
                 done.map_err(|why| {
                     self.failure_on(&view.node, "its configuration could not be set aside", why)

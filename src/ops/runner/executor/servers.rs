@@ -12,8 +12,7 @@ use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::protocol::{Answer, AwaitRequest, Awaited, NodeSpec, Request, Response};
 use crate::hosts::agent::{FULL_DISK, FULL_DISKS, NO_SESSIONS};
-use crate::hosts::facts::{self, ANSWER, NodeView};
-use crate::hosts::transport::FactsTimeout;
+use crate::hosts::facts::{self, NodeView};
 use crate::inventory::Node;
 use crate::planner::model::Effect;
 use crate::planner::{Plan, Step, shortage_of_databases};
@@ -80,7 +79,7 @@ impl Executor {
         loop {
             tokio::time::sleep(SHORTAGE_INTERVAL).await;
             let views =
-                facts::gather(&self.fleet, &self.ensemble, false, FactsTimeout::ForAnswers(ANSWER)).await;
+                self.glance(false).await;
             let found = shortage_of_databases(&views);
             // The hosts are not asked at one instant, so one look may catch servers that are taking a database.
             if let Some(finding) = found.as_ref().filter(|_| found == earlier) {
@@ -90,9 +89,14 @@ impl Executor {
         }
     }
 
-    async fn start(&self, view: &NodeView, control: Control, files: &NewFiles) -> Result<String, Failure> {
+    async fn start(&self, view: &NodeView, mut control: Control, files: &NewFiles) -> Result<String, Failure> {
+        // A running server would overwrite its epoch.
+        if files.raised_epoch(view).is_some() && view.is_running() {
+            self.control(&view.node, STOP).await?;
+            control = START;
+        }
         if files.precede_start() {
-            self.configure(view, files).await?;
+            self.configure(view, files, files.raised_epoch(view)).await?;
         }
         match self.control(&view.node, control).await? {
             Response::Started(started) => Ok(format!("{} as process {}", control.done, started.pid)),
@@ -182,7 +186,7 @@ impl Executor {
         let begun = Instant::now();
         loop {
             let views =
-                facts::gather(&self.fleet, &self.ensemble, true, FactsTimeout::ForAnswers(ANSWER)).await;
+                self.glance(true).await;
             let runs = views.iter().any(NodeView::is_running);
             if !runs || facts::acknowledges_writes(&views) {
                 return Ok(());

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::identity::cluster_id;
 use super::{Context, Job, apache_archive};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::facts::{self, NodeView};
@@ -34,7 +35,7 @@ pub(crate) fn goal(
     views: &[NodeView],
 ) -> Goal {
     Goal {
-        cluster_id: facts::cluster_id(&job.ensemble.name, views).unwrap_or_else(facts::new_id),
+        cluster_id: job.project.pin.clone().or_else(|| cluster_id(&job.ensemble.name, views)).unwrap_or_else(facts::new_id),
         ensemble: Goal::with_join_times(&job.ensemble, views),
         renderer,
         program,

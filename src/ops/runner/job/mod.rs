@@ -4,9 +4,6 @@ pub(crate) mod apache_archive;
 mod audit_log;
 pub(crate) mod earlier_readings;
 mod goal;
-pub(crate) mod last_recovery;
-pub(crate) mod older_inventory;
-pub(crate) mod unfinished_move;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,12 +13,10 @@ pub(crate) use goal::{archive, goal, program, renderer};
 
 use super::event::{Approval, Approver, Event, Question, Reporter};
 use crate::base::failure::{Failure, exit};
-use crate::base::finding::Refusal;
-use crate::hosts::facts::{self, ClientPorts, NodeView, Service};
+use crate::hosts::facts::{ANSWER, NodeView, Standing};
 use crate::hosts::transport::{FactsTimeout, Fleet, Transport};
 use crate::inventory::{self, Ensemble, Inventory, InventoryProblem, Node, locate};
-use crate::planner::ownership::{Obstacle, Ownership};
-use crate::planner::separate_quorums::{left_a_recovered_ensemble, second_leader};
+use crate::identity::{self, Inquiry, Intent, MemberHistory, Project};
 use crate::planner::status::Status;
 use crate::planner::{Plan, refusals, view};
 use zkctl_proto::config::nearest;
@@ -157,13 +152,15 @@ pub(crate) struct Job<'a> {
     pub(crate) context: &'a Context,
     pub(crate) ensemble: Arc<Ensemble>,
     pub(crate) fleet: Arc<Fleet>,
+    pub(crate) project: Arc<Project>,
     noted: tokio::sync::Mutex<Option<audit_log::OpenEntry>>,
 }
 
 impl Job<'_> {
     pub(crate) fn new(context: &Context, ensemble: Ensemble) -> Job<'_> {
         let fleet = Arc::new(Fleet::new(Arc::clone(&context.transport)));
-        Job { context, ensemble: Arc::new(ensemble), fleet, noted: tokio::sync::Mutex::default() }
+        let project = Arc::new(Project::open(&context.directory, &ensemble));
+Job { context, ensemble: Arc::new(ensemble), fleet, project, noted: tokio::sync::Mutex::default() }
     }
 
     /// A job for another inventory of the same ensemble. It shares this job's connections.
@@ -178,59 +175,61 @@ impl Job<'_> {
         Ok((Job::new(context, ensemble), nodes))
     }
 
-    /// Fails, and closes the connections, if these facts show that the inventory's nodes are those of another cluster, or that all
-    /// reachable nodes have missed a recovery.
-    pub(crate) async fn refuse_other_ensemble(&self, views: &[NodeView]) -> Result<(), Failure> {
-        let named = views.iter().filter(|view| view.in_inventory);
-        let ownership = Ownership::new(&self.ensemble.name, views);
-        self.end_if_refused(&ownership.refusals(named, |obstacle| obstacle == Obstacle::OtherCluster))
-            .await?;
-        let given_up = last_recovery::outdated_data(self, views)
-            .or_else(|| left_a_recovered_ensemble(&self.ensemble.name, views));
-        self.end_if_refused(&refusals(given_up, exit::PREFLIGHT)).await
-    }
-
-    /// Fails, and closes the connections, if a client of the inventory's servers may reach one that a recovery has given up.
-    pub(crate) async fn refuse_lost_servers(&self, views: &[NodeView]) -> Result<(), Failure> {
-        let serving =
-            views.iter().filter(|view| view.in_inventory && matches!(view.service(), Service::As(_)));
-        let ownership = Ownership::new(&self.ensemble.name, views);
-        self.end_if_refused(&ownership.refusals(serving, |obstacle| obstacle == Obstacle::GivenUp)).await
-    }
-
-    /// Fails, and closes the connections, if a node that ssh cannot reach answers on its client port as a second leader.
-    pub(crate) async fn refuse_second_leader(&self, views: &[NodeView]) -> Result<(), Failure> {
-        let finding = second_leader(&self.ensemble.name, &self.with_client_ports(views).await);
-        self.end_if_refused(&refusals(finding, exit::PREFLIGHT)).await
-    }
-
-    async fn end_if_refused(&self, refusals: &[Refusal]) -> Result<(), Failure> {
-        match Failure::refused(refusals) {
-            Some(failure) => self.end(Err(failure)).await,
-            None => Ok(()),
-        }
+    pub(crate) fn inquiry(&self) -> Inquiry<'_> {
+        Inquiry { fleet: &self.fleet, ensemble: &self.ensemble, project: &self.project }
     }
 
     /// The current facts, without a test write.
     pub(crate) async fn facts(&self) -> Vec<NodeView> {
-        facts::gather(&self.fleet, &self.ensemble, false, FactsTimeout::ForAnswers(facts::ANSWER)).await
-    }
-
-    /// The facts, with what the unreachable nodes answer on their client ports.
-    pub(crate) async fn with_client_ports(&self, views: &[NodeView]) -> Vec<NodeView> {
-        let unreachable =
-            views.iter().filter(|view| view.facts.is_err()).map(|view| view.node.clone()).collect();
-        let client_ports = ClientPorts::ask(&self.context.transport, unreachable).await;
-        let mut views = views.to_vec();
-        client_ports.add_to(&mut views);
-        views
+        self.inquiry().gather(false, FactsTimeout::ForAnswers(ANSWER)).await
     }
 
     /// The facts, after waiting some seconds for a running election.
     pub(crate) async fn settled_facts(&self) -> Vec<NodeView> {
         let interrupted = || self.context.interrupted.load(Ordering::Relaxed);
-        let tell = |text| self.context.reporter.waiting(text);
-        facts::gather_settled(&self.fleet, &self.ensemble, interrupted, tell).await
+        self.inquiry().gather_settled(interrupted, |text| self.context.reporter.waiting(text)).await
+    }
+
+    /// For a command that uses data, and so has no runner: the nodes whose data it may use. The others are left out with a warning.
+    /// Fails, and closes the connections, if no deployed node is left, or if the command cannot avoid one of the others.
+    pub(crate) async fn usable_nodes(
+        &self,
+        views: &[NodeView],
+        is_needed: impl Fn(&NodeView) -> bool,
+    ) -> Result<Vec<NodeView>, Failure> {
+        let history = MemberHistory::of(&self.ensemble.name, views);
+        // A lost host may only be slow, and still deliver its files.
+        let is_lost = |view: &NodeView| view.facts.is_err() && !history.recoveries.is_empty() && history.has_lost(view);
+        let (usable, others): (Vec<NodeView>, Vec<NodeView>) =
+            views.iter().cloned().partition(|view| identity::permits(Intent::UseData, view) && !is_lost(view));
+        let is_any_left = usable.iter().any(|view| view.in_inventory && view.is_deployed());
+        let is_fatal = |view: &&NodeView| !is_any_left || is_needed(view) || view.judgement.standing == Standing::OtherCluster;
+        let others = || others.iter().filter(|view| view.in_inventory);
+        if let Some(failure) = Failure::refused(&identity::refusals(Intent::UseData, others().filter(is_fatal))) {
+            return self.end(Err(failure)).await;
+        }
+        for view in others() {
+            let why = match (view.judgement.standing, &view.judgement.finding) {
+                (Standing::GivenUp | Standing::Forked, _) | (_, None) => "the ensemble was recovered without that node",
+                (_, Some(finding)) => &finding.what,
+            };
+            let name = &view.node.name;
+            self.context.warning(format!("the data of {name} is not used, because {why}; check that the inventory is current"));
+        }
+        Ok(usable)
+    }
+
+    /// Fails, and closes the connections, if a node that ssh cannot reach answers on its client port as a second leader.
+    pub(crate) async fn refuse_second_leader(&self, views: &[NodeView]) -> Result<(), Failure> {
+        match Failure::refused(&refusals(self.inquiry().second_leader(views).await, exit::PREFLIGHT)) {
+            Some(failure) => self.end(Err(failure)).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Gives the project the record of the last recovery that these facts show.
+    pub(crate) fn remember_recovery(&self, views: &[NodeView]) {
+        self.context.report_all(self.project.update_recovery(&self.ensemble, views), Event::Warning);
     }
 }
 

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::databases::{Attempt, gone_flags};
 use crate::base::advice::advice;
 use crate::base::finding::Finding;
-use crate::hosts::facts::member_history::MemberHistory;
-use crate::hosts::facts::{Lack, NodeView, cluster_files};
+use super::records::{MemberHistory, cluster_files};
+use crate::hosts::facts::{Lack, NodeView};
 use crate::inventory::{Ensemble, Node};
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
@@ -39,19 +39,19 @@ pub(crate) fn is_contained_in_one_of(view: &NodeView, others: &[NodeView], histo
 }
 
 /// The finding against a recovery if a server that may have newer writes than the survivors is neither reachable nor declared lost.
-pub(super) fn unasked(ensemble: &Ensemble, views: &[NodeView], gone: &BTreeSet<Sid>) -> Option<Finding> {
+pub(crate) fn unasked(ensemble: &Ensemble, views: &[NodeView], gone: &BTreeSet<Sid>) -> Option<Finding> {
     let history = MemberHistory::of(&ensemble.name, views);
     let lists: Vec<MemberList> = survivors(views).filter_map(NodeView::members).collect();
     let files = cluster_files(ensemble, views);
-    let may_have_writes = |node: &&Node| {
+    let may_have_writes = |view: &&NodeView| {
+let node = &view.node;
         let is_member = lists.iter().any(|list| list.get(node.sid).is_some());
         // The old servers of `move --keep-old` receive every write, but may be in no member list.
         let is_recorded = files.iter().any(|file| file.nodes.contains_key(&node.sid.0));
-        (is_member || is_recorded || history.is_joining(node)) && !history.is_lost(node)
+        (is_member || is_recorded || history.is_joining(node)) && !history.has_lost(view)
     };
-    let unreachable = views.iter().filter(|view| view.facts.is_err()).map(|view| &view.node);
-    let nodes: Vec<&Node> =
-        unreachable.filter(|node| !gone.contains(&node.sid)).filter(may_have_writes).collect();
+    let unreachable = views.iter().filter(|view| view.facts.is_err() && !gone.contains(&view.node.sid));
+    let nodes: Vec<&Node> = unreachable.filter(may_have_writes).map(|view| &view.node).collect();
     if nodes.is_empty() {
         return None;
     }
@@ -82,7 +82,7 @@ pub(crate) fn describe(histories: &Histories, views: &[NodeView]) -> Vec<String>
 
 /// The survivor that the operator has `named`, or else the one whose history contains those of all others. Among equal ones, it is
 /// one that `is_preferred`.
-pub(super) fn choose<'a>(
+pub(crate) fn choose<'a>(
     histories: &Histories,
     views: &'a [NodeView],
     named: Option<&str>,

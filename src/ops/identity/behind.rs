@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use super::member_history::MemberHistory;
-use super::{NodeView, Service, replaces};
+use super::earlier::replaces;
+use super::records::MemberHistory;
+use crate::hosts::facts::{NodeView, Service};
 use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
 
@@ -38,7 +39,7 @@ fn has_old_list(view: &NodeView, leader: &NodeView, record: &MemberHistory) -> b
     let cluster_id = |view: &NodeView| view.cluster_file().map(|file| file.id);
     let own = MemberHistory::of_node(view);
     let is_survivor =
-        cluster_id(view) == cluster_id(leader) && !record.is_lost(&view.node) && !record.has_missed(&own);
+        cluster_id(view) == cluster_id(leader) && !record.has_lost(view) && !record.has_missed(&own);
     // A node gets the record before it restarts, so it may have the new record and the old list.
     is_survivor && (own.has_missed(record) || !replaces(&new, &old))
 }

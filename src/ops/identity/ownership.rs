@@ -3,123 +3,58 @@
 //! A mark (`zkctl-owner`) says so. A directory without one is the node's if the node is deployed and nothing contradicts that, or
 //! if it lies in the node's own directory and there is no ensemble yet that a foreign database could take over.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::base::advice::{Advice, advice, zkctl};
-use crate::base::failure::exit;
-use crate::base::finding::{Finding, Refusal};
+use crate::base::finding::Finding;
 use crate::hosts::agent::{Directory, DirectoryUser, Owner, Storage};
-use crate::hosts::facts::{Lack, NodeView, cluster_id, given_up};
+use crate::hosts::facts::search::FoundNode;
+use crate::hosts::facts::{Judgement, Lack, NodeView, Standing};
 use zkctl_proto::config::Role;
-use zkctl_proto::ids::Sid;
-
-/// Why a node's directories are not the cluster's to use.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Obstacle {
-    /// The node's own directory holds a node of another cluster.
-    OtherCluster,
-    /// Another server runs on the data or log directory, or is deployed with it.
-    SharedDirectory,
-    /// The database is another cluster's, or nothing shows whose it is. No server on this host needs it.
-    ForeignDatabase,
-    /// The node is this cluster's, but a recovery has gone on without it.
-    GivenUp,
-}
-
-pub(crate) struct Conflict {
-    pub(crate) obstacle: Obstacle,
-    node: String,
-    what: String,
-}
-
-impl Conflict {
-    pub(crate) fn finding(&self, fix: impl Into<Advice>) -> Finding {
-        Finding::error(&self.what, fix).on(&self.node)
-    }
-
-    /// What `status` says in the node's row.
-    pub(crate) fn remark(&self) -> Finding {
-        Finding::warning(&self.what, "")
-    }
-
-    /// The finding for a command other than `deploy`.
-    pub(crate) fn for_other_commands(&self) -> Finding {
-        self.finding(match self.obstacle {
-            Obstacle::OtherCluster => {
-                "name that cluster's inventory with -i, or give the node another directory in this inventory"
-                    .into()
-            }
-            Obstacle::SharedDirectory => Advice::from(OWN_PATHS),
-            Obstacle::GivenUp => advice!(
-                "check that the inventory is current. If it is, `{}` explains how the node can join again",
-                zkctl!("deploy")
-            ),
-            Obstacle::ForeignDatabase => advice!(
-                "mount the right disk, or correct the inventory; or run `{}` to set \
-                 aside that database under another name",
-                zkctl!("deploy", "--set-aside", self.node)
-            ),
-        })
-    }
-}
-
-pub(crate) const OWN_PATHS: &str = "give the node a `paths.data` and a `paths.txlog` of its own";
 
 /// The cluster that an inventory means, among the facts of its nodes.
-pub(crate) struct Ownership<'a> {
-    name: &'a str,
+pub(super) struct Ownership<'a> {
+    pub(super) name: &'a str,
     /// `None` for a cluster that has never been deployed.
-    id: Option<String>,
-    given_up: BTreeSet<Sid>,
-    views: &'a [NodeView],
+    pub(super) id: Option<String>,
+    pub(super) is_pinned: bool,
+    pub(super) views: &'a [NodeView],
 }
 
-impl<'a> Ownership<'a> {
-    pub(crate) fn new(name: &'a str, views: &'a [NodeView]) -> Ownership<'a> {
-        Ownership { name, id: cluster_id(name, views), given_up: given_up(name, views), views }
-    }
-
-    pub(crate) fn id(&self) -> Option<&str> {
+impl Ownership<'_> {
+    fn id(&self) -> Option<&str> {
         self.id.as_deref()
     }
 
     /// `None` if the node's directories are this cluster's, hold nothing, or are unknown.
-    pub(crate) fn conflict(&self, view: &NodeView) -> Option<Conflict> {
-        let conflict = |obstacle, what| Conflict { obstacle, node: view.node.name.clone(), what };
+    pub(super) fn judge(&self, view: &NodeView) -> Option<Judgement> {
+        let judgement = |standing, what: String, fix: Advice| {
+            let finding = Some(Finding::error(what, fix).on(&view.node.name));
+            Judgement { standing, is_in_doubt: false, finding }
+        };
+        if let Some((file, pin)) = view.cluster_file().zip(self.id()).filter(|(file, id)| self.is_pinned && file.id != *id) {
+            let (dir, name, id) = (&view.node.paths.dir, file.name, file.id);
+            let what = format!("{dir} belongs to cluster `{name}` with the id {id}, but the inventory pins the id {pin}");
+            let fix = "check the hosts in the inventory. If the pinned ensemble is permanently lost, and this one has taken its place, \
+                       correct `cluster_id` or remove it";
+            return Some(Judgement { is_in_doubt: true, ..judgement(Standing::OtherCluster, what, fix.into()) });
+        }
         if let Some(what) = self.other_cluster(view) {
-            return Some(conflict(Obstacle::OtherCluster, what));
+            let fix = "name that cluster's inventory with -i, or give the node another directory in this inventory";
+            return Some(judgement(Standing::OtherCluster, what, fix.into()));
         }
         let storage = view.storage()?;
         let directories = storage.directories(&view.node);
-        if let Some(what) =
-            directories.iter().find_map(|(path, directory)| self.shared(view, path, directory))
-        {
-            return Some(conflict(Obstacle::SharedDirectory, what));
+        if let Some(what) = directories.iter().find_map(|(path, directory)| self.shared(view, path, directory)) {
+            let fix = "give the node a `paths.data` and a `paths.txlog` of its own";
+            return Some(judgement(Standing::SharedDirectory, what, fix.into()));
         }
-        if let Some(what) =
-            directories.iter().find_map(|(path, directory)| self.foreign(view, storage, path, directory))
-        {
-            return Some(conflict(Obstacle::ForeignDatabase, what));
-        }
-        let what = "the ensemble was recovered without this node. The node still has its old database and member list, so it \
-                    could form a second ensemble";
-        self.is_given_up(view).then(|| conflict(Obstacle::GivenUp, what.to_owned()))
-    }
-
-    pub(crate) fn is_given_up(&self, view: &NodeView) -> bool {
-        self.given_up.contains(&view.node.sid)
-    }
-
-    /// Refuses these nodes if they have a conflict of a kind for which `matters` holds.
-    pub(crate) fn refusals<'v>(
-        &self,
-        nodes: impl IntoIterator<Item = &'v NodeView>,
-        matters: impl Fn(Obstacle) -> bool,
-    ) -> Vec<Refusal> {
-        let conflicts = nodes.into_iter().filter_map(|view| self.conflict(view));
-        let conflicts = conflicts.filter(|conflict| matters(conflict.obstacle));
-        super::refusals(conflicts.map(|conflict| conflict.for_other_commands()), exit::PREFLIGHT)
+        let what = directories.iter().find_map(|(path, directory)| self.foreign(view, storage, path, directory))?;
+        let fix = advice!(
+            "mount the right disk, or correct the inventory; or run `{}` to set aside that database under another name",
+            zkctl!("deploy", "--set-aside", view.node.name)
+        );
+        Some(judgement(Standing::ForeignDatabase, what, fix))
     }
 
     /// Whether a node that is not `view` has, or has lost, a database that is known to be this cluster's.
@@ -180,6 +115,11 @@ impl<'a> Ownership<'a> {
             return Some(format!(
                 "{path} is in use by another server{of_cluster}: process {pid}{with_config}"
             ));
+        }
+        // A lost disk has lost its marks too.
+        let has_path = |other: &&FoundNode| other.cluster != self.name && [&other.spec.data, &other.spec.txlog].iter().any(|it| *it == path);
+        if let Some(FoundNode { spec, cluster, .. }) = view.whereabouts.neighbours.iter().find(has_path) {
+            return Some(format!("{path} belongs to {} of cluster `{cluster}`, which is deployed in {}", spec.name, spec.dir));
         }
         // The node itself may have got a new directory, and have left its configuration in the old one.
         let other = owner.filter(|owner| !self.is_own(owner) || owner.node != view.node.name)?;

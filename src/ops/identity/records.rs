@@ -1,11 +1,13 @@
-//! The member lists that were deployed to a cluster, the servers that it has given up, and those that have begun to join it.
-//! Each node keeps them in its cluster file, under `deployed`, `lost`, `joining`, `recoveries` and `recovered_without`.
+//! What the hosts record of a cluster: its id, the member lists that were deployed to it, the servers that it has given up, and those
+//! that have begun to join it. Each node keeps all this in its cluster file.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterFile, Contact, NodeView, cluster_id, live_members};
+use crate::hosts::agent::protocol::ProcessFacts;
+use crate::hosts::agent::static_settings;
+use crate::hosts::facts::{ClusterFile, Contact, NodeView, live_members};
 use crate::inventory::{Ensemble, Node};
 use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
@@ -20,27 +22,68 @@ pub(crate) struct RecordedServer {
     /// Its address for the other servers.
     pub(crate) address: String,
     pub(crate) contact: Contact,
+    /// When it took over its id, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    joined: Option<i64>,
 }
 
 impl RecordedServer {
     pub(crate) fn of(ensemble: &Ensemble, node: &Node) -> RecordedServer {
-        RecordedServer { id: node.sid.0, address: node.address.clone(), contact: Contact::of(ensemble, node) }
+        let contact = Contact::of(ensemble, node);
+        RecordedServer { id: node.sid.0, address: node.address.clone(), contact, joined: node.joined }
+    }
+
+    /// A node of a cluster file, which does not record addresses.
+    pub(super) fn from_contact(id: i64, contact: Contact) -> RecordedServer {
+        RecordedServer { id, address: contact.host.clone(), contact, joined: None }
     }
 
     pub(crate) fn node(&self, ensemble: &Ensemble) -> Option<Node> {
         let node = self.contact.node(Sid(self.id), ensemble)?;
-        Some(Node { address: self.address.clone(), ..node })
+        Some(Node { address: self.address.clone(), joined: self.joined, ..node })
     }
 
-    fn is(&self, node: &Node) -> bool {
-        node.sid.0 == self.id && node.host == self.contact.host
+    pub(crate) fn place(&self) -> String {
+        format!("{} on {}", self.contact.spec.name, self.contact.host)
     }
 
-    /// Whether `node` has this server's address and quorum port.
+    /// The one definition of "the same server" within a cluster: it has the same id, and took that id at the same time. The first
+    /// holder of an id has no such time, and earlier releases recorded none, so the host then tells it from a successor.
+    fn is(&self, id: i64, joined: Option<i64>, host: &str) -> bool {
+        id == self.id && self.joined.zip(joined).map_or(host == self.contact.host, |(own, other)| own == other)
+    }
+
+    pub(super) fn is_like(&self, other: &RecordedServer) -> bool {
+        self.is(other.id, other.joined, &other.contact.host)
+    }
+
+    /// Whether an inventory means this server by this node.
+    fn is_node(&self, node: &Node) -> bool {
+        self.is(node.sid.0, None, &node.host)
+    }
+
+    /// Whether these are the facts of this server. A node's own files say as which server it was deployed, whatever an inventory
+    /// calls it now. Of an unreachable node, only its place is known.
+    pub(crate) fn shows(&self, view: &NodeView) -> bool {
+        let own = view.cluster_file().and_then(|mut file| file.nodes.remove_entry(&file.id_of(&view.node_file()?.name)?.0));
+        let is_deployed_as_it = |(id, contact): (i64, Contact)| {
+            self.is(id, self.joined.and_then(|_| joined(std::slice::from_ref(view)).remove(&Sid(id))), &contact.host)
+        };
+        let is_at_its_place = view.facts.is_err() && view.node.sid.0 == self.id && self.has_place_of(&view.node);
+        self.is_node(&view.node) || is_at_its_place || own.is_some_and(is_deployed_as_it)
+    }
+
+    /// Whether `node` has this server's address and quorum port, which only one server can have at a time.
     fn has_place_of(&self, node: &Node) -> bool {
         let [_, quorum_port, _] = self.contact.spec.ports;
         node.address == self.address && node.quorum_port == quorum_port
     }
+}
+
+/// Whether two facts, which may have come through two names of a host, are those of one running server.
+pub(super) fn is_same_process(one: &NodeView, other: &NodeView) -> bool {
+    let process = |view: &NodeView| view.process().map(|process| ProcessFacts { up_ms: 0, ..process.clone() });
+    one.is_running() && process(one) == process(other)
 }
 
 /// A member list that was deployed.
@@ -76,18 +119,24 @@ impl DeployedList {
 pub(crate) struct MemberHistory {
     /// Oldest first.
     deployed: Vec<DeployedList>,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) lost: Vec<RecordedServer>,
     /// By id: the servers that an unfinished membership change has started. They receive every write before they are members.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) joining: BTreeMap<i64, RecordedServer>,
     /// A random id for each time that the cluster has gone on without a majority of its voters, oldest first. A count would not tell
     /// apart two recoveries from different survivors.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) recoveries: Vec<String>,
     /// The ids that `--gone` named in the last recovery. Unlike `lost`, this keeps the nodes that have joined again.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) recovered_without: Vec<i64>,
+    /// The `acceptedEpoch` that the last recovery gave its voters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) recovery_epoch: Option<u32>,
+    /// A random id for the last time that the cluster began with an empty database.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) founding: Option<String>,
 }
 
 impl MemberHistory {
@@ -134,22 +183,19 @@ impl MemberHistory {
         other.recoveries.last().is_some_and(|id| !self.recoveries.contains(id))
     }
 
-    /// Whether the node is a lost server, or has the directory of one under another id.
-    pub(crate) fn is_lost(&self, node: &Node) -> bool {
-        let has_its_directory =
-            |contact: &Contact| contact.host == node.host && contact.spec.dir == node.paths.dir;
-        self.lost.iter().any(|server| server.is(node) || has_its_directory(&server.contact))
+    /// Whether an inventory or a cluster file means a lost server by this node.
+    pub(super) fn is_lost(&self, node: &Node) -> bool {
+        self.lost.iter().any(|server| server.is_node(node))
     }
 
-    /// Like `is_lost`, but the id is enough, because an inventory may have another name for the host.
-    pub(crate) fn may_be_lost(&self, node: &Node) -> bool {
-        self.is_lost(node) || self.lost.iter().any(|server| server.id == node.sid.0)
+    pub(crate) fn has_lost(&self, view: &NodeView) -> bool {
+        self.lost.iter().any(|server| server.shows(view))
     }
 
-    /// Whether the node has the host or the address of a server that a recovery has given up.
-    pub(crate) fn was_recovered_without(&self, node: &Node) -> bool {
-        let has_lost_place = self.lost.iter().any(|server| server.has_place_of(node));
-        !self.recoveries.is_empty() && (self.is_lost(node) || has_lost_place)
+    /// Changes whenever the ensemble goes on without writes that it may have acknowledged. `None` if it never has.
+    pub(crate) fn lineage(&self) -> Option<String> {
+        let parts: Vec<&str> = self.founding.iter().chain(self.recoveries.last()).map(String::as_str).collect();
+        (!parts.is_empty()).then(|| parts.join("-"))
     }
 
     /// The ids of the joining servers that `--gone` gives up.
@@ -171,23 +217,30 @@ impl MemberHistory {
     }
 
     pub(crate) fn is_joining(&self, node: &Node) -> bool {
-        self.joining.values().any(|server| server.is(node))
+        self.joining.values().any(|server| server.is_node(node))
     }
 
     /// The joining servers that `views` lack.
     pub(crate) fn joining_beyond(&self, views: &[NodeView]) -> Vec<RecordedServer> {
         let is_seen = |server: &RecordedServer| {
-            views.iter().any(|view| server.is(&view.node) || server.has_place_of(&view.node))
+            views.iter().any(|view| server.shows(view) || server.has_place_of(&view.node))
         };
         self.joining.values().filter(|server| !is_seen(server)).cloned().collect()
     }
 
     /// The lists that were deployed since `list` was last current. Empty if it is current, or never was.
     pub(crate) fn since(&self, list: &MemberList) -> &[DeployedList] {
-        match self.deployed.iter().rposition(|known| known.is(list)) {
-            Some(last) => &self.deployed[last + 1..],
-            None => &[],
-        }
+        self.after_last(|known| known.is(list))
+    }
+
+    /// The lists after the last one that matches. Empty if none does.
+    pub(super) fn after_last(&self, matches: impl Fn(&DeployedList) -> bool) -> &[DeployedList] {
+        self.deployed.iter().rposition(matches).map_or(&[], |last| &self.deployed[last + 1..])
+    }
+
+    /// Whether these members were deployed before the current list too.
+    pub(crate) fn has_had(&self, list: &MemberList) -> bool {
+        self.deployed.iter().rev().skip(1).any(|known| known.is(list))
     }
 
     /// The record after the operator `by` has deployed this ensemble at the time `at`.
@@ -208,7 +261,7 @@ impl MemberHistory {
     /// Forgets the joining servers that the file's list of nodes has from now on, and those whose id goes to another new server.
     /// A replacement stays while the ensemble names its predecessor.
     fn forget_joining(&mut self, ensemble: &Ensemble, views: &[NodeView]) {
-        let files = super::cluster_files(ensemble, views);
+        let files = cluster_files(ensemble, views);
         for node in ensemble.nodes.iter().chain(&ensemble.leaving).chain(&ensemble.removed) {
             let is_its_host = |contact: &Contact| contact.host == node.host;
             let is_new = !files.iter().any(|file| file.nodes.get(&node.sid.0).is_some_and(is_its_host));
@@ -229,14 +282,15 @@ impl MemberHistory {
     ) {
         let members: Vec<Member> =
             views.iter().filter_map(NodeView::members).flat_map(|list| list.members).collect();
-        let contacts = super::cluster_files(ensemble, views).into_iter().flat_map(|file| file.nodes);
+        let contacts = cluster_files(ensemble, views).into_iter().flat_map(|file| file.nodes);
         for (id, contact) in contacts.filter(|(id, contact)| is_lost(Sid(*id), contact)) {
             let member = members.iter().find(|member| member.sid == Sid(id));
             let address =
                 member.map(|member| member.address().host.clone()).or_else(|| self.last_address(Sid(id)));
             let address = address.unwrap_or_else(|| contact.host.clone());
-            if !self.lost.iter().any(|known| known.id == id && known.contact.host == contact.host) {
-                self.lost.push(RecordedServer { id, address, contact });
+            let server = RecordedServer { address, ..RecordedServer::from_contact(id, contact) };
+            if !self.lost.iter().any(|known| known.is_like(&server)) {
+                self.lost.push(server);
             }
         }
         let is_still_lost = |node: &Node| {
@@ -265,26 +319,11 @@ impl MemberHistory {
         struct Both<'a> {
             #[serde(flatten)]
             file: &'a ClusterFile,
-            deployed: &'a [DeployedList],
-            #[serde(skip_serializing_if = "<[_]>::is_empty")]
-            lost: &'a [RecordedServer],
-            #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-            joining: &'a BTreeMap<i64, RecordedServer>,
-            #[serde(skip_serializing_if = "<[_]>::is_empty")]
-            recoveries: &'a [String],
-            #[serde(skip_serializing_if = "<[_]>::is_empty")]
-            recovered_without: &'a [i64],
+            #[serde(flatten)]
+            history: &'a MemberHistory,
         }
-        let MemberHistory { deployed, lost, joining, recoveries, recovered_without } = self;
         // Serializing strings, numbers and lists cannot fail.
-        let text = serde_json::to_string_pretty(&Both {
-            file,
-            deployed,
-            lost,
-            joining,
-            recoveries,
-            recovered_without,
-        });
+        let text = serde_json::to_string_pretty(&Both { file, history: self });
         text.map(|text| text + "\n").unwrap_or_default()
     }
 }
@@ -311,3 +350,62 @@ fn difference(old: &MemberList, new: &MemberList, name: &dyn Fn(Sid) -> String) 
     out.extend(old.members.iter().filter(has_left).map(|member| format!("removed {}", name(member.sid))));
     if out.is_empty() { "changed the groups or weights".into() } else { out.join(", ") }
 }
+
+/// The id of the cluster with this name: the one in most cluster files, else in most marks, as after a `destroy` that has kept the
+/// data. In a move, the old nodes decide.
+pub(crate) fn cluster_id(name: &str, views: &[NodeView]) -> Option<String> {
+    let most_common = |ids: Vec<String>| {
+        ids.iter().max_by_key(|id| ids.iter().filter(|other| other == id).count()).cloned()
+    };
+    let in_files = |is_wanted: fn(&&NodeView) -> bool| {
+        let files = views.iter().filter(is_wanted).filter_map(NodeView::cluster_file);
+        most_common(files.filter(|file| file.name == name).map(|file| file.id).collect())
+    };
+    let in_marks = || {
+        let directories =
+            views.iter().filter_map(NodeView::storage).flat_map(|storage| [&storage.data, &storage.txlog]);
+        // A directory that another node still uses is not what a `destroy` has left.
+        let owners = directories.filter(|it| !it.is_used_by_owner).filter_map(|it| it.owner.as_ref());
+        most_common(
+            owners.filter(|owner| owner.cluster == name).map(|owner| owner.cluster_id.clone()).collect(),
+        )
+    };
+    in_files(|view| !view.in_inventory).or_else(|| in_files(|_| true)).or_else(in_marks)
+}
+
+/// When each server took over its id, by the servers' zoo.cfg files.
+pub(crate) fn joined(views: &[NodeView]) -> BTreeMap<Sid, i64> {
+    let mut out = BTreeMap::new();
+    let configs = views.iter().filter_map(|view| static_settings(view.zoo_cfg()));
+    for (sid, at) in configs.flat_map(|config| config.zkctl.joined) {
+        let known = out.entry(sid).or_insert(at);
+        *known = at.max(*known);
+    }
+    out
+}
+
+/// The nodes' cluster files that belong to this cluster.
+pub(super) fn cluster_files(ensemble: &Ensemble, views: &[NodeView]) -> Vec<ClusterFile> {
+    views.iter().filter_map(NodeView::cluster_file).filter(|file| file.name == ensemble.name).collect()
+}
+
+/// The node as the others know it, if that is on another host than the inventory says. Its server may still run there.
+pub(crate) fn known_elsewhere(ensemble: &Ensemble, views: &[NodeView], name: &str) -> Option<Node> {
+    let node = ensemble.node(name)?;
+    let files = cluster_files(ensemble, views);
+    let noted: Vec<Node> = files.iter().filter_map(|file| file.node(node.sid, ensemble)).collect();
+    // A host that was unreachable during an earlier change has an outdated file.
+    let count = |host: &str| noted.iter().filter(|known| known.host == host).count();
+    let noted = noted.iter().max_by_key(|known| (count(&known.host), known.host != node.host));
+    let listed = live_members(views).and_then(|list| Some(list.get(node.sid)?.address().host.clone()));
+    let former = listed.clone().filter(|address| *address != node.address);
+    // Hosts of a foreign installation may have no cluster file.
+    let from_list = || Some(Node { host: former.clone()?, ..node.clone() });
+    let known = noted.cloned().or_else(from_list).filter(|known| known.host != node.host)?;
+    let joined = joined(views).get(&node.sid).copied();
+    // A node may keep its address on the new host. Until a server runs there, only the old server can answer at that address.
+    let has_successor = views.iter().any(|view| view.node.sid == node.sid && view.is_running());
+    let address = if has_successor { former } else { listed };
+    Some(Node { address: address.unwrap_or(known.address), joined, ..known })
+}
+

@@ -93,7 +93,7 @@ pub fn disks(here: &[Node]) -> Command {
 }
 
 /// Like `disks`. Unless it is `thorough`, it writes nothing, and so does not time the disks.
-pub(super) fn inspect(here: &[Node], thorough: bool) -> Command {
+pub(crate) fn inspect(here: &[Node], thorough: bool) -> Command {
     let values = here.iter().flat_map(|node| {
         let (paths, user) = (&node.paths, node.service.user.clone().unwrap_or_default());
         let scope = match (node.service.manager, node.service.scope) {

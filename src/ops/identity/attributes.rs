@@ -1,49 +1,109 @@
-//! Guards against accidental changes: to a node's id, address or data
-//! directories, and to members whose hosts are unreachable.
+//! Compares what the inventory says of each member with what is deployed: its id, its address and its paths. These may change only as
+//! far as the operator has allowed it, or as it is provably harmless.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::databases::gone_flags;
-use super::goal::Goal;
-use super::ownership::{Obstacle, Ownership};
+use super::records::MemberHistory;
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::engine::base_of;
 use crate::hosts::agent::{configuration, static_settings};
-use crate::hosts::facts::{NodeView, live_members};
-use crate::inventory::Node;
-use zkctl_proto::config::{Member, ServerConfig, my_id_from_text};
+use crate::hosts::facts::{NodeView, Standing, live_members};
+use crate::inventory::{Ensemble, Node};
+use zkctl_proto::config::{Member, my_id_from_text};
 use zkctl_proto::format::files::RESTORING;
 use zkctl_proto::ids::Sid;
 
-/// All such changes that the goal would make and the operator has not allowed.
-pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
-    let mut out = Vec::new();
-    let mut refuse = |obstacle: Finding| out.push(obstacle);
-    for view in views.iter().filter(|view| view.in_inventory) {
-        let (node, Ok(facts)) = (&view.node, &view.facts) else { continue };
-        if let Some(obstacle) = other_members(goal, view, views) {
-            refuse(obstacle);
-            continue;
+/// Risky changes that the operator has allowed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AllowedChanges {
+    /// Nodes whose address, directory or cluster may change.
+    pub moves: BTreeSet<String>,
+    /// Members whose hosts are permanently lost.
+    pub gone: BTreeSet<Sid>,
+    /// Members outside the inventory that are removed although they may still run. The others never give up a majority for it.
+    pub forget: BTreeSet<Sid>,
+    /// Servers that leave keep serving clients, without a vote.
+    pub keep_old: bool,
+}
+
+/// An inventory, and the changes that the operator has allowed with it.
+#[derive(Clone, Copy)]
+pub(crate) struct Wanted<'a> {
+    pub(crate) ensemble: &'a Ensemble,
+    pub(crate) allowed: &'a AllowedChanges,
+}
+
+impl Wanted<'_> {
+    /// Whether this is a `move` that takes the ensemble away from this server.
+    pub(crate) fn moves_away_from(self, sid: Sid) -> bool {
+        self.ensemble.leaving.iter().any(|node| node.sid == sid)
+    }
+}
+
+/// All changes that the inventory would make and the operator has not allowed.
+pub(crate) fn obstacles(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
+    let (mut out, mut moves) = (Vec::new(), Vec::new());
+    for view in views.iter().filter(|view| view.in_inventory && view.facts.is_ok()) {
+        match other_members(goal, view, views) {
+            Some(obstacle) => out.push(obstacle),
+            None => out.extend(other_id(view).map(|finding| finding.on(&view.node.name))),
         }
-        if let Some(finding) = other_id(view) {
-            refuse(finding.on(&node.name));
-        }
-        if let Some(config) = static_settings(facts.zoo_cfg.as_deref()) {
-            paths(goal, view, &config, &mut refuse);
-        }
+        moves.extend(new_paths(view).into_iter().map(|what| (&view.node, what, "")));
     }
     for (sid, member) in &known_members(views) {
-        match goal.ensemble.node_of(*sid) {
-            Some(node) => address(goal, node, member, views, &mut refuse),
-            None => unlisted(goal, *sid, member, views, &mut refuse),
+        let Some(view) = views.iter().find(|view| view.in_inventory && view.node.sid == *sid) else {
+            out.extend(unlisted(goal, *sid, member, views));
+            continue;
+        };
+        let (old, Node { name, host, address: new, .. }) = (&member.address().host, &view.node);
+        let what = format!("it would move from {old} to {new}");
+        if old == new || goal.allowed.moves.contains(name) || has_kept_its_host(goal, view, old, views) {
+            continue;
+        }
+        if view.is_deployed() || view.has_data() {
+            let what = format!("its address would change from {old} to {new}. Its data is on this host, so only the address changes, and no data moves");
+            moves.push((&view.node, what, ""));
+        } else if view.facts.is_err() {
+            moves.push((&view.node, format!("{what}, but {host} cannot be asked"), "check the new address. "));
+        } else if goal.allowed.gone.is_empty() && views.iter().any(NodeView::has_data) {
+            let fix = advice!("if the host {old} is permanently lost, run: {}", zkctl!("replace", name, "--host", host));
+            out.push(Finding::error(what, fix).on(name));
+        } else {
+            // `replace` needs a leader, and would advise this recovery again.
+            moves.push((&view.node, what, OLD_HOST));
         }
     }
-    out.extend(leavers_of_other_clusters(goal, views));
+    moves.retain(|(node, ..)| !goal.allowed.moves.contains(&node.name));
+    let names: BTreeSet<&str> = moves.iter().map(|(node, ..)| &node.name).chain(&goal.allowed.moves).map(String::as_str).collect();
+    let names = Vec::from_iter(names).join(",");
+    let again = zkctl!("deploy", "--allow-move", names).worded(format!("run the command again with --allow-move {names}"));
+    for (node, what, caution) in moves {
+        let fix = match caution {
+            "" => advice!("if that is intended, {}", again.clone()),
+            _ => advice!("{caution}If the move is intended, {}", again.clone()),
+        };
+        out.push(Finding::error(what, fix).on(&node.name));
+    }
+    // `move` must neither take the data of another cluster's nodes nor stop them.
+    let is_foreign = |view: &&NodeView| goal.moves_away_from(view.node.sid) && view.judgement.standing == Standing::OtherCluster;
+    let foreign = views.iter().filter(is_foreign).filter_map(|view| view.judgement.finding.clone());
+    out.extend(foreign.map(|finding| Finding { fix: "correct the inventory of the old nodes".into(), ..finding }));
     out.extend(retired_with_data(goal, views));
-    out.extend(other_weights(goal, views));
     out
+}
+
+const OLD_HOST: &str = "the old host may still have the node's database, so keep that host in the inventory until the ensemble serves \
+                        again. If that host has no database, power it off. ";
+
+/// Whether a node's new address needs no consent: it provably leads to the host of the `old` one, or an earlier deploy has begun to
+/// give it to the node.
+fn has_kept_its_host(goal: Wanted<'_>, view: &NodeView, old: &str, views: &[NodeView]) -> bool {
+    let (addresses, node) = (&view.whereabouts.addresses, &view.node);
+    let was_allowed = || MemberHistory::of(&goal.ensemble.name, views).last_address(node.sid).as_ref() == Some(&node.address);
+    (addresses.contains(old) && addresses.contains(&node.address)) || ((view.is_deployed() || view.facts.is_err()) && was_allowed())
 }
 
 /// The finding if the node's myid is not the inventory's.
@@ -62,20 +122,9 @@ pub(crate) fn other_id(view: &NodeView) -> Option<Finding> {
         .then_some(Finding::error(what, "correct the inventory, or use another directory"))
 }
 
-/// `move` must neither take the data of another cluster's nodes nor stop them.
-fn leavers_of_other_clusters(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
-    let ownership = Ownership::new(&goal.ensemble.name, views);
-    let is_leaving = |view: &&NodeView| goal.ensemble.leaving.iter().any(|node| node.name == view.node.name);
-    let obstacle = |view: &NodeView| {
-        let conflict =
-            ownership.conflict(view).filter(|conflict| conflict.obstacle == Obstacle::OtherCluster)?;
-        Some(conflict.finding("correct the inventory of the old nodes"))
-    };
-    views.iter().filter(is_leaving).filter_map(obstacle).collect()
-}
 
 /// Servers that were removed from an ensemble must not found a new one: clients would see their stale data.
-pub(super) fn retired_with_data(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
+pub(crate) fn retired_with_data(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
     if views.iter().any(|view| view.is_running() || view.is_deployed()) {
         return Vec::new();
     }
@@ -94,29 +143,9 @@ pub(super) fn retired_with_data(goal: &Goal, views: &[NodeView]) -> Vec<Finding>
     views.iter().filter(has_left).map(obstacle).collect()
 }
 
-/// Refuses to change groups or weights by a rolling restart. Servers of earlier releases read them from zoo.cfg at
-/// startup, so restarted servers would count votes differently from the rest.
-fn other_weights(goal: &Goal, views: &[NodeView]) -> Option<Finding> {
-    let wanted = goal.ensemble.members().groups;
-    let mut running = views.iter().filter(|view| view.is_running()).filter_map(NodeView::members);
-    let has_other = running.any(|now| now.groups != wanted) && !super::change_live(views);
-    has_other.then(|| {
-        let what =
-            "the groups or weights of the voters would change while servers run, and two servers could lead at once"
-                .to_owned();
-        let fix = advice!(
-            "stop all servers (`{}`), then {}; or run `{}` first: servers of this release can \
-                   change groups and weights while running",
-            zkctl!("stop"),
-            zkctl!("deploy").worded("deploy"),
-            zkctl!("upgrade")
-        );
-        Finding::error(what, fix)
-    })
-}
 
 /// A directory that was deployed before clusters had ids is taken for the cluster's only if its members match.
-fn other_members(goal: &Goal, view: &NodeView, views: &[NodeView]) -> Option<Finding> {
+fn other_members(goal: Wanted<'_>, view: &NodeView, views: &[NodeView]) -> Option<Finding> {
     let facts = view.facts.as_ref().ok()?;
     let (node, dir) = (&view.node.name, &view.node.paths.dir);
     if goal.allowed.moves.contains(node) || view.cluster_file().is_some() {
@@ -141,37 +170,21 @@ fn other_members(goal: &Goal, view: &NodeView, views: &[NodeView]) -> Option<Fin
     })
 }
 
-fn paths(goal: &Goal, view: &NodeView, config: &ServerConfig, refuse: &mut impl FnMut(Finding)) {
-    let node = &view.node;
-    let is_empty = view.srvr().is_some_and(|srvr| srvr.zxid == "0x0");
-    let is_there = is_empty || view.facts.as_ref().is_ok_and(|facts| facts.has_data);
+/// How the node's data and log directories would change. Its old ones are known to hold no database, unless their paths are relative.
+fn new_paths(view: &NodeView) -> Vec<String> {
+    let Some(config) = static_settings(view.zoo_cfg()) else { return Vec::new() };
+    let is_there = view.has_data() || view.srvr().is_some_and(|srvr| srvr.zxid == "0x0");
     // A relative path is the inventory's if it ends like that one, and the data is there.
-    let is_relative_form = |old: &str, new: &str| {
-        is_there && !old.starts_with('/') && base_of(new, old.trim_start_matches("../")).is_some()
-    };
-    for (what, old, new) in
-        [("data", &config.data_dir, &node.paths.data), ("txn log", &config.data_log_dir, &node.paths.txlog)]
-    {
-        // `Path` comparison ignores a trailing slash.
-        if Path::new(old) != Path::new(new)
-            && !is_relative_form(old, new)
-            && !goal.allowed.moves.contains(&node.name)
-        {
-            let what = format!(
-                "its {what} directory would change from {old} to {new}, but the \
-                 files in {old} would not be moved"
-            );
-            let fix = advice!(
-                "if {new} has these files, {}. Otherwise move them there first, or correct the inventory",
-                Advice::allow_move(&node.name)
-            );
-            refuse(Finding::error(what, fix).on(&node.name));
-        }
-    }
+    let is_relative_form = |old: &str, new: &str| is_there && !old.starts_with('/') && base_of(new, old.trim_start_matches("../")).is_some();
+    let paths = &view.node.paths;
+    let pairs = [("data", &config.data_dir, &paths.data), ("txn log", &config.data_log_dir, &paths.txlog)].into_iter();
+    // `Path` comparison ignores a trailing slash.
+    let changed = pairs.filter(|(_, old, new)| Path::new(old) != Path::new(new) && !is_relative_form(old, new));
+    changed.map(|(what, old, new)| format!("its {what} directory would change from {old} to {new}, and zkctl moves no files")).collect()
 }
 
 /// The advice to declare one more server lost.
-fn deploy_without(goal: &Goal, lost: Sid) -> Advice {
+fn deploy_without(goal: Wanted<'_>, lost: Sid) -> Advice {
     let mut gone = &goal.allowed.gone - &goal.allowed.forget;
     gone.insert(lost);
     let flags = gone_flags(gone);
@@ -192,10 +205,10 @@ fn known_members(views: &[NodeView]) -> BTreeMap<Sid, Member> {
 }
 
 /// The finding if the votes have gone to servers of which the inventory's nodes know nothing but their addresses.
-pub(super) fn unknown_voters(goal: &Goal, views: &[NodeView]) -> Option<Finding> {
+pub(crate) fn unknown_voters(gone: &BTreeSet<Sid>, views: &[NodeView]) -> Option<Finding> {
     let live = live_members(views)?;
     let is_known =
-        |sid: Sid| goal.allowed.gone.contains(&sid) || views.iter().any(|view| view.node.sid == sid);
+        |sid: Sid| gone.contains(&sid) || views.iter().any(|view| view.node.sid == sid);
     if !live.is_quorum(|sid| !is_known(sid)) {
         return None;
     }
@@ -215,20 +228,20 @@ pub(super) fn unknown_voters(goal: &Goal, views: &[NodeView]) -> Option<Finding>
 }
 
 /// A member that is not in the inventory must be stopped, so its host must be reachable or declared gone.
-fn unlisted(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: &mut impl FnMut(Finding)) {
+fn unlisted(goal: Wanted<'_>, sid: Sid, member: &Member, views: &[NodeView]) -> Option<Finding> {
     if goal.allowed.gone.contains(&sid) {
-        return;
+        return None;
     }
     let view = views.iter().find(|view| view.node.sid == sid);
     let by_hand = "stop the server by hand on its host and prevent it from starting again";
     let (why, fix) = match view.map(|view| (&view.facts, &view.node.name)) {
-        Some((Ok(_), _)) => return,
+        Some((Ok(_), _)) => return None,
         Some((Err(why), name)) if goal.moves_away_from(sid) => {
             let what = format!("it must leave the ensemble, but {why}");
             let fix = format!(
                 "bring the host back; if it is permanently lost, add --gone {sid} to the command and run it again"
             );
-            return refuse(Finding::error(what, fix).on(name));
+            return Some(Finding::error(what, fix).on(name));
         }
         // `remove` needs a node that is still in the inventory's file.
         Some((Err(gone), _)) if goal.ensemble.removed.iter().all(|node| node.sid != sid) => {
@@ -253,46 +266,13 @@ fn unlisted(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: 
         fix,
         deploy_without(goal, sid)
     );
-    refuse(Finding::error(what, fix));
+    Some(Finding::error(what, fix))
 }
 
-fn address(goal: &Goal, node: &Node, member: &Member, views: &[NodeView], refuse: &mut impl FnMut(Finding)) {
-    if goal.allowed.moves.contains(&node.name) {
-        return;
-    }
-    let view = views.iter().find(|view| view.node.name == node.name);
-    let Some(facts) = view.and_then(|view| view.facts.as_ref().ok()) else { return };
-    let here = facts.zoo_cfg.is_some() || facts.has_data;
-    let (old, new) = (&member.address().host, &node.address);
-    let name = &node.name;
-    if old != new && here {
-        let what = format!(
-            "its address would change from {old} to {new}. Its data is on this host, so only the \
-             address changes, and no data moves"
-        );
-        refuse(Finding::error(what, advice!("if that is intended, {}", Advice::allow_move(name))).on(name));
-    } else if old != new && (!goal.allowed.gone.is_empty() || !views.iter().any(NodeView::has_data)) {
-        // `replace` needs a leader, and would advise this recovery again.
-        let again = zkctl!("deploy", "--allow-move", name)
-            .worded(format!("run the command again with --allow-move {name}"));
-        let fix = advice!(
-            "{old} may still have the node's database, so keep that host in the inventory until the \
-             ensemble serves again. If that host has no database, power it off, and {}",
-            again
-        );
-        refuse(Finding::error(format!("it would move from {old} to {new}"), fix).on(name));
-    } else if old != new {
-        let fix = advice!(
-            "if the host {old} is permanently lost, run: {}",
-            zkctl!("replace", name, "--host", node.host)
-        );
-        refuse(Finding::error(format!("it would move from {old} to {new}"), fix).on(name));
-    }
-}
 
 /// The finding if a node would start with an id that the running servers keep for its successor. No file shows that while a
 /// `replace` or `add` is unfinished.
-pub(super) fn id_of_a_successor(goal: &Goal, views: &[NodeView]) -> Option<Finding> {
+pub(crate) fn id_of_a_successor(goal: Wanted<'_>, views: &[NodeView]) -> Option<Finding> {
     let told = || views.iter().filter_map(NodeView::storage).flat_map(|storage| &storage.told_joined);
     let mut stopped =
         views.iter().filter(|view| view.in_inventory && view.facts.is_ok() && !view.is_running());

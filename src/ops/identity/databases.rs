@@ -17,7 +17,7 @@ pub(crate) struct Attempt {
 }
 
 impl Attempt {
-    pub(super) fn command(&self) -> Advice {
+    pub(crate) fn command(&self) -> Advice {
         match self.move_arguments.as_deref() {
             Some([new, _, old, rest @ ..]) => zkctl!("move", new, "--from", old).args(rest).args(&self.flags),
             _ => zkctl!("deploy").args(&self.flags),
@@ -26,7 +26,7 @@ impl Attempt {
 
     /// For a `move`: the deploy that goes on with the database of an old node. The move itself cannot, because it does not rewrite
     /// the member lists of old nodes.
-    pub(super) fn deploy_of_old_nodes(&self) -> Option<Advice> {
+    pub(crate) fn deploy_of_old_nodes(&self) -> Option<Advice> {
         let [_, _, old, ..] = self.move_arguments.as_deref()? else { return None };
         Some(zkctl!("deploy", "-i", old))
     }
@@ -117,7 +117,7 @@ pub(crate) fn shortage(
 }
 
 /// What to do if no reachable node has a complete database, and no disk comes back.
-pub(super) fn without_survivors(views: &[NodeView], attempt: &Attempt) -> Advice {
+pub(crate) fn without_survivors(views: &[NodeView], attempt: &Attempt) -> Advice {
     let names = |is_wanted: fn(&&NodeView) -> bool, separator| {
         views.iter().filter(is_wanted).map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(separator)
     };

@@ -1,0 +1,15 @@
+# Updates the host's index of node directories, which search.sh reads. `$1` is `add` or `remove`; then the directories.
+verb=$1
+shift
+if [ "$(id -u)" = 0 ]; then index=/var/lib/zkctl/nodes; else index=$HOME/.local/state/zkctl/nodes; fi
+umask 022
+for dir in "$@"; do
+  entry=$index/$(echo "$dir" | sha256sum | cut -c 1-16)
+  if [ "$verb" = remove ]; then
+    rm -f "$entry"
+  elif ! [ -s "$entry" ]; then
+    mkdir -p "$index" && echo "$dir" >"$entry" || exit
+  fi
+done
+rmdir "$index" 2>/dev/null
+exit 0

@@ -1,0 +1,148 @@
+//! Gathers the facts of an ensemble: of the inventory's nodes, wherever they are, and of the members that it does not name.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::records::{MemberHistory, cluster_id, joined};
+use super::recoveries::given_up;
+use super::{Project, judge};
+use crate::hosts::agent::ExtraFacts;
+use crate::hosts::agent::protocol::NodeFacts;
+use crate::hosts::facts::settling::{self, SLOW};
+use crate::hosts::facts::{self, ANSWER, Lack, NodeView};
+use crate::hosts::transport::{FactsTimeout, Fleet};
+use crate::inventory::{Ensemble, Node};
+use zkctl_proto::ids::Sid;
+
+/// An inventory, and all sources of evidence about its ensemble.
+#[derive(Clone, Copy)]
+pub(crate) struct Inquiry<'a> {
+    pub(crate) fleet: &'a Arc<Fleet>,
+    pub(crate) ensemble: &'a Ensemble,
+    pub(crate) project: &'a Project,
+}
+
+impl Inquiry<'_> {
+    /// The judged facts of all nodes. With `session`, each server that serves is asked to acknowledge a write.
+    pub(crate) async fn gather(self, session: bool, timeout: FactsTimeout) -> Vec<NodeView> {
+        let mut views = self.survey(&self.ensemble.nodes, session, timeout).await;
+        views.iter_mut().for_each(|view| view.in_inventory = true);
+        raise_join_times(&mut views);
+        // The library's views cannot say that their paths are not the inventory's.
+        if self.project.directory.is_some() {
+            Box::pin(self.locate(&mut views, session, timeout)).await;
+        }
+        self.add_other_members(&mut views, session, timeout).await;
+        raise_join_times(&mut views);
+        judge(&self.ensemble.name, &self.project.evidence(self.ensemble, &views), &mut views);
+        views
+    }
+
+    /// Like `gather`, but retries for some seconds while servers run and no write is acknowledged: an election or one slow response
+    /// is no outage. `tell` gets the reason for a longer wait.
+    pub(crate) async fn gather_settled(self, interrupted: impl Fn() -> bool, tell: impl Fn(String)) -> Vec<NodeView> {
+        let (begun, mut has_told) = (Instant::now(), false);
+        loop {
+            let mut gathered = Box::pin(self.gather(true, FactsTimeout::ForAnswers(ANSWER)));
+            let views = match tokio::time::timeout(SLOW, &mut gathered).await {
+                Ok(views) => views,
+                Err(_) => {
+                    let awaited = self.fleet.awaited(self.ensemble);
+                    if !awaited.is_empty() {
+                        tell(format!("waiting for an answer from {}", awaited.join(", ")));
+                    }
+                    gathered.await
+                }
+            };
+            let wait = settling::wait(&views).filter(|wait| begun.elapsed() <= wait.patience && !interrupted());
+            let Some(wait) = wait else { return views };
+            if begun.elapsed() > settling::ELECTION && !std::mem::replace(&mut has_told, true) {
+                tell(wait.reason);
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    /// The facts at the hosts and paths of these nodes, as of nodes outside the inventory.
+    pub(super) async fn survey(self, nodes: &[Node], session: bool, timeout: FactsTimeout) -> Vec<NodeView> {
+        let found = self.fleet.survey(self.ensemble, nodes, session, timeout).await;
+        facts::views(self.ensemble, nodes, &found, false)
+    }
+
+    async fn add_other_members(self, views: &mut Vec<NodeView>, session: bool, timeout: FactsTimeout) {
+        let ensemble = self.ensemble;
+        let mut others = outside(ensemble, views);
+        let recorded = others.len();
+        let is_new = |node: &&Node| others[..recorded].iter().all(|other| other.sid != node.sid);
+        let leaving: Vec<Node> = ensemble.leaving.iter().chain(&ensemble.removed).filter(is_new).cloned().collect();
+        others.extend(leaving);
+        if others.is_empty() {
+            return;
+        }
+        let mut others = self.survey(&others, session, timeout).await;
+        let id = cluster_id(&ensemble.name, views);
+        others[..recorded].iter_mut().for_each(|view| forget_successor(view, id.as_deref()));
+        let has_not_left = |view: &NodeView| view.facts.is_err() || view.is_deployed();
+        let leaving = others.split_off(recorded).into_iter().filter(has_not_left);
+        views.extend(others.into_iter().chain(leaving));
+        // Once the recovered ensemble has a leader, only outdated cluster files name the nodes that it has given up. A node without a
+        // database stays, so that the recovery can stop it.
+        let given_up = given_up(&ensemble.name, views);
+        if views.iter().any(|view| view.in_inventory && view.says_it_leads() && !given_up.contains(&view.node.sid)) {
+            views.retain(|view| view.in_inventory || !given_up.contains(&view.node.sid) || Lack::of(view).is_some());
+        }
+    }
+}
+
+/// A leader rejects a server with an earlier `joined` time than it knows, so no node may get one from an older inventory or because
+/// it is about to leave.
+fn raise_join_times(views: &mut [NodeView]) {
+    let joined = joined(views);
+    for node in views.iter_mut().map(|view| &mut view.node) {
+        node.joined = node.joined.max(joined.get(&node.sid).copied());
+    }
+}
+
+/// The directory of a member that the inventory does not name may have gone to another cluster or another node. That member has no
+/// files then, and no command must stop the server that runs there.
+fn forget_successor(view: &mut NodeView, cluster_id: Option<&str>) {
+    if view.cluster_file().is_some_and(|file| Some(file.id.as_str()) != cluster_id) {
+        view.facts = Ok(NodeFacts { name: view.node.name.clone(), ..NodeFacts::default() });
+        view.extra = ExtraFacts::default();
+    }
+}
+
+/// Servers that the cluster files list and the inventory does not.
+fn outside(ensemble: &Ensemble, views: &[NodeView]) -> Vec<Node> {
+    let is_outside = |id: &i64| ensemble.node_of(Sid(*id)).is_none();
+    if !views.iter().filter_map(NodeView::cluster_file).any(|file| file.nodes.keys().any(is_outside)) {
+        return Vec::new();
+    }
+    let (history, given_up) = (MemberHistory::of(&ensemble.name, views), given_up(&ensemble.name, views));
+    let mut nodes = BTreeMap::new();
+    for (view, record) in MemberHistory::of_each(&ensemble.name, views) {
+        let file = view.cluster_file().filter(|file| file.name == ensemble.name);
+        let Some(file) = file.filter(|_| !given_up.contains(&view.node.sid)) else { continue };
+        for node in file.nodes.keys().copied().filter(is_outside).filter_map(|id| file.node(Sid(id), ensemble)) {
+            let listed = listed_address(views, node.sid);
+            // A node that was away during a recovery still names the lost servers.
+            if listed.is_none() && record.has_missed(&history) && history.is_lost(&node) {
+                continue;
+            }
+            // A cluster file has only the name for ssh, which may be an alias or belong to another network.
+            let address = listed.or_else(|| history.last_address(node.sid)).unwrap_or(node.address);
+            nodes.entry(node.sid).or_insert(Node { address, ..node });
+        }
+    }
+    nodes.into_values().collect()
+}
+
+/// A server's address in the newest member list that has it.
+fn listed_address(views: &[NodeView], sid: Sid) -> Option<String> {
+    let lists = views.iter().filter_map(NodeView::members).filter(|list| list.get(sid).is_some());
+    let newest = lists.max_by_key(|list| list.version)?;
+    Some(newest.get(sid)?.address().host.clone())
+}

@@ -1,0 +1,223 @@
+//! Checks that a server is really gone before `replace`, `--gone` or `--allow-move` takes its id or its vote. If it still ran, two
+//! servers would have one id, or two ensembles would serve.
+
+use std::collections::BTreeSet;
+use std::slice;
+use std::sync::Arc;
+
+use tokio::task::JoinSet;
+
+use super::Inquiry;
+use super::ensembles::leads_without_ssh;
+use super::records::{MemberHistory, cluster_id, is_same_process, known_elsewhere};
+use super::survivors::Histories;
+use crate::base::advice::{advice, zkctl};
+use crate::base::failure::{Failure, exit};
+use crate::base::finding::{Finding, Severity, Verdict};
+use crate::hosts::facts::host_report::{HostReport, Reach, dial, read};
+use crate::hosts::facts::{ANSWER, Lack, NodeView, Service, acknowledges_writes};
+use crate::hosts::transport::{FactsTimeout, Output, by_host};
+use crate::inventory::Node;
+use zkctl_proto::ids::Sid;
+
+/// The nodes of `gone` that the last recovery has given up, and that serve again. A recovery restarts the nodes that have lost only
+/// their disks, and the same command must be able to resume it afterwards.
+pub(crate) fn rejoined<'v>(cluster: &str, views: &'v [NodeView], gone: &BTreeSet<Sid>) -> Vec<&'v Node> {
+    let records = MemberHistory::oldest_first(cluster, views);
+    let Some((_, newest)) = records.last() else { return Vec::new() };
+    let has_rejoined = |(view, record): &&(&NodeView, MemberHistory)| {
+        let was_given_up = gone.contains(&view.node.sid) && newest.recovered_without.contains(&view.node.sid.0);
+        was_given_up && view.in_inventory && !record.has_missed(newest) && view.acknowledges_writes()
+    };
+    records.iter().filter(has_rejoined).map(|(view, _)| &view.node).collect()
+}
+
+/// What the hosts that could be asked have found at a server's ports.
+#[derive(Default)]
+struct Probe {
+    /// A node whose host has connected, and the port.
+    open: Option<(String, u16)>,
+    was_tried: bool,
+    /// Why hosts could not try.
+    troubles: Vec<String>,
+}
+
+impl Inquiry<'_> {
+    /// Fails if a server of `gone` is alive, or if a node of `moved` still runs on its old host.
+    pub(crate) async fn refuse_living(self, views: &[NodeView], gone: &BTreeSet<Sid>, moved: &BTreeSet<String>) -> Result<(), Failure> {
+        for view in views {
+            let is_gone = gone.contains(&view.node.sid);
+            if is_gone {
+                self.refuse_if_alive(views, view).await?;
+            }
+            if moved.contains(&view.node.name) {
+                self.refuse_twin(views, view, is_gone).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The findings about going on without the `gone` servers. `recovery` is given if the plan gives up a quorum, and says whether the
+    /// operator has named the survivor.
+    pub(crate) async fn check_losses(
+        self,
+        views: &[NodeView],
+        gone: &BTreeSet<Sid>,
+        recovery: Option<bool>,
+        histories: impl AsyncFn(&[NodeView]) -> Histories,
+    ) -> Result<Verdict, Failure> {
+        let mut verdict = Verdict::refusing(exit::QUORUM, leader_without_quorum(views, gone));
+        if let Some(names_survivor) = recovery {
+            let of_new_servers = self.against_leaving_new_servers(views, gone, names_survivor, histories).await?;
+            let finding = match of_new_servers.or_else(|| working_quorum(views)) {
+                None => leading_without_ssh(&self.with_client_ports(views).await),
+                found => found,
+            };
+            verdict.refuse(exit::QUORUM, finding);
+        }
+        let second = self.second_ensemble(views).await;
+        // A repeated recovery must not succeed while the servers that it calls lost are running.
+        let is_repeated = MemberHistory::of(&self.ensemble.name, views).lost.iter().any(|it| gone.contains(&Sid(it.id)));
+        match second {
+            Some(finding) if is_repeated && finding.severity == Severity::Error => verdict.refuse(exit::QUORUM, [finding]),
+            second => verdict.warn(second),
+        }
+        Ok(verdict)
+    }
+
+    /// Fails if the server runs or can be started. If ssh does not reach its host, the other hosts probe its ports; if none of them
+    /// can, that fails too.
+    pub(crate) async fn refuse_if_alive(self, views: &[NodeView], gone: &NodeView) -> Result<(), Failure> {
+        let Node { name, host, sid, .. } = &gone.node;
+        let is_named = gone.in_inventory || self.ensemble.leaving.iter().any(|node| node.sid == *sid);
+        // Its files are there, but without a database it has no vote.
+        if gone.is_deployed() && is_named && !matches!(gone.service(), Service::As(_)) && Lack::of(gone).is_some() {
+            return Ok(());
+        }
+        if gone.is_running() || gone.is_deployed() {
+            let state = if gone.is_running() { "its server runs" } else { "its server can be started" };
+            let what = format!("{name} cannot be treated as permanently lost: {host} answers, and {state}");
+            let next = "run the command without --gone, which is only for a server whose host or database is lost";
+            return Err(Failure::new(exit::FAILED, what).state("nothing was changed").next(next));
+        }
+        self.refuse_unless_silent(views, &gone.node).await
+    }
+
+    /// Fails if the node's old host still answers as that node.
+    async fn refuse_twin(self, views: &[NodeView], moved: &NodeView, is_gone: bool) -> Result<(), Failure> {
+        let Node { name, host, .. } = &moved.node;
+        let old = known_elsewhere(self.ensemble, views, name).filter(|old| !moved.whereabouts.addresses.contains(&old.address));
+        let Some(old) = old else { return Ok(()) };
+        let Some(twin) = self.survey(slice::from_ref(&old), false, FactsTimeout::ForAnswers(ANSWER)).await.pop() else { return Ok(()) };
+        if twin.facts.is_err() {
+            // Hosts may have swapped their addresses.
+            let is_reused = self.ensemble.nodes.iter().any(|node| node.address == old.address);
+            return if is_reused { Ok(()) } else { refuse_if_open(&self.probe(views, &old).await, &old) };
+        }
+        let is_member = twin.cluster_file().map(|file| file.id) == cluster_id(&self.ensemble.name, views);
+        let has_database = twin.has_data() && Lack::of(&twin).is_none();
+        if !is_member || is_same_process(&twin, moved) || !(twin.is_running() || (is_gone && has_database)) {
+            return Ok(());
+        }
+        let state = if twin.is_running() { "its server still runs" } else { "its database is still" };
+        let what = format!("{name} cannot move to {host}: {state} on {}", old.host);
+        let next = match is_gone {
+            true => format!("keep {} as the host of {name} in the inventory until the ensemble serves again", old.host).into(),
+            false => advice!("`{}` stops the old server, and then starts the new one", zkctl!("replace", name, "--host", host)),
+        };
+        Err(Failure::new(exit::FAILED, what).state("nothing was changed").advise(next))
+    }
+
+    /// Fails if the host of one of the `witnesses` can connect to the server, or if none of them can try.
+    pub(super) async fn refuse_unless_silent(self, witnesses: &[NodeView], gone: &Node) -> Result<(), Failure> {
+        let probe = self.probe(witnesses, gone).await;
+        refuse_if_open(&probe, gone)?;
+        if probe.was_tried {
+            return Ok(());
+        }
+        let Node { name, host, .. } = gone;
+        let what = format!("{name} may still be running: ssh cannot reach {host}, and no other host could probe the server's ports");
+        let mut failure = Failure::new(exit::PARTIAL, what).state("nothing was changed");
+        failure.answer = (!probe.troubles.is_empty()).then(|| probe.troubles.join("\n"));
+        Err(failure.advise(advice!(
+            "`{}` shows whether the other hosts lack a program for the probe. If the server's name no longer resolves, add it \
+             with its last IP address to /etc/hosts on one of them",
+            zkctl!("check")
+        )))
+    }
+
+    /// Tries the ports of `to` from the hosts of the other nodes among the `witnesses`.
+    async fn probe(self, witnesses: &[NodeView], to: &Node) -> Probe {
+        let others = witnesses.iter().filter(|view| view.facts.is_ok() && (view.node.sid, &view.node.host) != (to.sid, &to.host));
+        let others: Vec<Node> = others.map(|view| view.node.clone()).collect();
+        let mut tasks = JoinSet::new();
+        for (target, here) in by_host(self.ensemble, &others) {
+            let (fleet, name, command) = (Arc::clone(self.fleet), here[0].name.clone(), dial(to));
+            tasks.spawn(async move { (fleet.run_on(&target, command).await.and_then(Output::into_text), name) });
+        }
+        let mut probe = Probe::default();
+        for (output, name) in tasks.join_all().await {
+            let mut report = HostReport::default();
+            let mut trouble = output.map(|text| read(&mut report, &text)).err();
+            for dial in report.dials {
+                match dial.reach {
+                    Reach::Open => probe.open = Some((name.clone(), dial.port)),
+                    Reach::Failed(_) if report.names.get(&to.name).is_some_and(Vec::is_empty) => {
+                        trouble = Some(format!("cannot resolve {}", to.address));
+                    }
+                    Reach::Failed(why) if !why.contains("No route to host") => trouble = Some(why),
+                    _ => probe.was_tried = true,
+                }
+            }
+            let missing = report.missing.iter().map(|program| format!("there is no `{program}`"));
+            probe.troubles.extend(trouble.into_iter().chain(missing).map(|why| format!("{name}: {why}")));
+        }
+        probe
+    }
+}
+
+fn refuse_if_open(probe: &Probe, Node { name, host, address, .. }: &Node) -> Result<(), Failure> {
+    let Some((witness, port)) = &probe.open else { return Ok(()) };
+    let what = format!(
+        "{name} cannot be treated as permanently lost: {witness} can connect to port {port} of {address}, though ssh cannot reach {host}"
+    );
+    let next = format!("power {host} off, or stop the server there and disable its unit; then run this again");
+    Err(Failure::new(exit::PARTIAL, what).state("nothing was changed").next(next))
+}
+
+/// The finding against a recovery if a server has just acknowledged a write. A firewall may hide its quorum from every probe.
+fn working_quorum(views: &[NodeView]) -> Option<Finding> {
+    let name = &views.iter().find(|view| view.acknowledges_writes())?.node.name;
+    let what = format!(
+        "{name} has just acknowledged a write, so a quorum is still running, and this recovery would create a second ensemble"
+    );
+    let fix = "restore ssh access to the other hosts. To continue without those hosts instead, power them off and run this again";
+    Some(Finding::error(what, fix))
+}
+
+/// The finding against a recovery if a node that ssh cannot reach leads an ensemble.
+fn leading_without_ssh(views: &[NodeView]) -> Option<Finding> {
+    let Node { name, host, address, client_port, .. } = &views.iter().find(|view| leads_without_ssh(view))?.node;
+    let what = format!("{name} leads an ensemble at {address}:{client_port}, so this recovery would create a second ensemble");
+    let fix = format!(
+        "get the current inventory, and restore ssh access to {host}. To give up that ensemble and its writes instead, power its hosts \
+         off and run this again"
+    );
+    Some(Finding::error(what, fix))
+}
+
+/// The finding if a leader has yet to notice that its quorum is `gone`. A plan would count on that leader, and so skip the checks of
+/// a recovery.
+fn leader_without_quorum(views: &[NodeView], gone: &BTreeSet<Sid>) -> Option<Finding> {
+    let leader = views.iter().find(|view| view.says_it_leads())?;
+    if acknowledges_writes(views) || leader.members()?.is_quorum(|sid| !gone.contains(&sid)) {
+        return None;
+    }
+    let name = &leader.node.name;
+    let what = format!("{name} still acts as the leader although it has lost its quorum, so the recovery cannot begin yet");
+    let fix = advice!(
+        "run the command again once {name} has stepped down, which takes up to `syncLimit` ticks, or first run `{}`",
+        zkctl!("stop", "--force", name)
+    );
+    Some(Finding::error(what, fix))
+}

@@ -1,0 +1,117 @@
+//! The one function that says what each node is, and the one table that says what a command may then do.
+
+use super::ownership::Ownership;
+use super::recoveries::{Recoveries, RecoveryRecord};
+use super::{cluster_id, locate};
+use crate::base::failure::exit;
+use crate::base::finding::{Refusal, Verdict};
+use crate::hosts::facts::{Judgement, NodeView, Standing};
+
+/// What the operator's machine knows of a cluster.
+#[derive(Default)]
+pub(crate) struct Evidence {
+    /// The inventory's `cluster_id`.
+    pub(super) pin: Option<String>,
+    /// The cluster id that the project has last deployed from this inventory.
+    pub(super) deployed_id: Option<String>,
+    pub(super) recoveries: Vec<RecoveryRecord>,
+}
+
+/// Gives each node its standing in the cluster of this name.
+pub(crate) fn judge(cluster: &str, evidence: &Evidence, views: &mut [NodeView]) {
+    let id = evidence.pin.clone().or_else(|| cluster_id(cluster, views));
+    let ownership = Ownership { name: cluster, id, is_pinned: evidence.pin.is_some(), views };
+    let recoveries = Recoveries::new(cluster, &evidence.recoveries, views);
+    let of_node = |view: &NodeView| {
+        let judgement = locate::judge(cluster, evidence, view, views)
+            .or_else(|| ownership.judge(view))
+            .or_else(|| recoveries.judge(view));
+        let standing = if view.facts.is_err() { Standing::Unknown } else { Standing::Current };
+        judgement.unwrap_or(Judgement { standing, ..Judgement::default() })
+    };
+    let judgements: Vec<Judgement> = views.iter().map(of_node).collect();
+    views.iter_mut().zip(judgements).for_each(|(view, judgement)| view.judgement = judgement);
+}
+
+/// What a command does to nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Intent {
+    /// Copies a database, or writes znodes through a server.
+    UseData,
+    /// Stops a server or replaces its certificates, and leaves its database alone.
+    Stop,
+    /// Starts a server as it is deployed, also with another release or a restored database.
+    Start,
+    /// Writes the inventory's settings and members, also in a recovery.
+    Deploy,
+    Destroy,
+    DestroyData,
+}
+
+#[derive(Clone, Copy)]
+enum Permit {
+    Yes,
+    /// Unless the node's judgement is in doubt.
+    Certain,
+    No,
+}
+
+fn table(standing: Standing) -> [Permit; 6] {
+    use Permit::{Certain, No, Yes};
+    // UseData, Stop, Start, Deploy, Destroy, DestroyData
+    match standing {
+        Standing::Current | Standing::Joining | Standing::Unknown => [Yes, Yes, Yes, Yes, Yes, Yes],
+        Standing::Behind => [Certain, Yes, Yes, Yes, Yes, Yes],
+        Standing::GivenUp | Standing::Forked => [No, Yes, No, No, Yes, Yes],
+        Standing::Misplaced => [Certain, Certain, Certain, No, Certain, No],
+        Standing::ForeignDatabase => [No, Yes, No, No, Yes, No],
+        Standing::SharedDirectory => [No, Yes, No, No, No, No],
+        Standing::OtherCluster => [No, No, No, No, No, No],
+    }
+}
+
+pub(crate) fn permits(intent: Intent, view: &NodeView) -> bool {
+    match table(view.judgement.standing)[intent as usize] {
+        Permit::Yes => true,
+        Permit::Certain => !view.judgement.is_in_doubt,
+        Permit::No => false,
+    }
+}
+
+/// The reasons why a command with this intent may not act on these nodes.
+pub(crate) fn refusals<'a>(intent: Intent, nodes: impl IntoIterator<Item = &'a NodeView>) -> Vec<Refusal> {
+    let mut verdict = Verdict::default();
+    for view in nodes.into_iter().filter(|view| !permits(intent, view)) {
+        let Judgement { standing, is_in_doubt, finding } = view.judgement.clone();
+        let is_unconfirmed_loss = is_in_doubt && matches!(standing, Standing::GivenUp | Standing::Forked);
+        let code = if intent == Intent::Deploy && !is_unconfirmed_loss { exit::FAILED } else { exit::PREFLIGHT };
+        verdict.refuse(code, finding);
+    }
+    verdict.refusals()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_manual_shows_the_table() {
+        let page = include_str!("../../../docs/internals/planner.md");
+        for (standing, title) in [
+            (Standing::Current, "current"),
+            (Standing::Joining, "joining"),
+            (Standing::Unknown, "unknown"),
+            (Standing::Behind, "behind"),
+            (Standing::GivenUp, "given up"),
+            (Standing::Forked, "forked"),
+            (Standing::Misplaced, "misplaced"),
+            (Standing::ForeignDatabase, "foreign database"),
+            (Standing::SharedDirectory, "shared directory"),
+            (Standing::OtherCluster, "other cluster"),
+        ] {
+            let cells = table(standing).map(|permit| ["yes", "if certain", "no"][permit as usize]).join(" | ");
+            let row = page.lines().find(|line| line.starts_with(&format!("| {title} |")));
+            assert!(row.is_some_and(|row| row.ends_with(&format!("| {cells} |"))), "{title}: {cells}");
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! Decides which nodes an inventory means, what each of them is, and what a command may do with it. docs/internals/planner.md
+//! explains the model.
+//!
+//! | files | own |
+//! |---|---|
+//! | `records`, `project`, `unfinished_move` | the evidence on the hosts and in the project, and what "the same server" means |
+//! | `gather`, `locate` | finding the nodes, also outside the inventory and outside its paths |
+//! | `judgement` | what each node is, and the table of intents; `ownership` and `recoveries` are its parts |
+//! | `earlier` | what is inferred where an earlier release has stored less |
+//! | `attributes`, `older`, `founding` | what a deploy would change: ids, addresses and paths; the members; the ensemble itself |
+//! | `databases`, `survivors`, `behind` | which database goes on after a loss of quorum |
+//! | `gone`, `new_servers`, `ensembles` | probes for servers that must not be running |
+
+pub(crate) mod attributes;
+pub(crate) mod behind;
+pub(crate) mod databases;
+pub(crate) mod earlier;
+pub(crate) mod ensembles;
+pub(crate) mod founding;
+mod gather;
+pub(crate) mod gone;
+mod judgement;
+mod locate;
+mod new_servers;
+pub(crate) mod older;
+mod ownership;
+mod project;
+mod records;
+mod recoveries;
+pub(crate) mod survivors;
+pub(crate) mod unfinished_move;
+
+pub(crate) use gather::Inquiry;
+pub(crate) use judgement::{Evidence, Intent, judge, permits, refusals};
+pub(crate) use ownership::{unmarked, unreadable};
+pub(crate) use project::Project;
+pub(crate) use records::{DeployedList, MemberHistory, RecordedServer, cluster_id, joined, known_elsewhere};

@@ -1,0 +1,185 @@
+//! What the operator's machine knows of a cluster: the inventory's pin, and the records in the project's `.zkctl`.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use serde::{Deserialize, Serialize};
+
+use super::judgement::Evidence;
+use super::records::{MemberHistory, cluster_id};
+use super::recoveries::{RecoveryRecord, Witness};
+use super::unfinished_move;
+use crate::base::{durable, git};
+use crate::hosts::agent::sha256;
+use crate::hosts::facts::{ClusterFile, NodeView};
+use crate::inventory::{self, Ensemble, create_state_dir, forget_nodes, remember_nodes, state_dir};
+use zkctl_proto::ids::Sid;
+use zkctl_proto::zxid::Epoch;
+
+/// The default knows nothing, as when a program calls the library without a project.
+#[derive(Clone, Default)]
+pub(crate) struct Project {
+    /// The operator's working directory.
+    pub(super) directory: Option<PathBuf>,
+    /// The inventory's `cluster_id`.
+    pub(crate) pin: Option<String>,
+    /// The servers that the command declares lost.
+    pub(crate) gone: BTreeSet<Sid>,
+    /// The nodes that the command allows to move.
+    pub(crate) moves: BTreeSet<String>,
+}
+
+/// `.zkctl/deploy-of-NAME`: the last deploy of a cluster from this project.
+#[derive(Serialize, Deserialize)]
+pub(super) struct DeployRecord {
+    /// The inventory's path, relative to the project if it lies there. A copy of the inventory may be meant for another ensemble.
+    inventory: PathBuf,
+    cluster_id: String,
+    dirs: BTreeSet<String>,
+    /// As dynamic configuration.
+    pub(super) members: String,
+    /// Whether a command wrote these members into the inventory. A checkout may undo such an edit before anyone has seen it.
+    pub(super) is_edited_by_command: bool,
+    /// The SHA-256 of the inventory in the last commit, if it was in git.
+    pub(super) committed: Option<String>,
+}
+
+fn inventory_path(directory: &Path, ensemble: &Ensemble) -> PathBuf {
+    let file = ensemble.file.canonicalize().unwrap_or_default();
+    let project = state_dir(directory).parent().and_then(|project| project.canonicalize().ok());
+    project.and_then(|project| Some(file.strip_prefix(project).ok()?.to_owned())).unwrap_or(file)
+}
+
+impl Project {
+    pub(crate) fn open(directory: &Path, ensemble: &Ensemble) -> Project {
+        Project { directory: Some(directory.to_owned()), pin: inventory::pin_in(&ensemble.file), ..Project::default() }
+    }
+
+    /// The path of a record of the cluster.
+    pub(super) fn file(&self, kind: &str, ensemble: &Ensemble) -> Option<PathBuf> {
+        Some(state_dir(self.directory.as_ref()?).join(format!("{kind}-of-{}", ensemble.name)))
+    }
+
+    pub(super) fn write(&self, kind: &str, ensemble: &Ensemble, text: &str) -> io::Result<()> {
+        let Some((directory, file)) = self.directory.as_ref().zip(self.file(kind, ensemble)) else { return Ok(()) };
+        create_state_dir(directory).and_then(|_| durable::rewrite(&file, text))
+    }
+
+    pub(super) fn evidence(&self, ensemble: &Ensemble, views: &[NodeView]) -> Evidence {
+        let is_needed = views.iter().any(|view| !view.whereabouts.claims.is_empty());
+        let deployed_id = is_needed.then(|| self.deployed_id(ensemble)).flatten();
+        Evidence { pin: self.pin.clone(), deployed_id, recoveries: self.recoveries(ensemble, views) }
+    }
+
+    /// The last deploy, if it was of this inventory.
+    pub(super) fn last_deploy(&self, ensemble: &Ensemble) -> Option<DeployRecord> {
+        let record: DeployRecord = serde_json::from_slice(&fs::read(self.file("deploy", ensemble)?).ok()?).ok()?;
+        (record.inventory == inventory_path(self.directory.as_ref()?, ensemble)).then_some(record)
+    }
+
+    pub(super) fn deployed_id(&self, ensemble: &Ensemble) -> Option<String> {
+        self.last_deploy(ensemble).map(|record| record.cluster_id)
+    }
+
+    pub(super) fn deployed_dirs(&self, ensemble: &Ensemble) -> BTreeSet<String> {
+        self.last_deploy(ensemble).map(|record| record.dirs).unwrap_or_default()
+    }
+
+    /// Records that the inventory was deployed to the cluster with this id.
+    pub(crate) fn note_deploy(&self, ensemble: &Ensemble, id: &str, is_edited_by_command: bool) -> io::Result<()> {
+        let Some(directory) = &self.directory else { return Ok(()) };
+        let members = ensemble.members().to_dynamic_text();
+        let was_edited = self.last_deploy(ensemble).is_some_and(|last| last.is_edited_by_command && last.members == members);
+        let record = DeployRecord {
+            inventory: inventory_path(directory, ensemble),
+            cluster_id: id.to_owned(),
+            dirs: ensemble.nodes.iter().map(|node| node.paths.dir.clone()).collect(),
+            members,
+            is_edited_by_command: is_edited_by_command || was_edited,
+            committed: git::committed(&ensemble.file).map(|text| sha256(text.as_bytes())),
+        };
+        self.write("deploy", ensemble, &serde_json::to_string_pretty(&record)?)?;
+        remember_nodes(directory, ensemble)
+    }
+
+    /// Removes all records of the cluster that these facts show, after it was destroyed.
+    pub(crate) fn forget(&self, ensemble: &Ensemble, views: &[NodeView]) {
+        let recoveries = self.recoveries(ensemble, views).into_iter().map(|record| PathBuf::from(record.path));
+        recoveries.chain(self.file("deploy", ensemble)).for_each(|file| drop(fs::remove_file(file)));
+        self.directory.iter().for_each(|directory| forget_nodes(directory, &ensemble.name));
+        unfinished_move::end(self, ensemble);
+    }
+
+    /// Where a recovery is recorded: in the operator's project, and in that of the inventory if that is another one. The names have
+    /// the cluster's id, because two inventories may use the same name for different clusters.
+    fn recovery_files(&self, ensemble: &Ensemble, id: &str) -> Vec<(PathBuf, PathBuf)> {
+        let Some(directory) = self.directory.as_deref() else { return Vec::new() };
+        // The id was read from a host, so it must not be able to name another directory.
+        let id: String = id.chars().filter(char::is_ascii_alphanumeric).collect();
+        let existing_state = |project: &Path| state_dir(project).canonicalize().ok();
+        let inventory = ensemble.file.canonicalize().unwrap_or_default();
+        let is_other = |project: &&Path| existing_state(project).is_some_and(|state| Some(state) != existing_state(directory));
+        let file = |project: &Path| (project.to_owned(), state_dir(project).join(format!("recovery-of-{}-{id}", ensemble.name)));
+        std::iter::once(directory).chain(inventory.parent().filter(is_other)).map(file).collect()
+    }
+
+    fn recoveries(&self, ensemble: &Ensemble, views: &[NodeView]) -> Vec<RecoveryRecord> {
+        let files = cluster_id(&ensemble.name, views).map(|id| self.recovery_files(ensemble, &id));
+        // A directory that this user may not enter is no sign of a recovery.
+        let files = files.into_iter().flatten().map(|(_, file)| file).filter(|file| file.exists());
+        let read = |file: &Path| -> io::Result<Witness> {
+            let text = fs::read_to_string(file)?;
+            Ok(Witness::new(serde_json::from_str::<ClusterFile>(&text)?, serde_json::from_str(&text)?))
+        };
+        let record = |file: PathBuf| RecoveryRecord {
+            path: file.display().to_string(),
+            content: read(&file).map_err(|error| error.to_string()),
+            gone: self.gone.clone(),
+        };
+        files.map(record).collect()
+    }
+
+    /// The highest epoch to which a recorded recovery has raised its voters.
+    pub(crate) fn recovery_epoch(&self, ensemble: &Ensemble, views: &[NodeView]) -> Epoch {
+        let witnesses = self.recoveries(ensemble, views).into_iter().flat_map(|record| record.content);
+        Epoch(witnesses.filter_map(|witness| witness.history.recovery_epoch).max().unwrap_or(0))
+    }
+
+    /// Whether the nodes of these facts may be those that a recovery has given up, while the cluster goes on elsewhere.
+    pub(crate) fn knows_other_nodes(&self, ensemble: &Ensemble, views: &[NodeView]) -> bool {
+        self.recoveries(ensemble, views).iter().any(|record| record.tells_more_than(&ensemble.name, views))
+    }
+
+    /// Makes the text of a cluster file the record of the last recovery. Returns a warning if that fails.
+    pub(crate) fn note_recovery(&self, ensemble: &Ensemble, id: &str, text: &str) -> Option<String> {
+        let write = |(project, file): (PathBuf, PathBuf)| match fs::read_to_string(&file) {
+            Ok(old) if old == text => Ok(()),
+            _ => create_state_dir(&project).and_then(|_| durable::rewrite(&file, text)),
+        };
+        let error = self.recovery_files(ensemble, id).into_iter().try_for_each(write).err()?;
+        Some(format!(".zkctl could not be written ({error}), so only the surviving nodes have a record of the last recovery"))
+    }
+
+    /// Updates the record of the last recovery from the facts with which a command has ended, and returns warnings. A command that may
+    /// have seen only lost nodes changes nothing.
+    pub(crate) fn update_recovery(&self, ensemble: &Ensemble, views: &[NodeView]) -> Option<String> {
+        let (view, newest) = MemberHistory::oldest_first(&ensemble.name, views).pop()?;
+        let records = self.recoveries(ensemble, views);
+        if let Some((path, why)) = records.iter().find_map(|it| Some((&it.path, it.content.as_ref().err()?))) {
+            return Some(format!(
+                "{path} cannot be read ({why}), so zkctl cannot tell which nodes were declared lost in the last recovery; remove the \
+                 file, and the next command that changes the ensemble writes a new one"
+            ));
+        }
+        if records.iter().any(|record| record.tells_more_than(&ensemble.name, views)) {
+            return None;
+        }
+        if newest.recoveries.is_empty() {
+            // The recovery was interrupted before it changed anything.
+            records.iter().for_each(|record| drop(fs::remove_file(&record.path)));
+            return None;
+        }
+        self.note_recovery(ensemble, &view.cluster_file()?.id, view.facts.as_ref().ok()?.cluster_file.as_deref()?)
+    }
+}

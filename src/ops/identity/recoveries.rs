@@ -1,0 +1,192 @@
+//! Judges the nodes that have missed a recovery. Such a node still has the old member list, and its database may have gone on in a
+//! second ensemble.
+//!
+//! Each source of evidence is a witness: a node that has taken part in the recovery, a node that has left the recovered ensemble, or
+//! the project's record. Without the record, the lost nodes would look like a stopped majority while the survivors are unreachable.
+
+use std::collections::BTreeSet;
+
+use super::earlier;
+use super::records::{MemberHistory, RecordedServer, cluster_id};
+use crate::base::advice::{advice, zkctl};
+use crate::base::finding::Finding;
+use crate::hosts::facts::{ClusterFile, Judgement, NodeView, Service, Standing};
+use zkctl_proto::config::Member;
+use zkctl_proto::ids::Sid;
+
+/// The project's copy of a survivor's cluster file.
+pub(super) struct RecoveryRecord {
+    pub(super) path: String,
+    /// Or why the file cannot be read.
+    pub(super) content: Result<Witness, String>,
+    /// The servers that the command declares lost.
+    pub(super) gone: BTreeSet<Sid>,
+}
+
+/// What a cluster file says about the last recovery.
+#[derive(Clone)]
+pub(super) struct Witness {
+    pub(super) history: MemberHistory,
+    /// The nodes with which the ensemble went on.
+    survivors: Vec<RecordedServer>,
+}
+
+impl Witness {
+    pub(super) fn new(file: ClusterFile, history: MemberHistory) -> Witness {
+        let nodes = file.nodes.into_iter().map(|(id, contact)| RecordedServer::from_contact(id, contact));
+        Witness { survivors: nodes.filter(|node| !history.lost.iter().any(|lost| lost.is_like(node))).collect(), history }
+    }
+
+    fn of(view: &NodeView, history: &MemberHistory) -> Option<Witness> {
+        Some(Witness::new(view.cluster_file()?, history.clone()))
+    }
+
+    /// The new servers of a membership change were never declared lost. Without a vote they just follow the new leader.
+    fn goes_on_without(&self, view: &NodeView) -> bool {
+        let votes = || view.members().is_some_and(|list| list.get(view.node.sid).is_some_and(Member::votes));
+        self.history.has_lost(view) || (!self.survivors.iter().any(|it| it.shows(view)) && votes())
+    }
+}
+
+/// A recovery of which no reachable node knows.
+struct Unconfirmed {
+    /// `None` if it is unknown with which nodes the ensemble went on.
+    witness: Option<Witness>,
+    /// What is known of the recovered ensemble.
+    whereabouts: String,
+    fix: String,
+}
+
+impl RecoveryRecord {
+    /// `None` if the facts tell as much as the record. If all survivors answer and none knows of the recovery, it never took effect.
+    fn unconfirmed(&self, nodes: &[(&NodeView, MemberHistory)], views: &[NodeView]) -> Option<Unconfirmed> {
+        let path = &self.path;
+        let witness = match &self.content {
+            Ok(witness) => witness,
+            Err(why) => {
+                let is_needed = nodes.len() < views.len() && nodes.iter().all(|(_, own)| own.recoveries.is_empty());
+                let whereabouts = format!("The record of the last recovery, {path}, cannot be read ({why})");
+                let fix = "make sure that the inventory is current and that ssh reaches its hosts, and then remove the file";
+                return is_needed.then(|| Unconfirmed { witness: None, whereabouts, fix: fix.into() });
+            }
+        };
+        let survivors = || witness.survivors.iter();
+        let is_known = nodes.iter().any(|(_, own)| !own.has_missed(&witness.history));
+        let have_answered = survivors().all(|it| nodes.iter().any(|(view, _)| it.shows(view)));
+        // The id must mean the same host in the facts, because that host is the one that is probed.
+        let are_gone = survivors().all(|it| self.gone.contains(&Sid(it.id)) && views.iter().any(|view| it.shows(view)));
+        if is_known || have_answered || are_gone {
+            return None;
+        }
+        let places = survivors().map(RecordedServer::place).collect::<Vec<_>>().join(", ");
+        Some(Unconfirmed {
+            witness: Some(witness.clone()),
+            whereabouts: format!("The recovered ensemble ({places}) is unreachable, or is not the one that the inventory describes"),
+            fix: format!(
+                "use the current inventory, and check that ssh reaches its hosts. If the recovered ensemble no longer exists, or if you \
+                 have stopped it and no longer need its data, remove {path}"
+            ),
+        })
+    }
+
+    /// Whether the record may be about an ensemble of other nodes than those of the facts.
+    pub(super) fn tells_more_than(&self, cluster: &str, views: &[NodeView]) -> bool {
+        self.content.is_err() || self.unconfirmed(&MemberHistory::of_each(cluster, views), views).is_some()
+    }
+}
+
+/// The recovery that a node knew of when it was removed, if the deployed nodes do not. That ensemble has other hosts now.
+fn of_removed_node(cluster: &str, nodes: &[(&NodeView, MemberHistory)], views: &[NodeView]) -> Option<Unconfirmed> {
+    let is_unknown = |recovery: &String| !nodes.iter().any(|(_, own)| own.recoveries.contains(recovery));
+    let knows_more = |view: &&NodeView| {
+        let storage = view.storage().filter(|it| it.left_after_recovery.as_ref().is_some_and(is_unknown));
+        !view.is_deployed() && storage.is_some_and(|it| it.left_cluster == cluster_id(cluster, views))
+    };
+    let node = &views.iter().find(knows_more)?.node;
+    let whereabouts = format!(
+        "{} has since been removed from the recovered ensemble, but that ensemble may still be running on other hosts",
+        node.name
+    );
+    let fix = format!(
+        "get the current inventory. If the recovered ensemble no longer exists, remove {}/zkctl-cluster.json.retired on {}",
+        node.paths.conf(),
+        node.host
+    );
+    Some(Unconfirmed { witness: None, whereabouts, fix })
+}
+
+/// All evidence of recoveries.
+pub(super) struct Recoveries<'a> {
+    /// The reachable nodes of the cluster, each with its own record.
+    nodes: Vec<(&'a NodeView, MemberHistory)>,
+    unconfirmed: Option<Unconfirmed>,
+}
+
+impl<'a> Recoveries<'a> {
+    pub(super) fn new(cluster: &str, records: &[RecoveryRecord], views: &'a [NodeView]) -> Recoveries<'a> {
+        let nodes = MemberHistory::of_each(cluster, views);
+        let recorded = records.iter().find_map(|record| record.unconfirmed(&nodes, views));
+        Recoveries { unconfirmed: recorded.or_else(|| of_removed_node(cluster, &nodes, views)), nodes }
+    }
+
+    /// `None` for a node that has missed no recovery, and is not joining.
+    pub(super) fn judge(&self, view: &NodeView) -> Option<Judgement> {
+        let (_, own) = self.nodes.iter().find(|(node, _)| node.node.sid == view.node.sid)?;
+        let standing = self.by_other_nodes(view, own);
+        if let Some(unconfirmed) = self.unconfirmed.as_ref().filter(|_| !standing.is_some_and(is_given_up)) {
+            return Some(self.by_unconfirmed(view, unconfirmed));
+        }
+        let what = "the ensemble was recovered without this node. The node still has its old database and member list, so it \
+                    could form a second ensemble";
+        let fix = advice!("check that the inventory is current. If it is, `{}` explains how the node can join again", zkctl!("deploy"));
+        let is_joining = || self.nodes.iter().any(|(_, record)| record.joining.values().any(|it| it.shows(view)));
+        let standing = standing.or_else(|| is_joining().then_some(Standing::Joining))?;
+        let finding = is_given_up(standing).then(|| Finding::error(what, fix).on(&view.node.name));
+        Some(Judgement { standing, is_in_doubt: false, finding })
+    }
+
+    fn by_other_nodes(&self, view: &NodeView, own: &MemberHistory) -> Option<Standing> {
+        let is_recorded = self.nodes.iter().any(|(_, record)| !record.recoveries.is_empty());
+        let has_survived = |(other, record): &&(&NodeView, MemberHistory)| {
+            if is_recorded { own.has_missed(record) } else { earlier::looks_recovered(other, view) }
+        };
+        let survivors = self.nodes.iter().filter(has_survived);
+        let witnesses: Vec<Witness> = survivors.filter_map(|(other, record)| Witness::of(other, record)).collect();
+        if witnesses.is_empty() {
+            None
+        } else if !witnesses.iter().all(|witness| witness.goes_on_without(view)) {
+            Some(Standing::Behind)
+        } else if witnesses.iter().any(|witness| witness.history.has_missed(own)) {
+            Some(Standing::Forked)
+        } else {
+            Some(Standing::GivenUp)
+        }
+    }
+
+    fn by_unconfirmed(&self, view: &NodeView, Unconfirmed { witness, whereabouts, fix }: &Unconfirmed) -> Judgement {
+        let is_lost = |view: &NodeView| witness.as_ref().is_none_or(|witness| witness.goes_on_without(view));
+        let lost = || self.nodes.iter().map(|(view, _)| *view).filter(|view| is_lost(view));
+        let names = lost().map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(", ");
+        let has_leader = self.nodes.iter().any(|(view, _)| view.says_it_leads());
+        let danger = if has_leader && lost().any(|view| matches!(view.service(), Service::As(_))) {
+            format!("the ensemble was recovered without {names}, which came back and formed a second ensemble")
+        } else if lost().next().is_some() {
+            format!("the ensemble was recovered without {names}, which could form a second ensemble, and whose data may be outdated")
+        } else {
+            "the reachable nodes have missed the last recovery, so their data may be outdated".to_owned()
+        };
+        let standing = if is_lost(view) { Standing::GivenUp } else { Standing::Behind };
+        Judgement { standing, is_in_doubt: true, finding: Some(Finding::error(format!("{danger}. {whereabouts}"), fix.as_str())) }
+    }
+}
+
+fn is_given_up(standing: Standing) -> bool {
+    matches!(standing, Standing::GivenUp | Standing::Forked)
+}
+
+/// The ids of the nodes that a reachable survivor has given up.
+pub(super) fn given_up(cluster: &str, views: &[NodeView]) -> BTreeSet<Sid> {
+    let recoveries = Recoveries { nodes: MemberHistory::of_each(cluster, views), unconfirmed: None };
+    let lost = recoveries.nodes.iter().filter(|(view, own)| recoveries.by_other_nodes(view, own).is_some_and(is_given_up));
+    lost.map(|(view, _)| view.node.sid).collect()
+}
