@@ -3,9 +3,9 @@
 use std::fs::{self, File};
 use std::io::{self, IsTerminal as _, Write as _};
 
-use zkctl_ops::features::backup::manifest::Provenance;
 use super::prelude::*;
 use zkctl_ops::features::backup::manifest::Manifest;
+use zkctl_ops::features::backup::manifest::Provenance;
 use zkctl_ops::features::backup::retention::{Present, Purged, purge_beside};
 use zkctl_ops::features::backup::store::{self, Stage, oldest_snapshot};
 use zkctl_ops::features::backup::{Copied, backup_here_with, backup_with};
@@ -84,7 +84,8 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
     fs::create_dir_all(&dir).map_err(|e| Failure::new(exit::FAILED, format!("{}: {e}", dir.display())))?;
     let stage = Stage::new(&dir)?;
     let read = |dir: &Path| Database::read(dir, Until::End).map(|database| database.contents().clone());
-    let Copied { manifest, provenance, present } = match container(context).filter(|_| wanted.node.is_none()) {
+    let Copied { manifest, provenance, present } = match container(context).filter(|_| wanted.node.is_none())
+    {
         Some((zoo_cfg, cluster)) => {
             let (manifest, doubt) =
                 backup_here_with(&zoo_cfg, &cluster, (&stage.0, read), wanted.history).await?;
@@ -118,7 +119,6 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
     }
     Ok(0)
 }
-
 
 /// The zoo.cfg of the server in this container, and the name for its backups, unless an inventory is named.
 fn container(context: &Context) -> Option<(PathBuf, String)> {

@@ -44,9 +44,12 @@ impl Run for Migrate {
         let nodes = self.nodes.names();
         let mut cli = cli.on(self.nodes.inventory()).allowing(&self.converge.older);
         cli.accepted_settings = self.accept_setting;
-        cli.change(&self.converge.dry, async |context| { let options = self.converge.options(context, None).await?; match self.to {
-            Some(engine) => features::migrate(context, &options, engine.into(), &nodes).await,
-            None => features::finish_migration(context, &options, &nodes).await,
-        }})
+        cli.change(&self.converge.dry, async |context| {
+            let options = self.converge.options(context, None).await?;
+            match self.to {
+                Some(engine) => features::migrate(context, &options, engine.into(), &nodes).await,
+                None => features::finish_migration(context, &options, &nodes).await,
+            }
+        })
     }
 }

@@ -8,8 +8,7 @@ use super::complete;
 use crate::cli::compat;
 use zkctl_client::Tls;
 use zkctl_ops::base::failure::Failure;
-use zkctl_ops::features::{self, ConvergeOptions};
-use zkctl_ops::runner::job::Context;
+use zkctl_ops::features::{self, Context, ConvergeOptions};
 use zkctl_ops::inventory::Engine;
 use zkctl_ops::planner::DatabaseChoices;
 use zkctl_ops::planner::goal::AllowedChanges;
@@ -165,13 +164,21 @@ pub(crate) struct Converge {
 
 impl Converge {
     /// `old_inventory` is that of `move --from`, whose nodes --gone can name too.
-    pub(crate) async fn options(&self, context: &Context, old_inventory: Option<&Path>) -> Result<ConvergeOptions, Failure> {
+    pub(crate) async fn options(
+        &self,
+        context: &Context,
+        old_inventory: Option<&Path>,
+    ) -> Result<ConvergeOptions, Failure> {
         let gone = features::gone_ids(context, &self.gone, old_inventory).await?;
         Ok(ConvergeOptions {
             dry_run: self.dry.dry_run,
             binary: self.binary.clone(),
             template_dir: self.template_dir.clone(),
-            allowed: AllowedChanges { moves: self.allow_move.iter().cloned().collect(), gone, ..AllowedChanges::default() },
+            allowed: AllowedChanges {
+                moves: self.allow_move.iter().cloned().collect(),
+                gone,
+                ..AllowedChanges::default()
+            },
         })
     }
 }

@@ -52,17 +52,22 @@ pub(crate) fn versions(file: &Path) -> Versions {
     let changes = git(file, |name| [words(&log), vec![name.to_owned()]].concat(), "").unwrap_or_default();
     // A line is `:MODE MODE OLD NEW STATUS`.
     let changes = String::from_utf8_lossy(&changes);
-    let blobs: String = changes.lines().filter_map(|line| line.split(' ').nth(3)).map(|id| format!("{id}\n")).collect();
+    let blobs: String =
+        changes.lines().filter_map(|line| line.split(' ').nth(3)).map(|id| format!("{id}\n")).collect();
     let texts = read_batch(&git(file, |_| words("cat-file --batch"), &blobs).unwrap_or_default());
     let is_shallow = git(file, |_| words("rev-parse --is-shallow-repository"), "");
-    Versions { is_complete: !texts.is_empty() && is_shallow.is_some_and(|answer| answer == b"false\n"), texts }
+    Versions {
+        is_complete: !texts.is_empty() && is_shallow.is_some_and(|answer| answer == b"false\n"),
+        texts,
+    }
 }
 
 /// Each object is a line `ID blob BYTES`, its content and a line break. One that git lacks is a line `ID missing`.
 fn read_batch(mut rest: &[u8]) -> Vec<String> {
     let mut texts = Vec::new();
     while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
-        let bytes = String::from_utf8_lossy(&rest[..end]).split(' ').nth(2).and_then(|it| it.parse::<usize>().ok());
+        let bytes =
+            String::from_utf8_lossy(&rest[..end]).split(' ').nth(2).and_then(|it| it.parse::<usize>().ok());
         rest = &rest[end + 1..];
         if let Some(content) = bytes.and_then(|bytes| rest.get(..bytes)) {
             texts.push(String::from_utf8_lossy(content).into_owned());
@@ -102,7 +107,10 @@ mod tests {
         };
         let file = dir.join("my [prod].yaml");
         std::fs::write(&file, "").unwrap();
-        assert_eq!((committed(&file), versions(&file).texts, versions(&file).is_complete), (None, vec![], false));
+        assert_eq!(
+            (committed(&file), versions(&file).texts, versions(&file).is_complete),
+            (None, vec![], false)
+        );
         std::fs::remove_file(&file).unwrap();
 
         run("init -q");

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::identity::{self, Evidence, Inquiry, Project};
 use crate::features::backup::source;
 use crate::features::check;
 use crate::hosts::agent::protocol::{HostFacts, NodeFacts};
 use crate::hosts::facts::{self, ClusterFile, Service, Unreachable};
 use crate::hosts::transport::{FactsTimeout, Fleet};
+use crate::identity::{self, Evidence, Inquiry, Project};
 use crate::inventory::{Ensemble, Node};
 use crate::planner;
 use crate::planner::control::{self, Control};

@@ -78,7 +78,10 @@ pub fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
         what,
         fix: fix.to_string(),
     };
-    converge::obstacles(goal, &super::facts::judged(&goal.ensemble.name, views)).into_iter().map(obstacle).collect()
+    converge::obstacles(goal, &super::facts::judged(&goal.ensemble.name, views))
+        .into_iter()
+        .map(obstacle)
+        .collect()
 }
 
 pub fn needs_root(view: &NodeView) -> Option<(String, String)> {

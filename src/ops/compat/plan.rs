@@ -11,7 +11,11 @@ use crate::planner::goal::Goal;
 use crate::planner::view::Plan;
 
 /// The plan, unless its intent is forbidden for these nodes.
-fn permitted<'a>(intent: Intent, nodes: impl IntoIterator<Item = &'a facts::NodeView>, plan: planner::Plan) -> Plan {
+fn permitted<'a>(
+    intent: Intent,
+    nodes: impl IntoIterator<Item = &'a facts::NodeView>,
+    plan: planner::Plan,
+) -> Plan {
     let refusals = identity::refusals(intent, nodes);
     if refusals.is_empty() { plan } else { planner::Plan { refusals, ..planner::Plan::default() } }.view()
 }
@@ -24,13 +28,17 @@ pub fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
 /// Plans `start`, `stop`, `restart`, `upgrade`, `rollback` or `lead`.
 pub fn control(wanted: &Control, views: &[NodeView]) -> Plan {
     let views = judged(&wanted.ensemble.name, views);
-permitted(wanted.intent(), &wanted.subjects(&views), planner::control::control(wanted, &views))
+    permitted(wanted.intent(), &wanted.subjects(&views), planner::control::control(wanted, &views))
 }
 
 /// The plan that stops all servers and removes what `deploy` made.
 pub fn destroy(cluster: &str, data: bool, views: &[NodeView]) -> Plan {
     let (views, intent) = (judged(cluster, views), if data { Intent::DestroyData } else { Intent::Destroy });
-permitted(intent, views.iter().filter(|view| view.in_inventory), planner::destroy::destroy(cluster, data, None, &views))
+    permitted(
+        intent,
+        views.iter().filter(|view| view.in_inventory),
+        planner::destroy::destroy(cluster, data, None, &views),
+    )
 }
 
 /// Plans the permanent stop of one server.
@@ -41,6 +49,6 @@ pub fn leave(cluster: &str, name: &str, views: &[NodeView]) -> Plan {
 /// Plans a restore of the nodes that `wanted` starts.
 pub fn restore(wanted: &Control, views: &[NodeView]) -> Plan {
     let views = judged(&wanted.ensemble.name, views);
-let plan = planner::control::restore(wanted, &Arc::default(), &views);
-permitted(Intent::Start, views.iter().filter(|view| view.in_inventory), plan)
+    let plan = planner::control::restore(wanted, &Arc::default(), &views);
+    permitted(Intent::Start, views.iter().filter(|view| view.in_inventory), plan)
 }

@@ -27,8 +27,8 @@ pub use inspect::audit::audit;
 pub use inspect::fan_out::{LogLine, bring_agents, connections, exec, logs, order, words};
 pub(crate) use inspect::fan_out::{WITH_UPLOAD, glance, lag_of};
 pub use inspect::{
-    Builds, Examination, Linted, Rendering, examine, lint, render, render_monitoring, show, show_builds,
-    show_through,
+    Builds, Examination, Linted, Rendering, examine, facts_without_project, lint, render, render_monitoring,
+    show, show_builds, show_through,
 };
 pub use lifecycle::control::{ControlOptions, control};
 pub use lifecycle::destroy::destroy;

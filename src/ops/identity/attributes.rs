@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::databases::gone_flags;
-use super::records::MemberHistory;
+use super::records::{MemberHistory, joined};
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::engine::base_of;
@@ -64,12 +64,21 @@ pub(crate) fn obstacles(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
             continue;
         }
         if view.is_deployed() || view.has_data() {
-            let what = format!("its address would change from {old} to {new}. Its data is on this host, so only the address changes, and no data moves");
+            let what = format!(
+                "its address would change from {old} to {new}. Its data is on this host, so only the address changes, and no data moves"
+            );
             moves.push((&view.node, what, ""));
         } else if view.facts.is_err() {
-            moves.push((&view.node, format!("{what}, but {host} cannot be asked"), "check the new address. "));
+            moves.push((
+                &view.node,
+                format!("{what}, but {host} cannot be asked"),
+                "check the new address. ",
+            ));
         } else if goal.allowed.gone.is_empty() && views.iter().any(NodeView::has_data) {
-            let fix = advice!("if the host {old} is permanently lost, run: {}", zkctl!("replace", name, "--host", host));
+            let fix = advice!(
+                "if the host {old} is permanently lost, run: {}",
+                zkctl!("replace", name, "--host", host)
+            );
             out.push(Finding::error(what, fix).on(name));
         } else {
             // `replace` needs a leader, and would advise this recovery again.
@@ -77,9 +86,11 @@ pub(crate) fn obstacles(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
         }
     }
     moves.retain(|(node, ..)| !goal.allowed.moves.contains(&node.name));
-    let names: BTreeSet<&str> = moves.iter().map(|(node, ..)| &node.name).chain(&goal.allowed.moves).map(String::as_str).collect();
+    let names: BTreeSet<&str> =
+        moves.iter().map(|(node, ..)| &node.name).chain(&goal.allowed.moves).map(String::as_str).collect();
     let names = Vec::from_iter(names).join(",");
-    let again = zkctl!("deploy", "--allow-move", names).worded(format!("run the command again with --allow-move {names}"));
+    let again = zkctl!("deploy", "--allow-move", names)
+        .worded(format!("run the command again with --allow-move {names}"));
     for (node, what, caution) in moves {
         let fix = match caution {
             "" => advice!("if that is intended, {}", again.clone()),
@@ -88,10 +99,15 @@ pub(crate) fn obstacles(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
         out.push(Finding::error(what, fix).on(&node.name));
     }
     // `move` must neither take the data of another cluster's nodes nor stop them.
-    let is_foreign = |view: &&NodeView| goal.moves_away_from(view.node.sid) && view.judgement.standing == Standing::OtherCluster;
+    let is_foreign = |view: &&NodeView| {
+        goal.moves_away_from(view.node.sid) && view.judgement.standing == Standing::OtherCluster
+    };
     let foreign = views.iter().filter(is_foreign).filter_map(|view| view.judgement.finding.clone());
-    out.extend(foreign.map(|finding| Finding { fix: "correct the inventory of the old nodes".into(), ..finding }));
+    out.extend(
+        foreign.map(|finding| Finding { fix: "correct the inventory of the old nodes".into(), ..finding }),
+    );
     out.extend(retired_with_data(goal, views));
+    out.extend(only_successors(views));
     out
 }
 
@@ -102,8 +118,11 @@ const OLD_HOST: &str = "the old host may still have the node's database, so keep
 /// give it to the node.
 fn has_kept_its_host(goal: Wanted<'_>, view: &NodeView, old: &str, views: &[NodeView]) -> bool {
     let (addresses, node) = (&view.whereabouts.addresses, &view.node);
-    let was_allowed = || MemberHistory::of(&goal.ensemble.name, views).last_address(node.sid).as_ref() == Some(&node.address);
-    (addresses.contains(old) && addresses.contains(&node.address)) || ((view.is_deployed() || view.facts.is_err()) && was_allowed())
+    let was_allowed = || {
+        MemberHistory::of(&goal.ensemble.name, views).last_address(node.sid).as_ref() == Some(&node.address)
+    };
+    (addresses.contains(old) && addresses.contains(&node.address))
+        || ((view.is_deployed() || view.facts.is_err()) && was_allowed())
 }
 
 /// The finding if the node's myid is not the inventory's.
@@ -121,7 +140,6 @@ pub(crate) fn other_id(view: &NodeView) -> Option<Finding> {
     (my_id_from_text(found) != Ok(sid))
         .then_some(Finding::error(what, "correct the inventory, or use another directory"))
 }
-
 
 /// Servers that were removed from an ensemble must not found a new one: clients would see their stale data.
 pub(crate) fn retired_with_data(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
@@ -142,7 +160,6 @@ pub(crate) fn retired_with_data(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Fin
     };
     views.iter().filter(has_left).map(obstacle).collect()
 }
-
 
 /// A directory that was deployed before clusters had ids is taken for the cluster's only if its members match.
 fn other_members(goal: Wanted<'_>, view: &NodeView, views: &[NodeView]) -> Option<Finding> {
@@ -175,12 +192,20 @@ fn new_paths(view: &NodeView) -> Vec<String> {
     let Some(config) = static_settings(view.zoo_cfg()) else { return Vec::new() };
     let is_there = view.has_data() || view.srvr().is_some_and(|srvr| srvr.zxid == "0x0");
     // A relative path is the inventory's if it ends like that one, and the data is there.
-    let is_relative_form = |old: &str, new: &str| is_there && !old.starts_with('/') && base_of(new, old.trim_start_matches("../")).is_some();
+    let is_relative_form = |old: &str, new: &str| {
+        is_there && !old.starts_with('/') && base_of(new, old.trim_start_matches("../")).is_some()
+    };
     let paths = &view.node.paths;
-    let pairs = [("data", &config.data_dir, &paths.data), ("txn log", &config.data_log_dir, &paths.txlog)].into_iter();
+    let pairs = [("data", &config.data_dir, &paths.data), ("txn log", &config.data_log_dir, &paths.txlog)]
+        .into_iter();
     // `Path` comparison ignores a trailing slash.
-    let changed = pairs.filter(|(_, old, new)| Path::new(old) != Path::new(new) && !is_relative_form(old, new));
-    changed.map(|(what, old, new)| format!("its {what} directory would change from {old} to {new}, and zkctl moves no files")).collect()
+    let changed =
+        pairs.filter(|(_, old, new)| Path::new(old) != Path::new(new) && !is_relative_form(old, new));
+    changed
+        .map(|(what, old, new)| {
+            format!("its {what} directory would change from {old} to {new}, and zkctl moves no files")
+        })
+        .collect()
 }
 
 /// The advice to declare one more server lost.
@@ -205,10 +230,12 @@ fn known_members(views: &[NodeView]) -> BTreeMap<Sid, Member> {
 }
 
 /// The finding if the votes have gone to servers of which the inventory's nodes know nothing but their addresses.
-pub(crate) fn unknown_voters(gone: &BTreeSet<Sid>, views: &[NodeView]) -> Option<Finding> {
-    let live = live_members(views)?;
-    let is_known =
-        |sid: Sid| gone.contains(&sid) || views.iter().any(|view| view.node.sid == sid);
+pub(crate) fn unknown_voters(gone: &BTreeSet<Sid>, cluster: &str, views: &[NodeView]) -> Option<Finding> {
+    let joining = MemberHistory::of(cluster, views).joining;
+    let stored = || views.iter().filter_map(NodeView::members).max_by_key(|list| list.version);
+    let live = live_members(views)
+        .or_else(|| stored().filter(|list| list.is_quorum(|sid| joining.contains_key(&sid.0))))?;
+    let is_known = |sid: Sid| gone.contains(&sid) || views.iter().any(|view| view.node.sid == sid);
     if !live.is_quorum(|sid| !is_known(sid)) {
         return None;
     }
@@ -221,7 +248,7 @@ pub(crate) fn unknown_voters(gone: &BTreeSet<Sid>, views: &[NodeView]) -> Option
         unknown.join(", ")
     );
     let fix = advice!(
-        "run the same `{}` again to complete the move, or get the current inventory",
+        "run the same `{}` again to complete the move, or get the current inventory. Only if those servers are permanently lost, name them all with --gone",
         zkctl!("move"; "NEW.yaml", "--from", "OLD.yaml")
     );
     Some(Finding::error(what, fix))
@@ -269,7 +296,6 @@ fn unlisted(goal: Wanted<'_>, sid: Sid, member: &Member, views: &[NodeView]) -> 
     Some(Finding::error(what, fix))
 }
 
-
 /// The finding if a node would start with an id that the running servers keep for its successor. No file shows that while a
 /// `replace` or `add` is unfinished.
 pub(crate) fn id_of_a_successor(goal: Wanted<'_>, views: &[NodeView]) -> Option<Finding> {
@@ -290,4 +316,18 @@ pub(crate) fn id_of_a_successor(goal: Wanted<'_>, views: &[NodeView]) -> Option<
         );
         (joined < Some(time)).then(|| Finding::error(what, fix).on(name))
     })
+}
+
+/// The finding if every node with data gets a later `joined` time. Each would distrust its database, as that of a predecessor.
+fn only_successors(views: &[NodeView]) -> Option<Finding> {
+    let is_successor = |view: &NodeView| {
+        view.is_deployed() && view.node.joined > joined(std::slice::from_ref(view)).remove(&view.node.sid)
+    };
+    let with_data = || views.iter().filter(|view| view.has_data());
+    let first = with_data().next().filter(|_| with_data().all(is_successor))?;
+    let what = "a later `joined` time makes a server discard its database, and no other node has one";
+    Some(
+        Finding::error(what, "remove `joined` from the inventory, or put the deployed value back")
+            .on(&first.node.name),
+    )
 }

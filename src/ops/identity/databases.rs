@@ -84,14 +84,20 @@ pub(crate) fn shortage(
     if lacking.is_empty() {
         return None;
     }
-    if lacking.iter().any(|(_, lack)| *lack == Lack::HalfRestored) {
-        let fix = advice!("run the same `{}` again to complete the restore", zkctl!("restore"; "FILE"));
-        return Some(Finding::error("no leader can be elected: a restore was interrupted", fix));
-    }
     let line = |(view, lack): &(&NodeView, Lack)| format!("\n  {}: {}", view.place(), lack.describe(view));
     let lines: String = lacking.iter().map(line).collect();
-    let what = format!("no leader can be elected, because too few voters have a complete database:{lines}\n");
-    let mount = advice!("If disks are not mounted, mount them and run `{}`", zkctl!("restart"));
+    let (what, mount) = if lacking.iter().any(|(_, lack)| *lack == Lack::HalfRestored) {
+        let again = zkctl!("restore"; "FILE");
+        let fix = advice!(
+            "run the same `{}` again to complete the restore. Go on as follows only if that is refused",
+            again
+        );
+        ("no leader can be elected: a restore was interrupted".to_owned(), fix)
+    } else {
+        let what =
+            format!("no leader can be elected, because too few voters have a complete database:{lines}\n");
+        (what, advice!("If disks are not mounted, mount them and run `{}`", zkctl!("restart")))
+    };
     let survivors = views.iter().filter(|view| view.has_data() && Lack::of(view).is_none());
     let are_all_old = survivors.clone().all(|view| !view.in_inventory && view.is_deployed());
     let survivors = survivors.map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(", ");
@@ -129,7 +135,8 @@ pub(crate) fn without_survivors(views: &[NodeView], attempt: &Attempt) -> Advice
         return "If the data is permanently lost, there is nothing to move: destroy the nodes of both inventories, deploy the new \
                 one, and restore a backup".into();
     }
-    let lacking = names(|view| view.in_inventory && Lack::of(view).is_some_and(Lack::is_loss), ",");
+    let lacking =
+        names(|view| view.in_inventory && Lack::of(view).is_some_and(|lack| lack != Lack::NeverHadOne), ",");
     advice!(
         "If the data is permanently lost, `{}` renames the remaining files and creates an empty \
          ensemble, into which you can restore a backup. To continue with the incomplete databases \

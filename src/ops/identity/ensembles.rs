@@ -38,20 +38,23 @@ impl Inquiry<'_> {
         }
         let history = MemberHistory::of(&self.ensemble.name, views);
         // Without a leader in sight, a new server may be this ensemble's own leader.
-        let has_leader = views.iter().any(|view| view.facts.is_ok() && view.says_it_leads());
+        let has_leader = views.iter().any(|view| is_member(view) && view.says_it_leads());
         let left_behind = if has_leader { history.joining_beyond(views) } else { Vec::new() };
         let suspects = [history.lost.as_slice(), &left_behind].concat();
         if suspects.is_empty() {
             return None;
         }
         let nodes: Vec<Node> = suspects.iter().filter_map(|server| server.node(self.ensemble)).collect();
-        let (reports, answers) =
-            tokio::join!(self.try_quorum_ports(views, &nodes), ClientPorts::leaders(self.fleet, &nodes, PATIENCE));
+        let (reports, answers) = tokio::join!(
+            self.try_quorum_ports(views, &nodes),
+            ClientPorts::leaders(self.fleet, &nodes, PATIENCE)
+        );
         for (server, node) in suspects.iter().zip(&nodes) {
             let open = format!("open {} {}", node.address, node.quorum_port);
             let is_open = reports.iter().flat_map(|report| report.lines()).any(|line| line == open);
             // A member may have taken the lost server's place with another quorum port.
-            let has_its_port = |own: &Node| own.address == node.address && own.client_port == node.client_port;
+            let has_its_port =
+                |own: &Node| own.address == node.address && own.client_port == node.client_port;
             let leads = answers.contains(node) && !self.ensemble.nodes.iter().any(has_its_port);
             if !(is_open || leads) || self.is_a_members_address(node, views).await {
                 continue;
@@ -73,11 +76,14 @@ impl Inquiry<'_> {
 
     /// The output of `ports.sh` on each host that could try the ports.
     async fn try_quorum_ports(self, views: &[NodeView], suspects: &[Node]) -> Vec<String> {
-        let reachable: Vec<Node> = views.iter().filter(|view| view.facts.is_ok()).map(|view| view.node.clone()).collect();
+        let reachable: Vec<Node> =
+            views.iter().filter(|view| view.facts.is_ok()).map(|view| view.node.clone()).collect();
         let mut tasks = JoinSet::new();
         for (target, _) in by_host(self.ensemble, &reachable).into_iter().take(WITNESSES_MAX) {
-            let values = suspects.iter().flat_map(|node| [node.address.clone(), node.quorum_port.to_string()]);
-            let (fleet, command) = (Arc::clone(self.fleet), Command::host_script(include_str!("ports.sh"), values));
+            let values =
+                suspects.iter().flat_map(|node| [node.address.clone(), node.quorum_port.to_string()]);
+            let (fleet, command) =
+                (Arc::clone(self.fleet), Command::host_script(include_str!("ports.sh"), values));
             tasks.spawn(async move { fleet.run_on(&target, command).await.and_then(Output::into_text) });
         }
         let reports = tasks.join_all().await.into_iter().flatten();
@@ -90,7 +96,8 @@ impl Inquiry<'_> {
         let is_local = self.ensemble.connection == Connection::Local;
         let has_its_port = |view: &&NodeView| view.node.quorum_port == suspect.quorum_port;
         for view in views.iter().filter(|view| is_member(view) && view.says_it_leads()).filter(has_its_port) {
-            let command = search::command(false, &BTreeSet::from([suspect.address.clone()]), &BTreeSet::new());
+            let command =
+                search::command(false, &BTreeSet::from([suspect.address.clone()]), &BTreeSet::new());
             let output = self.fleet.run(self.ensemble, &view.node, command).await.and_then(Output::into_text);
             if output.is_ok_and(|text| SearchReport::read("", &text).leads_here(&suspect.address, is_local)) {
                 return true;
@@ -101,13 +108,16 @@ impl Inquiry<'_> {
 
     /// Whether the suspect's host shows that a member, or something else than the cluster, answers at its address.
     fn is_harmless(self, suspect: &NodeView, views: &[NodeView]) -> bool {
-        let is_own = suspect.is_running() && suspect.cluster_file().map(|file| file.id) == cluster_id(&self.ensemble.name, views);
-        suspect.facts.is_ok() && (!is_own || views.iter().any(|view| is_member(view) && is_same_process(view, suspect)))
+        let is_own = suspect.is_running()
+            && suspect.cluster_file().map(|file| file.id) == cluster_id(&self.ensemble.name, views);
+        suspect.facts.is_ok()
+            && (!is_own || views.iter().any(|view| is_member(view) && is_same_process(view, suspect)))
     }
 
     /// The facts, with what the unreachable nodes answer on their client ports.
     pub(super) async fn with_client_ports(self, views: &[NodeView]) -> Vec<NodeView> {
-        let unreachable = views.iter().filter(|view| view.facts.is_err()).map(|view| view.node.clone()).collect();
+        let unreachable =
+            views.iter().filter(|view| view.facts.is_err()).map(|view| view.node.clone()).collect();
         let mut views = views.to_vec();
         ClientPorts::ask(self.fleet.transport(), unreachable).await.add_to(&mut views);
         views
@@ -124,12 +134,15 @@ impl Inquiry<'_> {
 
     /// The finding against using the data if a node that ssh cannot reach leads beside another leader, and is not known to be lost.
     pub(crate) async fn second_leader(self, views: &[NodeView]) -> Option<Finding> {
-        let (views, history) = (self.with_client_ports(views).await, MemberHistory::of(&self.ensemble.name, views));
+        let (views, history) =
+            (self.with_client_ports(views).await, MemberHistory::of(&self.ensemble.name, views));
         let mut without_ssh = views.iter().filter(|view| leads_without_ssh(view) && !history.has_lost(view));
         let reachable = views.iter().find(|view| view.facts.is_ok() && view.says_it_leads());
         let first = &reachable.or_else(|| without_ssh.next())?.node.name;
         let Node { name, host, .. } = &without_ssh.next()?.node;
-        let what = format!("{first} and {name} both act as leaders, so zkctl cannot tell which one has the current data");
+        let what = format!(
+            "{first} and {name} both act as leaders, so zkctl cannot tell which one has the current data"
+        );
         let fix = advice!(
             "get the current inventory, and restore ssh access to {host}. To copy one node's data regardless, run `{}`",
             zkctl!("backup", "NODE", "--to", "DIR")
@@ -145,7 +158,9 @@ fn is_member(view: &NodeView) -> bool {
 /// The finding if nodes that a recovery has given up serve under a leader of their own, and no survivor could be asked.
 fn among_the_nodes(views: &[NodeView]) -> Option<Finding> {
     let serves_though_lost = |view: &&NodeView| {
-        view.judgement.standing == Standing::GivenUp && view.judgement.is_in_doubt && matches!(view.service(), Service::As(_))
+        view.judgement.standing == Standing::GivenUp
+            && view.judgement.is_in_doubt
+            && matches!(view.service(), Service::As(_))
     };
     // A leader that ssh cannot reach may be that of the recovered ensemble.
     let has_leader = views.iter().any(|view| view.facts.is_ok() && view.says_it_leads());

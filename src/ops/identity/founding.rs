@@ -13,7 +13,9 @@ impl Inquiry<'_> {
     pub(crate) fn against_founding(self, views: &[NodeView], is_asked_for: bool) -> Option<Finding> {
         let Inquiry { ensemble, project, .. } = self;
         if let Some(pin) = &project.pin {
-            let what = format!("the inventory pins the cluster id {pin}, but this command would create a new, empty ensemble");
+            let what = format!(
+                "the inventory pins the cluster id {pin}, but this command would create a new, empty ensemble"
+            );
             return Some(Finding::error(what, REMOVE_PIN));
         }
         let recorded = || inventory::earlier_deploy(project.directory.as_ref()?, ensemble);
@@ -24,26 +26,37 @@ impl Inquiry<'_> {
     fn namesakes(self, views: &[NodeView]) -> Option<Finding> {
         let name = &self.ensemble.name;
         let mut found = views.iter().flat_map(|view| &view.whereabouts.neighbours);
-        let other = found.find(|other| other.cluster == *name && self.ensemble.connection != Connection::Local)?;
+        let other =
+            found.find(|other| other.cluster == *name && self.ensemble.connection != Connection::Local)?;
         let what = format!(
             "the name `{name}` is taken: {} of a cluster with that name is deployed on {} in {}, and this command would create a \
              second, empty ensemble",
             other.spec.name, other.host, other.spec.dir
         );
-        Some(Finding::error(what, "choose another `cluster` for a new ensemble, or use that ensemble's current inventory"))
+        Some(Finding::error(
+            what,
+            "choose another `cluster` for a new ensemble, or use that ensemble's current inventory",
+        ))
     }
 
     /// The finding against `--adopt` if these nodes hold the data of another ensemble than the pinned one.
-    pub(crate) fn against_adoption<'v>(self, mut nodes: impl Iterator<Item = &'v NodeView>) -> Option<Finding> {
+    pub(crate) fn against_adoption<'v>(
+        self,
+        mut nodes: impl Iterator<Item = &'v NodeView>,
+    ) -> Option<Finding> {
         let pin = self.project.pin.as_ref()?;
         let origin = |view: &NodeView| Some(view.storage()?.data.owner.as_ref()?.cluster_id.clone());
         let other = nodes.find(|view| view.has_data() && origin(view).as_ref() != Some(pin))?;
-        let what = format!("the inventory pins the cluster id {pin}, but --adopt would take over the data of another ensemble");
+        let what = format!(
+            "the inventory pins the cluster id {pin}, but --adopt would take over the data of another ensemble"
+        );
         Some(Finding::error(what, REMOVE_PIN).on(&other.node.name))
     }
 }
 
 /// What the founding deploy tells the operator.
 pub(crate) fn pin_advice(cluster_id: &str) -> String {
-    format!("to keep every checkout from creating or accepting another ensemble, add this line to the inventory:\ncluster_id: \"{cluster_id}\"")
+    format!(
+        "to keep every checkout from creating or accepting another ensemble, add this line to the inventory:\ncluster_id: \"{cluster_id}\""
+    )
 }

@@ -31,10 +31,9 @@ impl Inquiry<'_> {
         let mut views = self.survey(&self.ensemble.nodes, session, timeout).await;
         views.iter_mut().for_each(|view| view.in_inventory = true);
         raise_join_times(&mut views);
-        // The library's views cannot say that their paths are not the inventory's.
-        if self.project.directory.is_some() {
-            Box::pin(self.locate(&mut views, session, timeout)).await;
-        }
+        let id = cluster_id(&self.ensemble.name, &views);
+        let departing = [self.ensemble.leaving.as_slice(), &self.ensemble.removed].concat();
+        Box::pin(self.locate(&mut views, &departing, id, session, timeout)).await;
         self.add_other_members(&mut views, session, timeout).await;
         raise_join_times(&mut views);
         judge(&self.ensemble.name, &self.project.evidence(self.ensemble, &views), &mut views);
@@ -43,7 +42,11 @@ impl Inquiry<'_> {
 
     /// Like `gather`, but retries for some seconds while servers run and no write is acknowledged: an election or one slow response
     /// is no outage. `tell` gets the reason for a longer wait.
-    pub(crate) async fn gather_settled(self, interrupted: impl Fn() -> bool, tell: impl Fn(String)) -> Vec<NodeView> {
+    pub(crate) async fn gather_settled(
+        self,
+        interrupted: impl Fn() -> bool,
+        tell: impl Fn(String),
+    ) -> Vec<NodeView> {
         let (begun, mut has_told) = (Instant::now(), false);
         loop {
             let mut gathered = Box::pin(self.gather(true, FactsTimeout::ForAnswers(ANSWER)));
@@ -57,7 +60,8 @@ impl Inquiry<'_> {
                     gathered.await
                 }
             };
-            let wait = settling::wait(&views).filter(|wait| begun.elapsed() <= wait.patience && !interrupted());
+            let wait =
+                settling::wait(&views).filter(|wait| begun.elapsed() <= wait.patience && !interrupted());
             let Some(wait) = wait else { return views };
             if begun.elapsed() > settling::ELECTION && !std::mem::replace(&mut has_told, true) {
                 tell(wait.reason);
@@ -77,13 +81,21 @@ impl Inquiry<'_> {
         let mut others = outside(ensemble, views);
         let recorded = others.len();
         let is_new = |node: &&Node| others[..recorded].iter().all(|other| other.sid != node.sid);
-        let leaving: Vec<Node> = ensemble.leaving.iter().chain(&ensemble.removed).filter(is_new).cloned().collect();
+        let leaving: Vec<Node> =
+            ensemble.leaving.iter().chain(&ensemble.removed).filter(is_new).cloned().collect();
         others.extend(leaving);
         if others.is_empty() {
             return;
         }
         let mut others = self.survey(&others, session, timeout).await;
         let id = cluster_id(&ensemble.name, views);
+        let known = id
+            .clone()
+            .or_else(|| cluster_id(&ensemble.name, &others))
+            .or_else(|| self.project.id_of_any_deploy(ensemble));
+        let reachable: Vec<Node> =
+            views.iter().filter(|view| view.facts.is_ok()).map(|view| view.node.clone()).collect();
+        Box::pin(self.locate(&mut others, &reachable, known, session, timeout)).await;
         others[..recorded].iter_mut().for_each(|view| forget_successor(view, id.as_deref()));
         let has_not_left = |view: &NodeView| view.facts.is_err() || view.is_deployed();
         let leaving = others.split_off(recorded).into_iter().filter(has_not_left);
@@ -91,8 +103,13 @@ impl Inquiry<'_> {
         // Once the recovered ensemble has a leader, only outdated cluster files name the nodes that it has given up. A node without a
         // database stays, so that the recovery can stop it.
         let given_up = given_up(&ensemble.name, views);
-        if views.iter().any(|view| view.in_inventory && view.says_it_leads() && !given_up.contains(&view.node.sid)) {
-            views.retain(|view| view.in_inventory || !given_up.contains(&view.node.sid) || Lack::of(view).is_some());
+        if views
+            .iter()
+            .any(|view| view.in_inventory && view.says_it_leads() && !given_up.contains(&view.node.sid))
+        {
+            views.retain(|view| {
+                view.in_inventory || !given_up.contains(&view.node.sid) || Lack::of(view).is_some()
+            });
         }
     }
 }
@@ -126,7 +143,9 @@ fn outside(ensemble: &Ensemble, views: &[NodeView]) -> Vec<Node> {
     for (view, record) in MemberHistory::of_each(&ensemble.name, views) {
         let file = view.cluster_file().filter(|file| file.name == ensemble.name);
         let Some(file) = file.filter(|_| !given_up.contains(&view.node.sid)) else { continue };
-        for node in file.nodes.keys().copied().filter(is_outside).filter_map(|id| file.node(Sid(id), ensemble)) {
+        for node in
+            file.nodes.keys().copied().filter(is_outside).filter_map(|id| file.node(Sid(id), ensemble))
+        {
             let listed = listed_address(views, node.sid);
             // A node that was away during a recovery still names the lost servers.
             if listed.is_none() && record.has_missed(&history) && history.is_lost(&node) {

@@ -26,7 +26,8 @@ pub(crate) fn rejoined<'v>(cluster: &str, views: &'v [NodeView], gone: &BTreeSet
     let records = MemberHistory::oldest_first(cluster, views);
     let Some((_, newest)) = records.last() else { return Vec::new() };
     let has_rejoined = |(view, record): &&(&NodeView, MemberHistory)| {
-        let was_given_up = gone.contains(&view.node.sid) && newest.recovered_without.contains(&view.node.sid.0);
+        let was_given_up =
+            gone.contains(&view.node.sid) && newest.recovered_without.contains(&view.node.sid.0);
         was_given_up && view.in_inventory && !record.has_missed(newest) && view.acknowledges_writes()
     };
     records.iter().filter(has_rejoined).map(|(view, _)| &view.node).collect()
@@ -44,7 +45,12 @@ struct Probe {
 
 impl Inquiry<'_> {
     /// Fails if a server of `gone` is alive, or if a node of `moved` still runs on its old host.
-    pub(crate) async fn refuse_living(self, views: &[NodeView], gone: &BTreeSet<Sid>, moved: &BTreeSet<String>) -> Result<(), Failure> {
+    pub(crate) async fn refuse_living(
+        self,
+        views: &[NodeView],
+        gone: &BTreeSet<Sid>,
+        moved: &BTreeSet<String>,
+    ) -> Result<(), Failure> {
         for view in views {
             let is_gone = gone.contains(&view.node.sid);
             if is_gone {
@@ -68,7 +74,8 @@ impl Inquiry<'_> {
     ) -> Result<Verdict, Failure> {
         let mut verdict = Verdict::refusing(exit::QUORUM, leader_without_quorum(views, gone));
         if let Some(names_survivor) = recovery {
-            let of_new_servers = self.against_leaving_new_servers(views, gone, names_survivor, histories).await?;
+            let of_new_servers =
+                self.against_leaving_new_servers(views, gone, names_survivor, histories).await?;
             let finding = match of_new_servers.or_else(|| working_quorum(views)) {
                 None => leading_without_ssh(&self.with_client_ports(views).await),
                 found => found,
@@ -77,9 +84,12 @@ impl Inquiry<'_> {
         }
         let second = self.second_ensemble(views).await;
         // A repeated recovery must not succeed while the servers that it calls lost are running.
-        let is_repeated = MemberHistory::of(&self.ensemble.name, views).lost.iter().any(|it| gone.contains(&Sid(it.id)));
+        let is_repeated =
+            MemberHistory::of(&self.ensemble.name, views).lost.iter().any(|it| gone.contains(&Sid(it.id)));
         match second {
-            Some(finding) if is_repeated && finding.severity == Severity::Error => verdict.refuse(exit::QUORUM, [finding]),
+            Some(finding) if is_repeated && finding.severity == Severity::Error => {
+                verdict.refuse(exit::QUORUM, [finding])
+            }
             second => verdict.warn(second),
         }
         Ok(verdict)
@@ -91,13 +101,18 @@ impl Inquiry<'_> {
         let Node { name, host, sid, .. } = &gone.node;
         let is_named = gone.in_inventory || self.ensemble.leaving.iter().any(|node| node.sid == *sid);
         // Its files are there, but without a database it has no vote.
-        if gone.is_deployed() && is_named && !matches!(gone.service(), Service::As(_)) && Lack::of(gone).is_some() {
+        if gone.is_deployed()
+            && is_named
+            && !matches!(gone.service(), Service::As(_))
+            && Lack::of(gone).is_some()
+        {
             return Ok(());
         }
         if gone.is_running() || gone.is_deployed() {
             let state = if gone.is_running() { "its server runs" } else { "its server can be started" };
             let what = format!("{name} cannot be treated as permanently lost: {host} answers, and {state}");
-            let next = "run the command without --gone, which is only for a server whose host or database is lost";
+            let next =
+                "run the command without --gone, which is only for a server whose host or database is lost";
             return Err(Failure::new(exit::FAILED, what).state("nothing was changed").next(next));
         }
         self.refuse_unless_silent(views, &gone.node).await
@@ -106,9 +121,14 @@ impl Inquiry<'_> {
     /// Fails if the node's old host still answers as that node.
     async fn refuse_twin(self, views: &[NodeView], moved: &NodeView, is_gone: bool) -> Result<(), Failure> {
         let Node { name, host, .. } = &moved.node;
-        let old = known_elsewhere(self.ensemble, views, name).filter(|old| !moved.whereabouts.addresses.contains(&old.address));
+        let old = known_elsewhere(self.ensemble, views, name)
+            .filter(|old| !moved.whereabouts.addresses.contains(&old.address));
         let Some(old) = old else { return Ok(()) };
-        let Some(twin) = self.survey(slice::from_ref(&old), false, FactsTimeout::ForAnswers(ANSWER)).await.pop() else { return Ok(()) };
+        let Some(twin) =
+            self.survey(slice::from_ref(&old), false, FactsTimeout::ForAnswers(ANSWER)).await.pop()
+        else {
+            return Ok(());
+        };
         if twin.facts.is_err() {
             // Hosts may have swapped their addresses.
             let is_reused = self.ensemble.nodes.iter().any(|node| node.address == old.address);
@@ -122,21 +142,34 @@ impl Inquiry<'_> {
         let state = if twin.is_running() { "its server still runs" } else { "its database is still" };
         let what = format!("{name} cannot move to {host}: {state} on {}", old.host);
         let next = match is_gone {
-            true => format!("keep {} as the host of {name} in the inventory until the ensemble serves again", old.host).into(),
-            false => advice!("`{}` stops the old server, and then starts the new one", zkctl!("replace", name, "--host", host)),
+            true => format!(
+                "keep {} as the host of {name} in the inventory until the ensemble serves again",
+                old.host
+            )
+            .into(),
+            false => advice!(
+                "`{}` stops the old server, and then starts the new one",
+                zkctl!("replace", name, "--host", host)
+            ),
         };
         Err(Failure::new(exit::FAILED, what).state("nothing was changed").advise(next))
     }
 
     /// Fails if the host of one of the `witnesses` can connect to the server, or if none of them can try.
-    pub(super) async fn refuse_unless_silent(self, witnesses: &[NodeView], gone: &Node) -> Result<(), Failure> {
+    pub(super) async fn refuse_unless_silent(
+        self,
+        witnesses: &[NodeView],
+        gone: &Node,
+    ) -> Result<(), Failure> {
         let probe = self.probe(witnesses, gone).await;
         refuse_if_open(&probe, gone)?;
         if probe.was_tried {
             return Ok(());
         }
         let Node { name, host, .. } = gone;
-        let what = format!("{name} may still be running: ssh cannot reach {host}, and no other host could probe the server's ports");
+        let what = format!(
+            "{name} may still be running: ssh cannot reach {host}, and no other host could probe the server's ports"
+        );
         let mut failure = Failure::new(exit::PARTIAL, what).state("nothing was changed");
         failure.answer = (!probe.troubles.is_empty()).then(|| probe.troubles.join("\n"));
         Err(failure.advise(advice!(
@@ -148,12 +181,16 @@ impl Inquiry<'_> {
 
     /// Tries the ports of `to` from the hosts of the other nodes among the `witnesses`.
     async fn probe(self, witnesses: &[NodeView], to: &Node) -> Probe {
-        let others = witnesses.iter().filter(|view| view.facts.is_ok() && (view.node.sid, &view.node.host) != (to.sid, &to.host));
+        let others = witnesses
+            .iter()
+            .filter(|view| view.facts.is_ok() && (view.node.sid, &view.node.host) != (to.sid, &to.host));
         let others: Vec<Node> = others.map(|view| view.node.clone()).collect();
         let mut tasks = JoinSet::new();
         for (target, here) in by_host(self.ensemble, &others) {
             let (fleet, name, command) = (Arc::clone(self.fleet), here[0].name.clone(), dial(to));
-            tasks.spawn(async move { (fleet.run_on(&target, command).await.and_then(Output::into_text), name) });
+            tasks.spawn(
+                async move { (fleet.run_on(&target, command).await.and_then(Output::into_text), name) },
+            );
         }
         let mut probe = Probe::default();
         for (output, name) in tasks.join_all().await {
@@ -161,7 +198,7 @@ impl Inquiry<'_> {
             let mut trouble = output.map(|text| read(&mut report, &text)).err();
             for dial in report.dials {
                 match dial.reach {
-                    Reach::Open => probe.open = Some((name.clone(), dial.port)),
+                    Reach::Open => drop(probe.open.get_or_insert((name.clone(), dial.port))),
                     Reach::Failed(_) if report.names.get(&to.name).is_some_and(Vec::is_empty) => {
                         trouble = Some(format!("cannot resolve {}", to.address));
                     }
@@ -181,7 +218,8 @@ fn refuse_if_open(probe: &Probe, Node { name, host, address, .. }: &Node) -> Res
     let what = format!(
         "{name} cannot be treated as permanently lost: {witness} can connect to port {port} of {address}, though ssh cannot reach {host}"
     );
-    let next = format!("power {host} off, or stop the server there and disable its unit; then run this again");
+    let next =
+        format!("power {host} off, or stop the server there and disable its unit; then run this again");
     Err(Failure::new(exit::PARTIAL, what).state("nothing was changed").next(next))
 }
 
@@ -197,8 +235,11 @@ fn working_quorum(views: &[NodeView]) -> Option<Finding> {
 
 /// The finding against a recovery if a node that ssh cannot reach leads an ensemble.
 fn leading_without_ssh(views: &[NodeView]) -> Option<Finding> {
-    let Node { name, host, address, client_port, .. } = &views.iter().find(|view| leads_without_ssh(view))?.node;
-    let what = format!("{name} leads an ensemble at {address}:{client_port}, so this recovery would create a second ensemble");
+    let Node { name, host, address, client_port, .. } =
+        &views.iter().find(|view| leads_without_ssh(view))?.node;
+    let what = format!(
+        "{name} leads an ensemble at {address}:{client_port}, so this recovery would create a second ensemble"
+    );
     let fix = format!(
         "get the current inventory, and restore ssh access to {host}. To give up that ensemble and its writes instead, power its hosts \
          off and run this again"
@@ -214,7 +255,9 @@ fn leader_without_quorum(views: &[NodeView], gone: &BTreeSet<Sid>) -> Option<Fin
         return None;
     }
     let name = &leader.node.name;
-    let what = format!("{name} still acts as the leader although it has lost its quorum, so the recovery cannot begin yet");
+    let what = format!(
+        "{name} still acts as the leader although it has lost its quorum, so the recovery cannot begin yet"
+    );
     let fix = advice!(
         "run the command again once {name} has stepped down, which takes up to `syncLimit` ticks, or first run `{}`",
         zkctl!("stop", "--force", name)

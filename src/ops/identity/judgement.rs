@@ -23,9 +23,12 @@ pub(crate) fn judge(cluster: &str, evidence: &Evidence, views: &mut [NodeView]) 
     let ownership = Ownership { name: cluster, id, is_pinned: evidence.pin.is_some(), views };
     let recoveries = Recoveries::new(cluster, &evidence.recoveries, views);
     let of_node = |view: &NodeView| {
-        let judgement = locate::judge(cluster, evidence, view, views)
-            .or_else(|| ownership.judge(view))
-            .or_else(|| recoveries.judge(view));
+        let judgement = match ownership.judge(view) {
+            Some(other) if other.standing == Standing::OtherCluster => Some(other),
+            owned => {
+                locate::judge(cluster, evidence, view, views).or(owned).or_else(|| recoveries.judge(view))
+            }
+        };
         let standing = if view.facts.is_err() { Standing::Unknown } else { Standing::Current };
         judgement.unwrap_or(Judgement { standing, ..Judgement::default() })
     };
@@ -84,7 +87,8 @@ pub(crate) fn refusals<'a>(intent: Intent, nodes: impl IntoIterator<Item = &'a N
     for view in nodes.into_iter().filter(|view| !permits(intent, view)) {
         let Judgement { standing, is_in_doubt, finding } = view.judgement.clone();
         let is_unconfirmed_loss = is_in_doubt && matches!(standing, Standing::GivenUp | Standing::Forked);
-        let code = if intent == Intent::Deploy && !is_unconfirmed_loss { exit::FAILED } else { exit::PREFLIGHT };
+        let code =
+            if intent == Intent::Deploy && !is_unconfirmed_loss { exit::FAILED } else { exit::PREFLIGHT };
         verdict.refuse(code, finding);
     }
     verdict.refusals()
@@ -109,7 +113,8 @@ mod tests {
             (Standing::SharedDirectory, "shared directory"),
             (Standing::OtherCluster, "other cluster"),
         ] {
-            let cells = table(standing).map(|permit| ["yes", "if certain", "no"][permit as usize]).join(" | ");
+            let cells =
+                table(standing).map(|permit| ["yes", "if certain", "no"][permit as usize]).join(" | ");
             let row = page.lines().find(|line| line.starts_with(&format!("| {title} |")));
             assert!(row.is_some_and(|row| row.ends_with(&format!("| {cells} |"))), "{title}: {cells}");
         }

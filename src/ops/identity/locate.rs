@@ -9,29 +9,41 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
-use super::judgement::Evidence;
-use super::records::{cluster_files, cluster_id};
 use super::Inquiry;
+use super::judgement::Evidence;
+use super::records::cluster_files;
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
-use crate::hosts::agent::protocol::NodeSpec;
 use crate::hosts::agent::{Directory, static_settings};
 use crate::hosts::facts::search::{self, FoundNode, SearchReport};
 use crate::hosts::facts::{Judgement, Lack, NodeView, Standing, Unreachable};
 use crate::hosts::transport::{FactsTimeout, Output, Target, by_host};
-use crate::inventory::{Connection, Node, Paths};
+use crate::inventory::{Connection, Node};
 use zkctl_proto::config::MemberList;
 
 impl Inquiry<'_> {
-    pub(super) async fn locate(self, views: &mut [NodeView], session: bool, timeout: FactsTimeout) {
-        let found = self.search_hosts(views).await;
-        let id = self.project.pin.clone().or_else(|| cluster_id(&self.ensemble.name, views));
+    /// `id` is the cluster's, if the hosts have shown it. The hosts of the `other` nodes are searched too, if any is.
+    pub(super) async fn locate(
+        self,
+        views: &mut [NodeView],
+        other: &[Node],
+        id: Option<String>,
+        session: bool,
+        timeout: FactsTimeout,
+    ) {
+        // The library's views cannot say that their paths are not the inventory's.
+        if self.project.directory.is_none() {
+            return;
+        }
+        let found = self.search_hosts(views, other).await;
+        let id = self.project.pin.clone().or(id);
         // Projects on one machine often have clusters of the same name.
         let is_local = self.ensemble.connection == Connection::Local;
         let id = id.or_else(|| is_local.then(|| self.project.deployed_id(self.ensemble).unwrap_or_default()));
         for view in views.iter_mut().filter(|view| !found.is_empty() && !is_at_home(view)) {
             let claims_it = |other: &&FoundNode| {
-                let is_member = other.cluster == self.ensemble.name && id.as_ref().is_none_or(|id| *id == other.cluster_id);
+                let is_member = other.cluster == self.ensemble.name
+                    && id.as_ref().is_none_or(|id| *id == other.cluster_id);
                 is_member && other.sid == view.node.sid && other.joined >= view.node.joined
             };
             let mut claims: Vec<&FoundNode> = view.whereabouts.neighbours.iter().filter(claims_it).collect();
@@ -40,29 +52,55 @@ impl Inquiry<'_> {
             }
             view.whereabouts.claims = claims.into_iter().cloned().collect();
         }
+        if id.is_some() {
+            self.follow_other_members(views, session, timeout).await;
+        }
         self.survey_deployed_paths(views, session, timeout).await;
     }
 
+    /// No line of the inventory says where a member outside it is, so such a member is wherever the cluster's id is found with its own.
+    async fn follow_other_members(self, views: &mut [NodeView], session: bool, timeout: FactsTimeout) {
+        for view in views.iter_mut().filter(|view| !view.in_inventory) {
+            let [only] = &view.whereabouts.claims[..] else { continue };
+            let node = Node {
+                name: only.spec.name.clone(),
+                host: only.host.clone(),
+                paths: only.paths(),
+                ..view.node.clone()
+            };
+            if let Some(found) = self.survey(&[node], session, timeout).await.pop() {
+                *view = found;
+            }
+        }
+    }
+
     /// Searches each host on which a node is missing, or has a new address. Returns all nodes that are deployed there.
-    pub(super) async fn search_hosts(self, views: &mut [NodeView]) -> Vec<FoundNode> {
+    async fn search_hosts(self, views: &mut [NodeView], other: &[Node]) -> Vec<FoundNode> {
         let lists: Vec<MemberList> = views.iter().filter_map(NodeView::members).collect();
         let addresses = |node: &Node| {
             let listed = lists.iter().filter_map(|list| Some(list.get(node.sid)?.address().host.clone()));
             Some(listed.chain([node.address.clone()]).collect::<BTreeSet<_>>()).filter(|all| all.len() > 1)
         };
-        let is_searched = |view: &&NodeView| view.facts.is_ok() && (!is_at_home(view) || addresses(&view.node).is_some());
-        let nodes: Vec<Node> = views.iter().filter(is_searched).map(|view| view.node.clone()).collect();
+        let is_searched =
+            |view: &&NodeView| view.facts.is_ok() && (!is_at_home(view) || addresses(&view.node).is_some());
+        let mut nodes: Vec<Node> = views.iter().filter(is_searched).map(|view| view.node.clone()).collect();
         if nodes.is_empty() {
             return Vec::new();
         }
-        let recorded = cluster_files(self.ensemble, views).into_iter().flat_map(|file| file.nodes.into_values());
+        nodes.extend_from_slice(other);
+        let recorded =
+            cluster_files(self.ensemble, views).into_iter().flat_map(|file| file.nodes.into_values());
         let mut dirs: BTreeSet<String> = recorded.map(|contact| contact.spec.dir).collect();
-        dirs.extend(nodes.iter().map(|node| node.paths.dir.clone()).chain(self.project.deployed_dirs(self.ensemble)));
+        dirs.extend(
+            nodes.iter().map(|node| node.paths.dir.clone()).chain(self.project.deployed_dirs(self.ensemble)),
+        );
         let (is_local, mut tasks) = (self.ensemble.connection == Connection::Local, JoinSet::new());
         for (target, here) in by_host(self.ensemble, &nodes) {
             let names: BTreeSet<String> = here.into_iter().filter_map(addresses).flatten().collect();
             let (fleet, command) = (Arc::clone(self.fleet), search::command(!is_local, &names, &dirs));
-            tasks.spawn(async move { (fleet.run_on(&target, command).await.and_then(Output::into_text), target, names) });
+            tasks.spawn(async move {
+                (fleet.run_on(&target, command).await.and_then(Output::into_text), target, names)
+            });
         }
         let mut found = Vec::new();
         for (output, target, names) in tasks.join_all().await {
@@ -70,13 +108,16 @@ impl Inquiry<'_> {
             for view in views.iter_mut().filter(|view| Target::of(self.ensemble, &view.node) == target) {
                 match &report {
                     Ok(report) => {
-                        let others = report.nodes.iter().filter(|other| other.spec.dir != view.node.paths.dir);
+                        let others =
+                            report.nodes.iter().filter(|other| other.spec.dir != view.node.paths.dir);
                         view.whereabouts.neighbours = others.cloned().collect();
                         let own = names.iter().filter(|name| report.leads_here(name, is_local));
                         view.whereabouts.addresses = own.cloned().collect();
                     }
                     Err(_) if view.is_deployed() => {}
-                    Err(why) => view.facts = Err(Unreachable::without_answer(format!("searching for nodes: {why}"))),
+                    Err(why) => {
+                        view.facts = Err(Unreachable::without_answer(format!("searching for nodes: {why}")))
+                    }
                 }
             }
             found.extend(report.into_iter().flat_map(|report| report.nodes));
@@ -91,9 +132,8 @@ impl Inquiry<'_> {
         for view in views.iter_mut() {
             match &view.whereabouts.claims[..] {
                 [] => nodes.extend(as_configured(view)),
-                [only] if is_beside(only, view, self.ensemble.connection) => {
-                    let NodeSpec { dir, data, txlog, logs, zoo_cfg, .. } = only.spec.clone();
-                    nodes.push(Node { paths: Paths { dir, data, txlog, logs, zoo_cfg }, ..view.node.clone() });
+                [only] if view.in_inventory && is_beside(only, view, self.ensemble.connection) => {
+                    nodes.push(Node { paths: only.paths(), ..view.node.clone() });
                 }
                 claims => view.facts = Err(Unreachable::without_answer(places(claims))),
             }
@@ -105,10 +145,14 @@ impl Inquiry<'_> {
         let has_leader = views.iter().chain(&as_deployed).any(NodeView::says_it_leads);
         let can_fetch_database = has_leader && views.iter().any(NodeView::has_data);
         for mut deployed in as_deployed {
-            let Some(listed) = views.iter_mut().find(|view| view.node.name == deployed.node.name) else { continue };
-            let is_allowed = self.project.moves.contains(&listed.node.name) && may_move(&deployed, listed, can_fetch_database);
+            let Some(listed) = views.iter_mut().find(|view| view.node.name == deployed.node.name) else {
+                continue;
+            };
+            let is_allowed = self.project.moves.contains(&listed.node.name)
+                && may_move(&deployed, listed, can_fetch_database);
             if !is_allowed && is_in_use(&deployed, listed) {
-                (deployed.in_inventory, deployed.whereabouts) = (true, listed.whereabouts.clone());
+                (deployed.in_inventory, deployed.whereabouts) =
+                    (listed.in_inventory, listed.whereabouts.clone());
                 deployed.whereabouts.listed_paths = Some(listed.node.paths.clone());
                 *listed = deployed;
             } else {
@@ -118,10 +162,9 @@ impl Inquiry<'_> {
     }
 }
 
-/// Whether the node is deployed in the inventory's directory. An imported server has no node file until its first change.
+/// Whether the node is deployed in the inventory's directory. The zoo.cfg of an imported server lies elsewhere, and does not show that.
 fn is_at_home(view: &NodeView) -> bool {
-    let has_its_dir = |spec: NodeSpec| spec.dir == view.node.paths.dir;
-    view.is_deployed() && view.node_file().map_or(view.node.is_foreign(), has_its_dir)
+    view.is_deployed() && view.node_file().is_some_and(|spec| spec.dir == view.node.paths.dir)
 }
 
 /// Whether the found node has the name and the host that the inventory gives it.
@@ -132,7 +175,9 @@ fn is_beside(found: &FoundNode, view: &NodeView, connection: Connection) -> bool
 /// The node with the data and log directories of its zoo.cfg, if these are not the inventory's.
 fn as_configured(view: &NodeView) -> Option<Node> {
     let (config, mut node) = (static_settings(view.zoo_cfg())?, view.node.clone());
-    for (configured, listed) in [(config.data_dir, &mut node.paths.data), (config.data_log_dir, &mut node.paths.txlog)] {
+    for (configured, listed) in
+        [(config.data_dir, &mut node.paths.data), (config.data_log_dir, &mut node.paths.txlog)]
+    {
         if configured.starts_with('/') && Path::new(&configured) != Path::new(listed) {
             *listed = configured;
         }
@@ -145,9 +190,10 @@ fn is_in_use(deployed: &NodeView, listed: &NodeView) -> bool {
     let (old, new) = (&deployed.node.paths, &listed.node.paths);
     let is_used = |directory: &Directory| directory.has_txns || directory.has_epoch();
     let has_files = deployed.storage().is_none_or(|storage| {
-        (old.data != new.data && is_used(&storage.data)) || (old.txlog != new.txlog && is_used(&storage.txlog))
+        (old.data != new.data && is_used(&storage.data))
+            || (old.txlog != new.txlog && is_used(&storage.txlog))
     });
-    old.dir != new.dir || deployed.is_running() || has_files
+    old.dir != new.dir || old.zoo_cfg != new.zoo_cfg || deployed.is_running() || has_files
 }
 
 /// Whether a server could take the place of the deployed one at the inventory's paths.
@@ -155,7 +201,8 @@ fn may_move(deployed: &NodeView, listed: &NodeView, can_fetch_database: bool) ->
     let pid = |view: &NodeView| view.process().map(|process| process.pid);
     let has_database = listed.has_data() && Lack::of(listed).is_none();
     let can_start = listed.storage().is_none_or(|storage| storage.belongs_together());
-    (!deployed.is_running() || pid(deployed) == pid(listed)) && (has_database || (can_fetch_database && can_start))
+    (!deployed.is_running() || pid(deployed) == pid(listed))
+        && (has_database || (can_fetch_database && can_start))
 }
 
 fn places(claims: &[FoundNode]) -> String {
@@ -164,40 +211,61 @@ fn places(claims: &[FoundNode]) -> String {
 }
 
 /// The judgement of a node that is not where the inventory puts it.
-pub(super) fn judge(cluster: &str, evidence: &Evidence, view: &NodeView, views: &[NodeView]) -> Option<Judgement> {
+pub(super) fn judge(
+    cluster: &str,
+    evidence: &Evidence,
+    view: &NodeView,
+    views: &[NodeView],
+) -> Option<Judgement> {
     let (claims, node) = (&view.whereabouts.claims, &view.node);
     let misplaced = |is_in_doubt, what: String, fix: Advice| {
         let finding = Some(Finding::error(what, fix).on(&node.name));
         Some(Judgement { standing: Standing::Misplaced, is_in_doubt, finding })
     };
     let Some(listed) = &view.whereabouts.listed_paths else {
-        let what = format!("{}, but the inventory puts it on {} in {}", places(claims), node.host, node.paths.dir);
+        let what =
+            format!("{}, but the inventory puts it on {} in {}", places(claims), node.host, node.paths.dir);
         let fix = match &claims[..] {
             [] => return None,
-            [only] if only.spec.name != node.name => "give the node its deployed name in the inventory; a node cannot be renamed",
-            [_] => "correct the node's `host` in the inventory. If that directory is only a copy, remove its `conf`",
+            [only] if only.spec.name != node.name => {
+                "give the node its deployed name in the inventory; a node cannot be renamed"
+            }
+            [_] => {
+                "correct the node's `host` in the inventory. If that directory is only a copy, remove its `conf`"
+            }
             _ => "remove `conf` from the directories that are only copies, and correct the inventory",
         };
         return misplaced(true, what, fix.into());
     };
-    if view.cluster_file().is_some_and(|file| file.name != cluster || evidence.pin.as_ref().is_some_and(|id| *id != file.id)) {
-        return None;
-    }
     let paths = &node.paths;
-    let changes = [("directory", &paths.dir, &listed.dir), ("data directory", &paths.data, &listed.data), ("txn log directory", &paths.txlog, &listed.txlog)];
+    let (zoo_cfg, listed_zoo_cfg) = (paths.zoo_cfg(), listed.zoo_cfg());
+    let changes = [
+        ("directory", &paths.dir, &listed.dir),
+        ("zoo.cfg", &zoo_cfg, &listed_zoo_cfg),
+        ("data directory", &paths.data, &listed.data),
+        ("txn log directory", &paths.txlog, &listed.txlog),
+    ];
     let is_new = |old: &String, new: &String| old != new && old.replacen(&paths.dir, &listed.dir, 1) != *new;
-    let changes = changes.into_iter().filter(|(what, old, new)| is_new(old, new) || (*what == "directory" && old != new));
-    let changes: Vec<String> = changes.map(|(what, old, new)| format!("its {what} is {old}, but the inventory names {new}")).collect();
-    let is_proven = |found: &FoundNode| [&evidence.pin, &evidence.deployed_id].contains(&&Some(found.cluster_id.clone()));
+    let changes = changes
+        .into_iter()
+        .filter(|(what, old, new)| is_new(old, new) || (*what == "directory" && old != new));
+    let changes: Vec<String> = changes
+        .map(|(what, old, new)| format!("its {what} is {old}, but the inventory names {new}"))
+        .collect();
+    let is_proven =
+        |found: &FoundNode| [&evidence.pin, &evidence.deployed_id].contains(&&Some(found.cluster_id.clone()));
     let is_in_doubt = !claims.iter().all(is_proven);
-    let names: Vec<&str> = views.iter().filter(|it| it.whereabouts.listed_paths.is_some()).map(|it| it.node.name.as_str()).collect();
+    let moved = || views.iter().filter(|it| it.in_inventory && it.whereabouts.listed_paths.is_some());
+    let names: Vec<&str> = moved().map(|it| it.node.name.as_str()).collect();
+    let running: Vec<&str> = moved().filter(|it| it.is_running()).map(|it| it.node.name.as_str()).collect();
     let stop = match is_in_doubt {
         true => format!(
             "if this inventory is for another ensemble, the name `{cluster}` is taken on these hosts: choose another `cluster`. \
              To move the files, stop the servers with an inventory that has their present paths"
         )
         .into(),
-        false => advice!("to move the files, run `{}`", zkctl!("stop", "--force").args(&names)),
+        false if running.is_empty() => "to keep the new paths, leave the servers stopped".into(),
+        false => advice!("to move the files, run `{}`", zkctl!("stop", "--force").args(&running)),
     };
     let fix = advice!(
         "{}, move the files on each host, and {}. Otherwise correct the inventory",

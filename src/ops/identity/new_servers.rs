@@ -35,7 +35,9 @@ impl Inquiry<'_> {
             nodes => nodes.unwrap_or_default(),
         };
         let new = self.new_servers(views, &of_move).await;
-        if let Some(finding) = own_quorum(&new) {
+        if let Some(finding) =
+            own_quorum(&new, unfinished.as_ref().filter(|_| self.ensemble.leaving.is_empty()))
+        {
             return Ok(Some(finding));
         }
         let is_named = |view: &NodeView| gone.contains(&view.node.sid) && has_own_id(view.node.sid, views);
@@ -56,10 +58,12 @@ impl Inquiry<'_> {
     async fn new_servers(self, views: &[NodeView], of_move: &[Node]) -> Vec<NodeView> {
         let recorded = MemberHistory::of(&self.ensemble.name, views).joining.into_values();
         let recorded = recorded.filter(|server| of_move.iter().all(|node| node.sid.0 != server.id));
-        let mut nodes: Vec<Node> = recorded.filter_map(|server| server.node(self.ensemble)).chain(of_move.iter().cloned()).collect();
+        let mut nodes: Vec<Node> =
+            recorded.filter_map(|server| server.node(self.ensemble)).chain(of_move.iter().cloned()).collect();
         nodes.retain(|node| !views.iter().any(|view| RecordedServer::of(self.ensemble, node).shows(view)));
         let id = cluster_id(&self.ensemble.name, views);
-        let is_foreign = |view: &NodeView| view.cluster_file().zip(id.as_ref()).is_some_and(|(file, id)| file.id != *id);
+        let is_foreign =
+            |view: &NodeView| view.cluster_file().zip(id.as_ref()).is_some_and(|(file, id)| file.id != *id);
         let mut new = self.survey(&nodes, false, FactsTimeout::ForAnswers(ANSWER)).await;
         new.retain(|view| view.facts.is_err() || (view.is_deployed() && !is_foreign(view)));
         new
@@ -67,7 +71,7 @@ impl Inquiry<'_> {
 }
 
 /// The finding if the `new` servers can elect a leader among themselves, whether or not they run now.
-fn own_quorum(new: &[NodeView]) -> Option<Finding> {
+fn own_quorum(new: &[NodeView], unfinished: Option<&UnfinishedMove>) -> Option<Finding> {
     let can_vote = |sid: Sid| survivors(new).any(|view| view.node.sid == sid);
     survivors(new).filter_map(NodeView::members).find(|list| list.is_quorum(can_vote))?;
     let places = survivors(new).map(NodeView::place).collect::<Vec<_>>().join(", ");
@@ -75,8 +79,10 @@ fn own_quorum(new: &[NodeView]) -> Option<Finding> {
         "the new servers of a membership change ({places}) already have a quorum of their own, so this recovery would \
          create a second ensemble"
     );
-    let fix =
-        "use the inventory that lists the new servers. If a move is unfinished, repeat that move with --gone";
+    let fix = match unfinished {
+        Some(unfinished) => advice!("run `{}` to complete the move", unfinished.command.clone()),
+        None => "use the inventory that lists the new servers. If a move is unfinished, repeat that move with --gone".into(),
+    };
     Some(Finding::error(what, fix))
 }
 
@@ -96,9 +102,6 @@ fn nodes_of_move(unfinished: Option<&UnfinishedMove>) -> Result<Vec<Node>, Box<F
     })?;
     Ok(inventory.ensemble.nodes)
 }
-
-
-
 
 /// The finding unless the old nodes have all txns of the `new` ones.
 async fn compare(

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::{fs, io};
 
-use super::records::{DeployedList, MemberHistory};
 use super::Inquiry;
+use super::records::{DeployedList, MemberHistory};
 use crate::base::finding::{Finding, Severity};
 use crate::base::git::{self, Versions};
 use crate::hosts::agent::sha256;
@@ -36,17 +36,26 @@ impl Outdated {
 
     /// The statement, with the last change.
     pub(crate) fn cause(&self) -> String {
-        let last = self.changes.last().map(|DeployedList { at, by, change, .. }| format!(" ({at}, {by}: {change})"));
+        let last =
+            self.changes.last().map(|DeployedList { at, by, change, .. }| format!(" ({at}, {by}: {change})"));
         self.statement() + &last.unwrap_or_default()
     }
 
     pub(crate) fn finding(&self) -> Finding {
         let line = |list: &DeployedList| format!("\n  {}, {}: {}", list.at, list.by, list.change);
         let lines: String = self.changes.iter().map(line).collect();
-        let what = format!("{}. It lacks these changes of the members:{lines}\nA deploy would undo those changes", self.statement());
+        let what = format!(
+            "{}. It lacks these changes of the members:{lines}\nA deploy would undo those changes",
+            self.statement()
+        );
         match self.is_refused {
-            true => Finding::error(what, "get the current inventory; to return to these members on purpose, pass --allow-older"),
-            false => Finding::new(Severity::Warning, what, "unless that is intended, get the current inventory"),
+            true => Finding::error(
+                what,
+                "get the current inventory; to return to these members on purpose, pass --allow-older",
+            ),
+            false => {
+                Finding::new(Severity::Warning, what, "unless that is intended, get the current inventory")
+            }
         }
     }
 }
@@ -54,23 +63,36 @@ impl Outdated {
 impl Inquiry<'_> {
     /// `origin` is the member list of the inventory that the command started from: a command may return to an earlier list on
     /// purpose, as `promote` does after `add-observer`. `gone` are the members that the operator has declared lost.
-    pub(crate) fn outdated(self, views: &[NodeView], origin: &MemberList, gone: &BTreeSet<Sid>) -> Option<Outdated> {
+    pub(crate) fn outdated(
+        self,
+        views: &[NodeView],
+        origin: &MemberList,
+        gone: &BTreeSet<Sid>,
+    ) -> Option<Outdated> {
         let (history, wanted) = (MemberHistory::of(&self.ensemble.name, views), self.ensemble.members());
         let current = history.current().filter(|current| !current.is(&wanted) && !current.is(origin))?;
         let members = current.members()?;
-        let is_resumed = self.project.file(EDIT_RECORD, self.ensemble).and_then(|file| fs::read_to_string(file).ok());
+        let is_resumed =
+            self.project.file(EDIT_RECORD, self.ensemble).and_then(|file| fs::read_to_string(file).ok());
         if loses_only(&members, &wanted, gone) || is_resumed == Some(edit(current, origin)) {
             return None;
         }
-        let is_removed = |sid: &Sid| origin.get(*sid).is_none() && wanted.get(*sid).is_none() && !gone.contains(sid);
+        let is_removed =
+            |sid: &Sid| origin.get(*sid).is_none() && wanted.get(*sid).is_none() && !gone.contains(sid);
         let removed: Vec<Sid> = members.members.iter().map(|member| member.sid).filter(is_removed).collect();
-        let lacks_one = |list: &DeployedList| list.members().is_some_and(|list| removed.iter().any(|sid| list.get(*sid).is_none()));
+        let lacks_one = |list: &DeployedList| {
+            list.members().is_some_and(|list| removed.iter().any(|sid| list.get(*sid).is_none()))
+        };
         let (since_origin, since_added) = (history.since(origin), history.after_last(lacks_one));
         if since_origin.is_empty() && since_added.is_empty() {
             return None;
         }
         // The file of a `move` describes the new nodes, so its history says nothing about `origin`.
-        let versions = if self.ensemble.leaving.is_empty() { git::versions(&self.ensemble.file) } else { Versions::default() };
+        let versions = if self.ensemble.leaving.is_empty() {
+            git::versions(&self.ensemble.file)
+        } else {
+            Versions::default()
+        };
         let lists = self.lists_of_file(&versions, &members, origin);
         let is_in_file = |deployed: &DeployedList| lists.iter().any(|list| deployed.is(list));
         if is_in_file(current) {
@@ -82,20 +104,35 @@ impl Inquiry<'_> {
         }
         let never_had = |sid: &Sid| lists.iter().all(|list| list.get(*sid).is_none());
         let is_refused = is_certain && removed.iter().any(never_had);
-        removed.iter().any(never_had).then(|| Outdated { changes: since_added.to_vec(), is_certain, is_refused })
+        removed.iter().any(never_had).then(|| Outdated {
+            changes: since_added.to_vec(),
+            is_certain,
+            is_refused,
+        })
     }
 
     /// The member lists that the inventory's file is known to have had.
-    fn lists_of_file(self, versions: &Versions, current: &MemberList, origin: &MemberList) -> Vec<MemberList> {
+    fn lists_of_file(
+        self,
+        versions: &Versions,
+        current: &MemberList,
+        origin: &MemberList,
+    ) -> Vec<MemberList> {
         let base = self.ensemble.file.parent().unwrap_or(Path::new("."));
         let parsed = versions.texts.iter().filter_map(|text| inventory::parse("", text, base).ok());
         let mut lists: Vec<MemberList> = parsed.map(|(ensemble, _)| ensemble.members()).collect();
         if let Some(last) = self.project.last_deploy(self.ensemble) {
             // `.zkctl` stays as it is when the operator checks out another branch.
-            let is_committed = |sum: &String| versions.texts.iter().any(|text| sha256(text.as_bytes()) == *sum);
+            let is_committed =
+                |sum: &String| versions.texts.iter().any(|text| sha256(text.as_bytes()) == *sum);
             let is_this_branch = last.committed.as_ref().is_none_or(is_committed);
-            let is_kept = |member: &Member| current.get(member.sid).is_some_and(|now| now.votes() == member.votes() && now.address() == member.address());
-            let only_lacks_observers = origin.members.iter().all(is_kept) && current.voters().all(|voter| origin.get(voter.sid).is_some());
+            let is_kept = |member: &Member| {
+                current
+                    .get(member.sid)
+                    .is_some_and(|now| now.votes() == member.votes() && now.address() == member.address())
+            };
+            let only_lacks_observers = origin.members.iter().all(is_kept)
+                && current.voters().all(|voter| origin.get(voter.sid).is_some());
             if is_this_branch && (!last.is_edited_by_command || only_lacks_observers) {
                 lists.extend(MemberList::from_dynamic_text("members", &last.members));
             }
@@ -107,7 +144,9 @@ impl Inquiry<'_> {
     /// recorded that list, a later one must not take the inventory for an older one.
     pub(crate) fn note_edit(self, views: &[NodeView]) -> io::Result<()> {
         let (history, wanted) = (MemberHistory::of(&self.ensemble.name, views), self.ensemble.members());
-        history.current().map_or(Ok(()), |current| self.project.write(EDIT_RECORD, self.ensemble, &edit(current, &wanted)))
+        history
+            .current()
+            .map_or(Ok(()), |current| self.project.write(EDIT_RECORD, self.ensemble, &edit(current, &wanted)))
     }
 }
 
@@ -115,8 +154,10 @@ impl Inquiry<'_> {
 fn loses_only(current: &MemberList, wanted: &MemberList, gone: &BTreeSet<Sid>) -> bool {
     let is_gone = |member: &Member| gone.contains(&member.sid);
     // Observers get votes when the voters are lost.
-    let stays = |member: &Member| wanted.get(member.sid).is_some_and(|same| same.addresses == member.addresses);
-    current.members.iter().any(is_gone) && current.members.iter().all(|member| is_gone(member) || stays(member))
+    let stays =
+        |member: &Member| wanted.get(member.sid).is_some_and(|same| same.addresses == member.addresses);
+    current.members.iter().any(is_gone)
+        && current.members.iter().all(|member| is_gone(member) || stays(member))
 }
 
 /// The note of an edit. It stops matching as soon as another list is deployed.

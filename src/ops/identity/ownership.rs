@@ -32,24 +32,35 @@ impl Ownership<'_> {
             let finding = Some(Finding::error(what, fix).on(&view.node.name));
             Judgement { standing, is_in_doubt: false, finding }
         };
-        if let Some((file, pin)) = view.cluster_file().zip(self.id()).filter(|(file, id)| self.is_pinned && file.id != *id) {
+        if let Some((file, pin)) =
+            view.cluster_file().zip(self.id()).filter(|(file, id)| self.is_pinned && file.id != *id)
+        {
             let (dir, name, id) = (&view.node.paths.dir, file.name, file.id);
-            let what = format!("{dir} belongs to cluster `{name}` with the id {id}, but the inventory pins the id {pin}");
+            let what = format!(
+                "{dir} belongs to cluster `{name}` with the id {id}, but the inventory pins the id {pin}"
+            );
             let fix = "check the hosts in the inventory. If the pinned ensemble is permanently lost, and this one has taken its place, \
                        correct `cluster_id` or remove it";
-            return Some(Judgement { is_in_doubt: true, ..judgement(Standing::OtherCluster, what, fix.into()) });
+            return Some(Judgement {
+                is_in_doubt: true,
+                ..judgement(Standing::OtherCluster, what, fix.into())
+            });
         }
         if let Some(what) = self.other_cluster(view) {
-            let fix = "name that cluster's inventory with -i, or give the node another directory in this inventory";
+            let fix =
+                "name that cluster's inventory with -i, or give the node another directory in this inventory";
             return Some(judgement(Standing::OtherCluster, what, fix.into()));
         }
         let storage = view.storage()?;
         let directories = storage.directories(&view.node);
-        if let Some(what) = directories.iter().find_map(|(path, directory)| self.shared(view, path, directory)) {
+        if let Some(what) =
+            directories.iter().find_map(|(path, directory)| self.shared(view, path, directory))
+        {
             let fix = "give the node a `paths.data` and a `paths.txlog` of its own";
             return Some(judgement(Standing::SharedDirectory, what, fix.into()));
         }
-        let what = directories.iter().find_map(|(path, directory)| self.foreign(view, storage, path, directory))?;
+        let what =
+            directories.iter().find_map(|(path, directory)| self.foreign(view, storage, path, directory))?;
         let fix = advice!(
             "mount the right disk, or correct the inventory; or run `{}` to set aside that database under another name",
             zkctl!("deploy", "--set-aside", view.node.name)
@@ -79,6 +90,18 @@ impl Ownership<'_> {
     }
 
     fn other_cluster(&self, view: &NodeView) -> Option<String> {
+        let zoo_cfg = &view.node.paths.zoo_cfg;
+        let has_its_server = |other: &&FoundNode| {
+            zoo_cfg.is_some() && other.spec.zoo_cfg == *zoo_cfg && other.cluster != self.name
+        };
+        if let Some(FoundNode { spec, cluster, .. }) = view.whereabouts.neighbours.iter().find(has_its_server)
+        {
+            return Some(format!(
+                "{} belongs to {} of cluster `{cluster}`",
+                view.node.paths.zoo_cfg(),
+                spec.name
+            ));
+        }
         let file = view.cluster_file()?;
         view.of_other_cluster(self.name).or_else(|| {
             let (dir, name) = (&view.node.paths.dir, self.name);
@@ -117,9 +140,14 @@ impl Ownership<'_> {
             ));
         }
         // A lost disk has lost its marks too.
-        let has_path = |other: &&FoundNode| other.cluster != self.name && [&other.spec.data, &other.spec.txlog].iter().any(|it| *it == path);
+        let has_path = |other: &&FoundNode| {
+            other.cluster != self.name && [&other.spec.data, &other.spec.txlog].iter().any(|it| *it == path)
+        };
         if let Some(FoundNode { spec, cluster, .. }) = view.whereabouts.neighbours.iter().find(has_path) {
-            return Some(format!("{path} belongs to {} of cluster `{cluster}`, which is deployed in {}", spec.name, spec.dir));
+            return Some(format!(
+                "{path} belongs to {} of cluster `{cluster}`, which is deployed in {}",
+                spec.name, spec.dir
+            ));
         }
         // The node itself may have got a new directory, and have left its configuration in the old one.
         let other = owner.filter(|owner| !self.is_own(owner) || owner.node != view.node.name)?;

@@ -53,7 +53,11 @@ fn inventory_path(directory: &Path, ensemble: &Ensemble) -> PathBuf {
 
 impl Project {
     pub(crate) fn open(directory: &Path, ensemble: &Ensemble) -> Project {
-        Project { directory: Some(directory.to_owned()), pin: inventory::pin_in(&ensemble.file), ..Project::default() }
+        Project {
+            directory: Some(directory.to_owned()),
+            pin: inventory::pin_in(&ensemble.file),
+            ..Project::default()
+        }
     }
 
     /// The path of a record of the cluster.
@@ -62,7 +66,9 @@ impl Project {
     }
 
     pub(super) fn write(&self, kind: &str, ensemble: &Ensemble, text: &str) -> io::Result<()> {
-        let Some((directory, file)) = self.directory.as_ref().zip(self.file(kind, ensemble)) else { return Ok(()) };
+        let Some((directory, file)) = self.directory.as_ref().zip(self.file(kind, ensemble)) else {
+            return Ok(());
+        };
         create_state_dir(directory).and_then(|_| durable::rewrite(&file, text))
     }
 
@@ -72,9 +78,18 @@ impl Project {
         Evidence { pin: self.pin.clone(), deployed_id, recoveries: self.recoveries(ensemble, views) }
     }
 
+    fn deploy_record(&self, ensemble: &Ensemble) -> Option<DeployRecord> {
+        serde_json::from_slice(&fs::read(self.file("deploy", ensemble)?).ok()?).ok()
+    }
+
+    /// The id of the cluster with this name, whichever inventory it was deployed from. A `move` has two.
+    pub(super) fn id_of_any_deploy(&self, ensemble: &Ensemble) -> Option<String> {
+        self.deploy_record(ensemble).map(|record| record.cluster_id)
+    }
+
     /// The last deploy, if it was of this inventory.
     pub(super) fn last_deploy(&self, ensemble: &Ensemble) -> Option<DeployRecord> {
-        let record: DeployRecord = serde_json::from_slice(&fs::read(self.file("deploy", ensemble)?).ok()?).ok()?;
+        let record = self.deploy_record(ensemble)?;
         (record.inventory == inventory_path(self.directory.as_ref()?, ensemble)).then_some(record)
     }
 
@@ -87,10 +102,17 @@ impl Project {
     }
 
     /// Records that the inventory was deployed to the cluster with this id.
-    pub(crate) fn note_deploy(&self, ensemble: &Ensemble, id: &str, is_edited_by_command: bool) -> io::Result<()> {
+    pub(crate) fn note_deploy(
+        &self,
+        ensemble: &Ensemble,
+        id: &str,
+        is_edited_by_command: bool,
+    ) -> io::Result<()> {
         let Some(directory) = &self.directory else { return Ok(()) };
         let members = ensemble.members().to_dynamic_text();
-        let was_edited = self.last_deploy(ensemble).is_some_and(|last| last.is_edited_by_command && last.members == members);
+        let was_edited = self
+            .last_deploy(ensemble)
+            .is_some_and(|last| last.is_edited_by_command && last.members == members);
         let record = DeployRecord {
             inventory: inventory_path(directory, ensemble),
             cluster_id: id.to_owned(),
@@ -105,7 +127,8 @@ impl Project {
 
     /// Removes all records of the cluster that these facts show, after it was destroyed.
     pub(crate) fn forget(&self, ensemble: &Ensemble, views: &[NodeView]) {
-        let recoveries = self.recoveries(ensemble, views).into_iter().map(|record| PathBuf::from(record.path));
+        let recoveries =
+            self.recoveries(ensemble, views).into_iter().map(|record| PathBuf::from(record.path));
         recoveries.chain(self.file("deploy", ensemble)).for_each(|file| drop(fs::remove_file(file)));
         self.directory.iter().for_each(|directory| forget_nodes(directory, &ensemble.name));
         unfinished_move::end(self, ensemble);
@@ -119,8 +142,12 @@ impl Project {
         let id: String = id.chars().filter(char::is_ascii_alphanumeric).collect();
         let existing_state = |project: &Path| state_dir(project).canonicalize().ok();
         let inventory = ensemble.file.canonicalize().unwrap_or_default();
-        let is_other = |project: &&Path| existing_state(project).is_some_and(|state| Some(state) != existing_state(directory));
-        let file = |project: &Path| (project.to_owned(), state_dir(project).join(format!("recovery-of-{}-{id}", ensemble.name)));
+        let is_other = |project: &&Path| {
+            existing_state(project).is_some_and(|state| Some(state) != existing_state(directory))
+        };
+        let file = |project: &Path| {
+            (project.to_owned(), state_dir(project).join(format!("recovery-of-{}-{id}", ensemble.name)))
+        };
         std::iter::once(directory).chain(inventory.parent().filter(is_other)).map(file).collect()
     }
 
@@ -158,7 +185,9 @@ impl Project {
             _ => create_state_dir(&project).and_then(|_| durable::rewrite(&file, text)),
         };
         let error = self.recovery_files(ensemble, id).into_iter().try_for_each(write).err()?;
-        Some(format!(".zkctl could not be written ({error}), so only the surviving nodes have a record of the last recovery"))
+        Some(format!(
+            ".zkctl could not be written ({error}), so only the surviving nodes have a record of the last recovery"
+        ))
     }
 
     /// Updates the record of the last recovery from the facts with which a command has ended, and returns warnings. A command that may
@@ -166,7 +195,8 @@ impl Project {
     pub(crate) fn update_recovery(&self, ensemble: &Ensemble, views: &[NodeView]) -> Option<String> {
         let (view, newest) = MemberHistory::oldest_first(&ensemble.name, views).pop()?;
         let records = self.recoveries(ensemble, views);
-        if let Some((path, why)) = records.iter().find_map(|it| Some((&it.path, it.content.as_ref().err()?))) {
+        if let Some((path, why)) = records.iter().find_map(|it| Some((&it.path, it.content.as_ref().err()?)))
+        {
             return Some(format!(
                 "{path} cannot be read ({why}), so zkctl cannot tell which nodes were declared lost in the last recovery; remove the \
                  file, and the next command that changes the ensemble writes a new one"
@@ -180,6 +210,10 @@ impl Project {
             records.iter().for_each(|record| drop(fs::remove_file(&record.path)));
             return None;
         }
-        self.note_recovery(ensemble, &view.cluster_file()?.id, view.facts.as_ref().ok()?.cluster_file.as_deref()?)
+        self.note_recovery(
+            ensemble,
+            &view.cluster_file()?.id,
+            view.facts.as_ref().ok()?.cluster_file.as_deref()?,
+        )
     }
 }

@@ -50,7 +50,8 @@ impl RecordedServer {
     /// The one definition of "the same server" within a cluster: it has the same id, and took that id at the same time. The first
     /// holder of an id has no such time, and earlier releases recorded none, so the host then tells it from a successor.
     fn is(&self, id: i64, joined: Option<i64>, host: &str) -> bool {
-        id == self.id && self.joined.zip(joined).map_or(host == self.contact.host, |(own, other)| own == other)
+        id == self.id
+            && self.joined.zip(joined).map_or(host == self.contact.host, |(own, other)| own == other)
     }
 
     pub(super) fn is_like(&self, other: &RecordedServer) -> bool {
@@ -65,11 +66,18 @@ impl RecordedServer {
     /// Whether these are the facts of this server. A node's own files say as which server it was deployed, whatever an inventory
     /// calls it now. Of an unreachable node, only its place is known.
     pub(crate) fn shows(&self, view: &NodeView) -> bool {
-        let own = view.cluster_file().and_then(|mut file| file.nodes.remove_entry(&file.id_of(&view.node_file()?.name)?.0));
+        let own = view
+            .cluster_file()
+            .and_then(|mut file| file.nodes.remove_entry(&file.id_of(&view.node_file()?.name)?.0));
         let is_deployed_as_it = |(id, contact): (i64, Contact)| {
-            self.is(id, self.joined.and_then(|_| joined(std::slice::from_ref(view)).remove(&Sid(id))), &contact.host)
+            self.is(
+                id,
+                self.joined.and_then(|_| joined(std::slice::from_ref(view)).remove(&Sid(id))),
+                &contact.host,
+            )
         };
-        let is_at_its_place = view.facts.is_err() && view.node.sid.0 == self.id && self.has_place_of(&view.node);
+        let is_at_its_place =
+            view.facts.is_err() && view.node.sid.0 == self.id && self.has_place_of(&view.node);
         self.is_node(&view.node) || is_at_its_place || own.is_some_and(is_deployed_as_it)
     }
 
@@ -82,7 +90,8 @@ impl RecordedServer {
 
 /// Whether two facts, which may have come through two names of a host, are those of one running server.
 pub(super) fn is_same_process(one: &NodeView, other: &NodeView) -> bool {
-    let process = |view: &NodeView| view.process().map(|process| ProcessFacts { up_ms: 0, ..process.clone() });
+    let process =
+        |view: &NodeView| view.process().map(|process| ProcessFacts { up_ms: 0, ..process.clone() });
     one.is_running() && process(one) == process(other)
 }
 
@@ -194,7 +203,8 @@ impl MemberHistory {
 
     /// Changes whenever the ensemble goes on without writes that it may have acknowledged. `None` if it never has.
     pub(crate) fn lineage(&self) -> Option<String> {
-        let parts: Vec<&str> = self.founding.iter().chain(self.recoveries.last()).map(String::as_str).collect();
+        let parts: Vec<&str> =
+            self.founding.iter().chain(self.recoveries.last()).map(String::as_str).collect();
         (!parts.is_empty()).then(|| parts.join("-"))
     }
 
@@ -408,4 +418,3 @@ pub(crate) fn known_elsewhere(ensemble: &Ensemble, views: &[NodeView], name: &st
     let address = if has_successor { former } else { listed };
     Some(Node { address: address.unwrap_or(known.address), joined, ..known })
 }
-

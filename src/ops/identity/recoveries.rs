@@ -34,7 +34,10 @@ pub(super) struct Witness {
 impl Witness {
     pub(super) fn new(file: ClusterFile, history: MemberHistory) -> Witness {
         let nodes = file.nodes.into_iter().map(|(id, contact)| RecordedServer::from_contact(id, contact));
-        Witness { survivors: nodes.filter(|node| !history.lost.iter().any(|lost| lost.is_like(node))).collect(), history }
+        Witness {
+            survivors: nodes.filter(|node| !history.lost.iter().any(|lost| lost.is_like(node))).collect(),
+            history,
+        }
     }
 
     fn of(view: &NodeView, history: &MemberHistory) -> Option<Witness> {
@@ -44,7 +47,15 @@ impl Witness {
     /// The new servers of a membership change were never declared lost. Without a vote they just follow the new leader.
     fn goes_on_without(&self, view: &NodeView) -> bool {
         let votes = || view.members().is_some_and(|list| list.get(view.node.sid).is_some_and(Member::votes));
-        self.history.has_lost(view) || (!self.survivors.iter().any(|it| it.shows(view)) && votes())
+        self.history.has_lost(view) || (!self.survivors.iter().any(|it| self.shows(it, view)) && votes())
+    }
+
+    /// Whether these are the facts of that survivor. Its epoch shows it also after the node has lost its configuration.
+    fn shows(&self, survivor: &RecordedServer, view: &NodeView) -> bool {
+        let epochs = self.history.recovery_epoch.zip(view.storage());
+        survivor.shows(view)
+            || (survivor.id == view.node.sid.0
+                && epochs.is_some_and(|(raised, own)| own.data.epoch >= raised.into()))
     }
 }
 
@@ -52,6 +63,8 @@ impl Witness {
 struct Unconfirmed {
     /// `None` if it is unknown with which nodes the ensemble went on.
     witness: Option<Witness>,
+    /// Whether the command declares all those nodes lost.
+    is_abandoned: bool,
     /// What is known of the recovered ensemble.
     whereabouts: String,
     fix: String,
@@ -64,24 +77,38 @@ impl RecoveryRecord {
         let witness = match &self.content {
             Ok(witness) => witness,
             Err(why) => {
-                let is_needed = nodes.len() < views.len() && nodes.iter().all(|(_, own)| own.recoveries.is_empty());
-                let whereabouts = format!("The record of the last recovery, {path}, cannot be read ({why})");
+                let is_needed =
+                    nodes.len() < views.len() && nodes.iter().all(|(_, own)| own.recoveries.is_empty());
+                let whereabouts =
+                    format!("{path} cannot be read ({why}); it is the record of the last recovery");
                 let fix = "make sure that the inventory is current and that ssh reaches its hosts, and then remove the file";
-                return is_needed.then(|| Unconfirmed { witness: None, whereabouts, fix: fix.into() });
+                return is_needed.then(|| Unconfirmed {
+                    witness: None,
+                    is_abandoned: false,
+                    whereabouts,
+                    fix: fix.into(),
+                });
             }
         };
         let survivors = || witness.survivors.iter();
         let is_known = nodes.iter().any(|(_, own)| !own.has_missed(&witness.history));
-        let have_answered = survivors().all(|it| nodes.iter().any(|(view, _)| it.shows(view)));
-        // The id must mean the same host in the facts, because that host is the one that is probed.
-        let are_gone = survivors().all(|it| self.gone.contains(&Sid(it.id)) && views.iter().any(|view| it.shows(view)));
-        if is_known || have_answered || are_gone {
+        let have_answered = survivors().all(|it| nodes.iter().any(|(view, _)| witness.shows(it, view)));
+        // The id must mean the same host in the facts, because that host is the one that is probed, or in an earlier step's record.
+        let was_probed = |it: &RecordedServer| {
+            views.iter().any(|view| it.shows(view))
+                || nodes.iter().flat_map(|(_, own)| &own.lost).any(|lost| lost.is_like(it))
+        };
+        let are_gone = survivors().all(|it| self.gone.contains(&Sid(it.id)) && was_probed(it));
+        if is_known || have_answered {
             return None;
         }
         let places = survivors().map(RecordedServer::place).collect::<Vec<_>>().join(", ");
         Some(Unconfirmed {
             witness: Some(witness.clone()),
-            whereabouts: format!("The recovered ensemble ({places}) is unreachable, or is not the one that the inventory describes"),
+            is_abandoned: are_gone,
+            whereabouts: format!(
+                "The recovered ensemble ({places}) is unreachable, or is not the one that the inventory describes"
+            ),
             fix: format!(
                 "use the current inventory, and check that ssh reaches its hosts. If the recovered ensemble no longer exists, or if you \
                  have stopped it and no longer need its data, remove {path}"
@@ -91,12 +118,19 @@ impl RecoveryRecord {
 
     /// Whether the record may be about an ensemble of other nodes than those of the facts.
     pub(super) fn tells_more_than(&self, cluster: &str, views: &[NodeView]) -> bool {
-        self.content.is_err() || self.unconfirmed(&MemberHistory::of_each(cluster, views), views).is_some()
+        self.content.is_err()
+            || self
+                .unconfirmed(&MemberHistory::of_each(cluster, views), views)
+                .is_some_and(|it| !it.is_abandoned)
     }
 }
 
 /// The recovery that a node knew of when it was removed, if the deployed nodes do not. That ensemble has other hosts now.
-fn of_removed_node(cluster: &str, nodes: &[(&NodeView, MemberHistory)], views: &[NodeView]) -> Option<Unconfirmed> {
+fn of_removed_node(
+    cluster: &str,
+    nodes: &[(&NodeView, MemberHistory)],
+    views: &[NodeView],
+) -> Option<Unconfirmed> {
     let is_unknown = |recovery: &String| !nodes.iter().any(|(_, own)| own.recoveries.contains(recovery));
     let knows_more = |view: &&NodeView| {
         let storage = view.storage().filter(|it| it.left_after_recovery.as_ref().is_some_and(is_unknown));
@@ -112,7 +146,7 @@ fn of_removed_node(cluster: &str, nodes: &[(&NodeView, MemberHistory)], views: &
         node.paths.conf(),
         node.host
     );
-    Some(Unconfirmed { witness: None, whereabouts, fix })
+    Some(Unconfirmed { witness: None, is_abandoned: false, whereabouts, fix })
 }
 
 /// All evidence of recoveries.
@@ -125,8 +159,15 @@ pub(super) struct Recoveries<'a> {
 impl<'a> Recoveries<'a> {
     pub(super) fn new(cluster: &str, records: &[RecoveryRecord], views: &'a [NodeView]) -> Recoveries<'a> {
         let nodes = MemberHistory::of_each(cluster, views);
-        let recorded = records.iter().find_map(|record| record.unconfirmed(&nodes, views));
-        Recoveries { unconfirmed: recorded.or_else(|| of_removed_node(cluster, &nodes, views)), nodes }
+        let recorded = records
+            .iter()
+            .filter_map(|record| record.unconfirmed(&nodes, views))
+            .min_by_key(|it| it.is_abandoned);
+        let unconfirmed = recorded
+            .into_iter()
+            .chain(of_removed_node(cluster, &nodes, views))
+            .min_by_key(|it| it.is_abandoned);
+        Recoveries { unconfirmed, nodes }
     }
 
     /// `None` for a node that has missed no recovery, and is not joining.
@@ -138,8 +179,12 @@ impl<'a> Recoveries<'a> {
         }
         let what = "the ensemble was recovered without this node. The node still has its old database and member list, so it \
                     could form a second ensemble";
-        let fix = advice!("check that the inventory is current. If it is, `{}` explains how the node can join again", zkctl!("deploy"));
-        let is_joining = || self.nodes.iter().any(|(_, record)| record.joining.values().any(|it| it.shows(view)));
+        let fix = advice!(
+            "check that the inventory is current. If it is, `{}` explains how the node can join again",
+            zkctl!("deploy")
+        );
+        let is_joining =
+            || self.nodes.iter().any(|(_, record)| record.joining.values().any(|it| it.shows(view)));
         let standing = standing.or_else(|| is_joining().then_some(Standing::Joining))?;
         let finding = is_given_up(standing).then(|| Finding::error(what, fix).on(&view.node.name));
         Some(Judgement { standing, is_in_doubt: false, finding })
@@ -151,7 +196,8 @@ impl<'a> Recoveries<'a> {
             if is_recorded { own.has_missed(record) } else { earlier::looks_recovered(other, view) }
         };
         let survivors = self.nodes.iter().filter(has_survived);
-        let witnesses: Vec<Witness> = survivors.filter_map(|(other, record)| Witness::of(other, record)).collect();
+        let witnesses: Vec<Witness> =
+            survivors.filter_map(|(other, record)| Witness::of(other, record)).collect();
         if witnesses.is_empty() {
             None
         } else if !witnesses.iter().all(|witness| witness.goes_on_without(view)) {
@@ -163,20 +209,44 @@ impl<'a> Recoveries<'a> {
         }
     }
 
-    fn by_unconfirmed(&self, view: &NodeView, Unconfirmed { witness, whereabouts, fix }: &Unconfirmed) -> Judgement {
+    fn by_unconfirmed(
+        &self,
+        view: &NodeView,
+        Unconfirmed { witness, is_abandoned, whereabouts, fix }: &Unconfirmed,
+    ) -> Judgement {
+        if *is_abandoned {
+            let what = "these nodes have missed the last recovery, and its survivors are declared lost. Writes since that recovery are lost too";
+            return Judgement {
+                standing: Standing::Behind,
+                is_in_doubt: false,
+                finding: Some(Finding::warning(what, "")),
+            };
+        }
         let is_lost = |view: &NodeView| witness.as_ref().is_none_or(|witness| witness.goes_on_without(view));
         let lost = || self.nodes.iter().map(|(view, _)| *view).filter(|view| is_lost(view));
         let names = lost().map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(", ");
         let has_leader = self.nodes.iter().any(|(view, _)| view.says_it_leads());
-        let danger = if has_leader && lost().any(|view| matches!(view.service(), Service::As(_))) {
-            format!("the ensemble was recovered without {names}, which came back and formed a second ensemble")
+        let was = if witness.is_some() { "was" } else { "may have been" };
+        let danger = if witness.is_some()
+            && has_leader
+            && lost().any(|view| matches!(view.service(), Service::As(_)))
+        {
+            format!(
+                "the ensemble was recovered without {names}, which came back and formed a second ensemble"
+            )
         } else if lost().next().is_some() {
-            format!("the ensemble was recovered without {names}, which could form a second ensemble, and whose data may be outdated")
+            format!(
+                "the ensemble {was} recovered without {names}, which could form a second ensemble, and whose data may be outdated"
+            )
         } else {
             "the reachable nodes have missed the last recovery, so their data may be outdated".to_owned()
         };
         let standing = if is_lost(view) { Standing::GivenUp } else { Standing::Behind };
-        Judgement { standing, is_in_doubt: true, finding: Some(Finding::error(format!("{danger}. {whereabouts}"), fix.as_str())) }
+        Judgement {
+            standing,
+            is_in_doubt: true,
+            finding: Some(Finding::error(format!("{danger}. {whereabouts}"), fix.as_str())),
+        }
     }
 }
 
@@ -187,6 +257,9 @@ fn is_given_up(standing: Standing) -> bool {
 /// The ids of the nodes that a reachable survivor has given up.
 pub(super) fn given_up(cluster: &str, views: &[NodeView]) -> BTreeSet<Sid> {
     let recoveries = Recoveries { nodes: MemberHistory::of_each(cluster, views), unconfirmed: None };
-    let lost = recoveries.nodes.iter().filter(|(view, own)| recoveries.by_other_nodes(view, own).is_some_and(is_given_up));
+    let lost = recoveries
+        .nodes
+        .iter()
+        .filter(|(view, own)| recoveries.by_other_nodes(view, own).is_some_and(is_given_up));
     lost.map(|(view, _)| view.node.sid).collect()
 }

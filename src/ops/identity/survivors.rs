@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::databases::{Attempt, gone_flags};
+use super::records::{MemberHistory, cluster_files};
 use crate::base::advice::advice;
 use crate::base::finding::Finding;
-use super::records::{MemberHistory, cluster_files};
 use crate::hosts::facts::{Lack, NodeView};
 use crate::inventory::{Ensemble, Node};
 use zkctl_proto::config::MemberList;
@@ -44,7 +44,7 @@ pub(crate) fn unasked(ensemble: &Ensemble, views: &[NodeView], gone: &BTreeSet<S
     let lists: Vec<MemberList> = survivors(views).filter_map(NodeView::members).collect();
     let files = cluster_files(ensemble, views);
     let may_have_writes = |view: &&NodeView| {
-let node = &view.node;
+        let node = &view.node;
         let is_member = lists.iter().any(|list| list.get(node.sid).is_some());
         // The old servers of `move --keep-old` receive every write, but may be in no member list.
         let is_recorded = files.iter().any(|file| file.nodes.contains_key(&node.sid.0));

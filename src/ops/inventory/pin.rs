@@ -24,6 +24,7 @@ pub(crate) fn pin_in(file: &Path) -> Option<String> {
     let whole = read_text(file).ok()?.into_string();
     let text = Some(whole.trim_start_matches('\u{feff}')).filter(|text| text.contains("cluster_id"))?;
     let (problems, warnings) = (Findings::new(Severity::Error), Findings::new(Severity::Warning));
-    let document = Document { text, tree: spans::parse(text).ok()?, problems, warnings, rereadings: RefCell::default() };
+    let document =
+        Document { text, tree: spans::parse(text).ok()?, problems, warnings, rereadings: RefCell::default() };
     read(&At { document: &document, value: &yaml::read(text).ok()?, path: Vec::new() })
 }

@@ -7,10 +7,10 @@ use std::fs::File;
 use std::path::Path;
 use std::process::Command;
 
-use super::session_key;
 use super::earlier::Rereading;
 use super::ensemble::Ensemble;
 use super::paths::secret_file;
+use super::session_key;
 pub use zkctl_proto::config::is_secret;
 use zkctl_proto::config::without;
 use zkctl_proto::text::{Kind, Text, as_meant};

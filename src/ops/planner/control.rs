@@ -5,10 +5,9 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use crate::identity::databases::{self, can_rejoin};
-use crate::identity::{self, Intent, cluster_id, earlier, unreadable};
 use super::membership::Act;
 use super::model::{Effect, Set, bit, each};
+use super::preparation::is_given_up;
 use super::preparation::{as_if_set_aside, note_on_setting_aside};
 use super::step::{Backup, Update};
 use super::{Action, Observation, Plan, Step, first_on_each_host};
@@ -20,6 +19,8 @@ use crate::hosts::agent::protocol::NodeSpec;
 use crate::hosts::agent::server_release::without_control_socket;
 use crate::hosts::agent::{Mode, Owner};
 use crate::hosts::facts::{Lack, NodeView, Service};
+use crate::identity::databases::{self, can_rejoin};
+use crate::identity::{self, Intent, cluster_id, earlier, unreadable};
 use crate::inventory::{Ensemble, Node};
 
 /// The operation on the nodes.
@@ -79,9 +80,15 @@ impl Control {
         if self.verb == Verb::Stop { Intent::Stop } else { Intent::Start }
     }
 
-    /// The facts of the chosen nodes.
+    /// The facts of the chosen nodes. `start` does nothing to a member that runs, whatever recovery it has missed.
     pub(crate) fn subjects(&self, views: &[NodeView]) -> Vec<NodeView> {
-        views.iter().filter(|view| self.nodes.contains(&view.node.name)).cloned().collect()
+        let is_left_alone =
+            |view: &NodeView| self.verb == Verb::Start && view.is_running() && is_given_up(view);
+        views
+            .iter()
+            .filter(|view| self.nodes.contains(&view.node.name) && !is_left_alone(view))
+            .cloned()
+            .collect()
     }
 
     /// The pids of the running servers, by node.
@@ -132,7 +139,11 @@ pub(crate) fn control(wanted: &Control, views: &[NodeView]) -> Plan {
         notes.push(note_on_setting_aside(view));
         as_if_set_aside(
             view,
-            Owner::new(&wanted.ensemble.name, &cluster_id(&wanted.ensemble.name, views).unwrap_or_default(), &view.node),
+            Owner::new(
+                &wanted.ensemble.name,
+                &cluster_id(&wanted.ensemble.name, views).unwrap_or_default(),
+                &view.node,
+            ),
         );
     }
     let mut plan = of_own_nodes(wanted, &then);
@@ -256,7 +267,9 @@ fn not_as_deployed(wanted: &Control, view: &NodeView) -> Option<Finding> {
     let spec = NodeSpec::of(&wanted.ensemble, &view.node);
     let spec = NodeSpec { systemd: spec.systemd.or(deployed.systemd), ..spec };
     let same = deployed.is_kept_as(&spec) && deployed.ports == spec.ports && deployed.bind == spec.bind;
-    if (&deployed.dir, &deployed.data, &deployed.txlog) != (&spec.dir, &spec.data, &spec.txlog) && !view.is_running() {
+    if (&deployed.dir, &deployed.data, &deployed.txlog) != (&spec.dir, &spec.data, &spec.txlog)
+        && !view.is_running()
+    {
         let what = "its files have moved, but it is still deployed with their old paths";
         return refuse(what, advice!("`{}` says how to go on", zkctl!("deploy")));
     }
@@ -469,8 +482,7 @@ pub(crate) fn restore(wanted: &Control, backup: &Arc<Backup>, views: &[NodeView]
 /// Plans the permanent stop of one server, if its host is reachable and the others keep their quorum.
 pub(crate) fn leave(name: &str, views: &[NodeView]) -> Plan {
     let leaving = views.iter().filter(|view| view.node.name == name);
-    let refusals =
-        identity::refusals(Intent::Stop, leaving);
+    let refusals = identity::refusals(Intent::Stop, leaving);
     let mut plan = Plan { refusals, ..Plan::default() };
     if !plan.refusals.is_empty() {
         return plan;

@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::identity::survivors::{self, Histories};
-use crate::identity::{self, attributes, behind, databases};
 use super::connections::{self, Progress};
 use super::differences::{self, Need};
 use super::fitness::{self, needs_program};
@@ -13,13 +11,16 @@ use super::model::{Set, each, set_of};
 use super::preparation::{self, DatabaseChoices};
 use super::step::{PasswordSwitch, Update};
 use super::{
-    Action, Observation, Plan, Step, admission, first_on_each_host, notes,
-    reconfig_obstacles, several_leaders,
+    Action, Observation, Plan, Step, admission, first_on_each_host, notes, reconfig_obstacles,
+    several_leaders,
 };
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Verdict};
+use crate::hosts::facts::Standing;
 use crate::hosts::facts::{Lack, NodeView, live_members};
+use crate::identity::survivors::{self, Histories};
+use crate::identity::{self, attributes, behind, databases};
 use crate::planner::releases;
 use zkctl_proto::config::{Member, MemberList, Role};
 use zkctl_proto::ids::Sid;
@@ -87,7 +88,12 @@ pub(crate) fn judged(
     if let Some(code) = conflicts.first().map(|first| first.exit) {
         return JudgedPlan::blocked(code, conflicts.into_iter().map(|refusal| refusal.finding));
     }
-    let doubt = two_leaders(views).or_else(|| attributes::unknown_voters(&goal.allowed.gone, views));
+    // With another id in the inventory, the facts have one server twice.
+    let other_id = |view: &NodeView| Some(attributes::other_id(view)?.on(&view.node.name));
+    let other_id = views.iter().filter(|view| view.in_inventory && view.says_it_leads()).find_map(other_id);
+    let doubt = other_id
+        .or_else(|| two_leaders(views))
+        .or_else(|| attributes::unknown_voters(&goal.allowed.gone, &goal.ensemble.name, views));
     if let Some(finding) = doubt.or_else(|| attributes::id_of_a_successor(goal.wanted(), views)) {
         return JudgedPlan::blocked(exit::FAILED, [finding]);
     }
@@ -181,7 +187,7 @@ impl<'a> Draft<'a> {
             seen.change.kept = seen.set_of(views.iter().filter(|view| !view.in_inventory));
         }
         let leaderless = seen.change.model.leader().is_none();
-let plan = Plan { leaderless, readdresses: seen.readdresses, ..Plan::default() };
+        let plan = Plan { leaderless, readdresses: seen.readdresses, ..Plan::default() };
         Draft { goal, views, predicted: seen.change.clone(), seen, forgotten, plan, verdict }
     }
 
@@ -220,7 +226,7 @@ let plan = Plan { leaderless, readdresses: seen.readdresses, ..Plan::default() }
 
     /// A deploy founds a new ensemble only if every node is known to have no data.
     fn decide_on_founding(&mut self, recovery: &Recovery) {
-        if self.views.iter().any(|view| view.facts.as_ref().is_ok_and(|facts| facts.has_data)) {
+        if self.views.iter().any(|view| view.has_data() || view.is_half_restored()) {
             return;
         }
         let unasked: Vec<Finding> = self.views.iter().filter_map(may_have_data).collect();
@@ -302,20 +308,38 @@ let plan = Plan { leaderless, readdresses: seen.readdresses, ..Plan::default() }
         self.plan.steps.extend(steps);
     }
 
-    /// The first release learns members only from zoo.cfg, which is not rewritten for a node outside the inventory.
+    /// Without reconfigs, servers learn members only from zoo.cfg, which is not rewritten for a node outside the inventory.
     fn check_restarts_outside_the_inventory(&mut self) {
-        let needs_zoo_cfg =
-            self.views.iter().any(|view| !view.in_inventory && self.restarts_with_new_list(view));
-        if needs_zoo_cfg && let Some(mut finding) = releases::first_release(self.views) {
-            finding.fix = advice!("{}; or add and remove one node at a time", finding.fix);
-            self.verdict.refuse(exit::PREFLIGHT, [finding]);
-        }
+        let needs_zoo_cfg = |view: &&NodeView| !view.in_inventory && self.restarts_with_new_list(view);
+        let Some(view) = self.views.iter().find(needs_zoo_cfg) else { return };
+        let finding = match releases::first_release(self.views) {
+            Some(first) => Finding {
+                fix: advice!("{}; or add and remove one node at a time", first.fix.clone()),
+                ..first
+            },
+            None if self.plan.may_lose_writes => return,
+            None => {
+                let what = "it would need a new member list before it leaves, because not all servers support reconfigs";
+                Finding::error(what, "list it in the inventory, and add and remove one node at a time")
+                    .on(&view.node.name)
+            }
+        };
+        self.verdict.refuse(exit::PREFLIGHT, [finding]);
     }
 
     /// Only `--gone` may give up a majority. Forgotten members may hold acknowledged writes, and may go on as an ensemble of
     /// their own.
     fn check_quorum_loss(&mut self) {
         self.plan.may_lose_writes |= self.seen.change.gives_up_a_majority();
+        let behind = self
+            .views
+            .iter()
+            .map(|view| &view.judgement)
+            .filter(|it| it.standing == Standing::Behind && !it.is_in_doubt);
+        if let Some(loss) = behind.filter_map(|it| it.finding.as_ref()).next() {
+            self.plan.may_lose_writes |= self.plan.leaderless;
+            self.plan.notes.push(loss.what.clone());
+        }
         if self.plan.may_lose_writes && self.forgotten != 0 {
             let what = "the members named by --forget may still be running, and the \
              remaining voters are not a majority";
@@ -543,7 +567,14 @@ pub fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
     let of_connections = connections::obstacles(goal, views);
     let conflicts = preparation::conflicts(goal, &DatabaseChoices::default(), views);
     let of_identity = unallowed_changes(goal, views);
-    conflicts.into_iter().map(|refusal| refusal.finding).chain(of_identity).chain(unfit).chain(of_apache).chain(of_connections).collect()
+    conflicts
+        .into_iter()
+        .map(|refusal| refusal.finding)
+        .chain(of_identity)
+        .chain(unfit)
+        .chain(of_apache)
+        .chain(of_connections)
+        .collect()
 }
 
 fn unallowed_changes(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
@@ -566,7 +597,7 @@ fn two_leaders(views: &[NodeView]) -> Option<Finding> {
 
 /// If no node has data: the nodes that had some. An empty ensemble must not take the place of theirs.
 fn vanished_databases(recovery: &Recovery, views: &[NodeView]) -> Vec<Finding> {
-    if views.iter().any(NodeView::has_data) {
+    if views.iter().any(|view| view.has_data() || view.is_half_restored()) {
         return Vec::new();
     }
     let node = if views.iter().all(|view| view.facts.is_ok()) { "node" } else { "reachable node" };

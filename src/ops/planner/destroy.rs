@@ -1,6 +1,5 @@
 //! The plan of `destroy`: stops the inventory's servers, and removes what `deploy` made. It touches no other node.
 
-use crate::identity::{MemberHistory, unreadable};
 use super::model::Effect;
 use super::preparation::is_given_up;
 use super::{Action, Plan, Step, first_on_each_host, refusals};
@@ -9,6 +8,7 @@ use crate::base::failure::exit;
 use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::facts::{NodeView, live_members};
+use crate::identity::{MemberHistory, unreadable};
 use zkctl_proto::config::MemberList;
 
 /// With `data`, the databases are removed too. `older` says why the inventory is older than the ensemble, if it is.

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::identity::attributes::Wanted;
 use super::connections::{self, Adopted, Progress};
 use super::reconfig_obstacles::{has_dynamic_file, must_rejoin};
 use super::zoo_cfg_edit::edited;
@@ -12,9 +11,10 @@ use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::agent::sha256;
 use crate::hosts::facts::{ClusterFile, NodeView};
 use crate::hosts::transport::{Program, binaries};
+pub use crate::identity::attributes::AllowedChanges;
+use crate::identity::attributes::Wanted;
 use crate::inventory::{Engine, Ensemble, secrets};
 use crate::planner::render::{RenderError, Rendered, Renderer};
-pub use crate::identity::attributes::AllowedChanges;
 use zkctl_proto::config::{MemberList, names_members, without};
 use zkctl_proto::ids::Sid;
 
@@ -43,7 +43,6 @@ pub struct Certificate {
     /// The new key and certificate, and why the node needs them. `None` if its current ones are valid.
     pub new: Option<(String, String)>,
 }
-
 
 impl Goal {
     /// The ensemble, with the `joined` times that its servers know.

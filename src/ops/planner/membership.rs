@@ -77,7 +77,8 @@ impl Change {
         };
         // Observers serve only while a quorum does, even if no voter is in sight.
         let sees_voters = self.model.voting() != 0;
-        let lists = each(if sees_voters { self.model.voting() } else { following }).filter_map(|i| self.model.list(i));
+        let lists = each(if sees_voters { self.model.voting() } else { following })
+            .filter_map(|i| self.model.list(i));
         if let Some(list) = lists.min_by_key(to_spare).map(Arc::clone) {
             for voter in each(unseen).filter(|_| !sees_voters) {
                 self.model.set(voter, Arc::clone(&list), Life::Following);

@@ -39,9 +39,9 @@ pub use preparation::DatabaseChoices;
 use step::voters;
 pub(crate) use step::{Action, Step};
 
-use crate::identity::databases;
 use crate::base::finding::{Finding, Refusal, Verdict};
 use crate::hosts::facts::NodeView;
+use crate::identity::databases;
 use zkctl_proto::config::MemberList;
 
 /// Findings as refusals with one exit code.

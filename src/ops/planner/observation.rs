@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::identity::behind;
 use super::membership::{Act, Change, Move};
 use super::model::{Life, List, Model, Registry, Set, bit, each, set_of};
 use super::reconfig_obstacles;
 use super::step::{Action, Reconfig, Step, Update};
 use crate::hosts::agent::Mode;
 use crate::hosts::facts::{NodeView, Service};
+use crate::identity::behind;
 use crate::inventory::Node;
 use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
@@ -37,7 +37,7 @@ impl Observation {
             lists.iter_mut().for_each(|(_, list)| list.clone_from(&before));
         }
         let readdressed = readdress(views, goal, &mut lists);
-let live = live_list(views, &lists);
+        let live = live_list(views, &lists);
         if let Some(live) = &live {
             // A server with an older list learns this one from the others. Lists of one version may spell hosts differently, so
             // keep those.
@@ -192,7 +192,8 @@ fn readdress(views: &[NodeView], goal: &MemberList, lists: &mut [(Sid, MemberLis
     let is_reachable = |sid: Sid| views.iter().any(|view| view.node.sid == sid && view.facts.is_ok());
     for (owner, list) in lists {
         for member in list.members.iter_mut().filter(|member| is_reachable(member.sid)) {
-            if let Some(wanted) = goal.get(member.sid).filter(|it| it.address().host != member.address().host) {
+            if let Some(wanted) = goal.get(member.sid).filter(|it| it.address().host != member.address().host)
+            {
                 member.addresses.clone_from(&wanted.addresses);
                 changed.insert(*owner);
             }

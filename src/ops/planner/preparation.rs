@@ -57,8 +57,11 @@ pub(crate) fn prepare(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]
             _ if was_given_up => is_named,
             Standing::ForeignDatabase => is_named,
             _ if !identity::permits(Intent::Deploy, view) => false,
-            _ if is_named && Lack::of(view).is_some_and(Lack::is_loss) => true,
-            _ => (is_gone && has_stray_logs(view)) || can_rejoin(view, &goal.ensemble.members(), views),
+            _ if is_named && Lack::of(view).is_some_and(|lack| lack != Lack::NeverHadOne) => true,
+            _ => {
+                (is_gone && (has_stray_logs(view) || view.is_half_restored()))
+                    || can_rejoin(view, &goal.ensemble.members(), views)
+            }
         };
         if is_set_aside && was_given_up {
             preparation.notes.push(format!(
@@ -120,7 +123,8 @@ pub(super) fn note_on_setting_aside(view: &NodeView) -> String {
 }
 
 fn is_adoptable(view: &NodeView) -> bool {
-    matches!(view.judgement.standing, Standing::OtherCluster | Standing::ForeignDatabase) && !view.judgement.is_in_doubt
+    matches!(view.judgement.standing, Standing::OtherCluster | Standing::ForeignDatabase)
+        && !view.judgement.is_in_doubt
 }
 
 /// A copied database would compete with the ensemble's own, or with a copy of a third ensemble, and the highest epoch would win.
@@ -145,7 +149,8 @@ fn why_not_adoptable(views: &[NodeView]) -> Option<&'static str> {
 
 /// The refusals of the table of intents, each with what a deploy can do about its node.
 pub(super) fn conflicts(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]) -> Vec<Refusal> {
-    let mut refused: Vec<NodeView> = subjects(views).filter(|view| !identity::permits(Intent::Deploy, view)).cloned().collect();
+    let mut refused: Vec<NodeView> =
+        subjects(views).filter(|view| !identity::permits(Intent::Deploy, view)).cloned().collect();
     if refused.is_empty() {
         return Vec::new();
     }
@@ -154,7 +159,9 @@ pub(super) fn conflicts(goal: &Goal, choices: &DatabaseChoices, views: &[NodeVie
         Some(why) if choices.adopt => format!("; --adopt cannot be used for these databases, because {why}"),
         Some(_) => String::new(),
     };
-    let of_inventory = |is_wanted: fn(&NodeView) -> bool| Vec::from_iter(views.iter().filter(|view| view.in_inventory && is_wanted(view)));
+    let of_inventory = |is_wanted: fn(&NodeView) -> bool| {
+        Vec::from_iter(views.iter().filter(|view| view.in_inventory && is_wanted(view)))
+    };
     for view in refused.iter_mut().filter(|view| !view.judgement.is_in_doubt) {
         let Some(finding) = &mut view.judgement.finding else { continue };
         finding.fix = match view.judgement.standing {
@@ -183,7 +190,8 @@ pub(super) fn conflicts(goal: &Goal, choices: &DatabaseChoices, views: &[NodeVie
     }
     let mut refusals = identity::refusals(Intent::Deploy, &refused);
     // Scripts know a refused recovery by this exit code.
-    let is_recovery = |refusal: &&mut Refusal| refusal.exit == exit::PREFLIGHT && !goal.allowed.gone.is_empty();
+    let is_recovery =
+        |refusal: &&mut Refusal| refusal.exit == exit::PREFLIGHT && !goal.allowed.gone.is_empty();
     refusals.iter_mut().filter(is_recovery).for_each(|refusal| refusal.exit = exit::QUORUM);
     refusals
 }

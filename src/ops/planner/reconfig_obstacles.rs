@@ -53,8 +53,12 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> 
 /// Whether the server needs the full member list in zoo.cfg to join again, because its dynamic file does not list it, or
 /// has other hosts than `wanted`.
 pub(super) fn must_rejoin(view: &NodeView, zoo_cfg: &str, wanted: &MemberList) -> bool {
-    let has_its_host = |member: &Member| wanted.get(member.sid).is_none_or(|it| it.address().host == member.address().host);
-    let is_named = || view.members().is_some_and(|list| list.get(view.node.sid).is_some() && list.members.iter().all(has_its_host));
+    let has_its_host =
+        |member: &Member| wanted.get(member.sid).is_none_or(|it| it.address().host == member.address().host);
+    let is_named = || {
+        view.members()
+            .is_some_and(|list| list.get(view.node.sid).is_some() && list.members.iter().all(has_its_host))
+    };
     let serves = matches!(view.service(), Service::As(_));
     view.node.engine.profile().rewrites_zoo_cfg && has_dynamic_file(zoo_cfg) && !serves && !is_named()
 }

@@ -1,8 +1,5 @@
 //! Derives an ensemble's status from the facts of its nodes. No I/O.
 
-use crate::identity::survivors::survivors;
-use crate::identity::ensembles::serving_without_its_voters;
-use crate::identity::{MemberHistory, databases};
 use super::connections::{self, Adoption};
 use super::preparation::is_given_up;
 use super::{several_leaders, shortage_of_databases, split};
@@ -11,6 +8,9 @@ use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::{Answer, NodeFacts, NodeSpec};
 use crate::hosts::agent::{Mode, Srvr, static_settings};
 use crate::hosts::facts::{NodeView, Service, Standing, live_members};
+use crate::identity::ensembles::serving_without_its_voters;
+use crate::identity::survivors::survivors;
+use crate::identity::{MemberHistory, databases};
 use crate::inventory::{Ensemble, Node};
 use zkctl_proto::config::{MemberList, Role};
 use zkctl_proto::ids::Sid;
@@ -87,7 +87,9 @@ fn diagnose_with(ensemble: &Ensemble, views: &[NodeView], is_useful: impl Fn(&Ad
     {
         summary = advice!("unknown: {what}; {}", fix);
     }
-    if let Some(next) = way_on(views, &list).filter(|next| matches!(health, Health::NoQuorum | Health::Unknown) && is_useful(next)) {
+    if let Some(next) = way_on(views, &list)
+        .filter(|next| matches!(health, Health::NoQuorum | Health::Unknown) && is_useful(next))
+    {
         summary = advice!("{}\n{}", summary, next);
     }
     if let Some((a, b)) = split(views) {
@@ -122,9 +124,13 @@ fn standing_remark(view: &NodeView) -> Option<Finding> {
     match view.judgement.standing {
         // The row has the reason why its facts are unknown.
         Standing::Misplaced if view.facts.is_err() => Some(Finding::warning(finding.fix.text(), "")),
-        Standing::Misplaced => Some(Finding::warning(&finding.what, advice!("`{}` says how to go on", zkctl!("check")))),
+        Standing::Misplaced => {
+            Some(Finding::warning(&finding.what, advice!("`{}` says how to go on", zkctl!("check"))))
+        }
         Standing::Behind => None,
-        Standing::GivenUp if view.judgement.is_in_doubt => Some(Finding::warning("it has missed the last recovery", "")),
+        Standing::GivenUp if view.judgement.is_in_doubt => {
+            Some(Finding::warning("it has missed the last recovery", ""))
+        }
         _ => Some(Finding::warning(&finding.what, "")),
     }
 }
@@ -132,14 +138,26 @@ fn standing_remark(view: &NodeView) -> Option<Finding> {
 /// What leads on when no reachable server serves, and too few voters can be reached for a quorum.
 pub(crate) fn way_on(views: &[NodeView], list: &MemberList) -> Option<Advice> {
     if let Some(view) = views.iter().find(|view| view.judgement.standing == Standing::Misplaced) {
-        return Some(advice!("{} is not where the inventory puts it; `{}` says how to go on", view.node.name.clone().into(), zkctl!("check")));
+        return Some(advice!(
+            "{} is not where the inventory puts it; `{}` says how to go on",
+            view.node.name.clone().into(),
+            zkctl!("check")
+        ));
     }
-    let names = |views: &[&NodeView]| views.iter().map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(",");
-    let away: Vec<&NodeView> = views.iter().filter(|view| view.facts.is_err() && list.get(view.node.sid).is_some()).collect();
+    let names =
+        |views: &[&NodeView]| views.iter().map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(",");
+    let away: Vec<&NodeView> =
+        views.iter().filter(|view| view.facts.is_err() && list.get(view.node.sid).is_some()).collect();
     let left: Vec<&NodeView> = survivors(views).collect();
-    let serves = |view: &NodeView| matches!(view.service(), Service::As(_)) || view.facts.as_ref().is_err_and(|it| it.srvr.is_some());
+    let serves = |view: &NodeView| {
+        matches!(view.service(), Service::As(_)) || view.facts.as_ref().is_err_and(|it| it.srvr.is_some())
+    };
     let is_in_doubt = views.iter().any(|view| view.judgement.is_in_doubt);
-    if left.is_empty() || is_in_doubt || views.iter().any(serves) || list.is_quorum(|sid| away.iter().all(|view| view.node.sid != sid)) {
+    if left.is_empty()
+        || is_in_doubt
+        || views.iter().any(serves)
+        || list.is_quorum(|sid| away.iter().all(|view| view.node.sid != sid))
+    {
         return None;
     }
     let (away, left) = (names(&away), names(&left).replace(',', ", "));
@@ -163,7 +181,8 @@ fn health(views: &[NodeView], nodes: &[Row], list: &MemberList) -> Health {
     };
     let may_serve = |sid: Sid| !views.iter().zip(nodes).any(|both| both.0.node.sid == sid && fails(both));
     // A server that ssh cannot reach may answer clients, with voters that the inventory puts elsewhere.
-    let answers_clients = views.iter().zip(nodes).any(|(view, row)| view.facts.is_err() && row.state == NodeState::Serving);
+    let answers_clients =
+        views.iter().zip(nodes).any(|(view, row)| view.facts.is_err() && row.state == NodeState::Serving);
     if list.is_quorum(may_serve) || answers_clients { Health::Unknown } else { Health::NoQuorum }
 }
 
@@ -276,10 +295,7 @@ fn unknown_learners(ensemble: &Ensemble, leader: &NodeView, views: &[NodeView]) 
         let what = format!("{what}; a server that was removed with --gone may have come back");
         return Some(Finding::warning(what, advice!("`{}` names them", zkctl!("logs", leader.node.name))));
     }
-    let places: Vec<String> = joining
-        .iter()
-        .map(|server| server.place())
-        .collect();
+    let places: Vec<String> = joining.iter().map(|server| server.place()).collect();
     let what = format!("{what}; an unfinished membership change has started {}", places.join(", "));
     let fix = "repeat that change to complete it. Afterwards you can remove the nodes that you do not want";
     Some(Finding::warning(what, fix))

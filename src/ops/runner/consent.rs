@@ -32,7 +32,8 @@ pub(super) fn check_step(agreed: &Plan, plan: &Plan, step: &Step, done: &[Step])
     let is_repeated = |earlier: &Step| earlier.nodes == step.nodes && earlier.task() == step.task();
     if step.is_final() && done.iter().any(is_repeated) {
         let what = format!("the step to {} has succeeded, but the hosts do not show its effect", step.task());
-        return Err(Failure::new(exit::FAILED, what).advise(advice!("`{}` shows what the hosts have", zkctl!("check"))));
+        return Err(Failure::new(exit::FAILED, what)
+            .advise(advice!("`{}` shows what the hosts have", zkctl!("check"))));
     }
     let loses_writes_unasked = plan.may_lose_writes && !agreed.may_lose_writes;
     let founds_unasked = plan.initialize && !agreed.initialize;

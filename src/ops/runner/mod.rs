@@ -111,7 +111,9 @@ async fn checked_plan<O: Operation>(job: &Job<'_>, operation: &O, facts: &O::Fac
     }
     if operation.intent() != Intent::Deploy {
         let unfinished = unfinished_move::finding(&job.project, &job.ensemble);
-        let unfinished = unfinished.or_else(|| identity::attributes::unknown_voters(&job.project.gone, facts.views()));
+        let unfinished = unfinished.or_else(|| {
+            identity::attributes::unknown_voters(&job.project.gone, &job.ensemble.name, facts.views())
+        });
         job.context.report_all(unfinished.map(|finding| finding.to_string()), Event::Warning);
     }
     let mut verdict = operation.check(facts).await?;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::identity::Intent;
 use crate::base::failure::Failure;
 use crate::base::finding::Verdict;
 use crate::hosts::facts::NodeView;
+use crate::identity::Intent;
 use crate::inventory::Node;
 use crate::planner::{Plan, Step};
 use crate::runner::event::{Event, Question};

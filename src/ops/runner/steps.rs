@@ -6,24 +6,24 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use zkctl_proto::zxid::Epoch;
 use super::engine_change::EngineChange;
 use super::operation::{Facts, Operation};
 use super::{consent, final_check, restartable};
 use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
-use crate::base::operator::operator_here;
 use crate::base::finding::Refusal;
-use crate::identity::{self, MemberHistory};
-use crate::planner::preparation::is_given_up;
+use crate::base::operator::operator_here;
 use crate::hosts::facts::{self, Contact, NodeView};
+use crate::identity::{self, MemberHistory};
 use crate::inventory::Node;
 use crate::planner::goal::Goal;
+use crate::planner::preparation::is_given_up;
 use crate::planner::status::{Health, status};
 use crate::planner::{Action, Plan, Step};
 use crate::runner::event::Event;
 use crate::runner::executor::{AGAIN, Executor, keeps_locks};
 use zkctl_proto::ids::Sid;
+use zkctl_proto::zxid::Epoch;
 
 /// The pause before a failed final check is repeated.
 const FINAL_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -67,6 +67,9 @@ pub(crate) async fn execute<O: Operation>(
 
         if let Some(step) = plan.steps.first() {
             run.admit(step, &plan, facts.views(), &operation.nodes_to_lock(&facts)).await?;
+            if agreed.may_lose_writes && run.done.is_empty() {
+                run.begin_recovery(facts.views()).await.map_err(|failure| failure.next(AGAIN))?;
+            }
             run.announce(step, &plan);
             if let Err(failure) = run.take_step(operation, step, &plan, &facts).await {
                 return Err(run.explain(failure, step, &plan).await);
@@ -97,7 +100,9 @@ fn is_declared_lost(goal: &Goal, plan: &Plan, views: &[NodeView], sid: Sid, cont
 /// Leaves out the nodes that the plan takes from a second ensemble. Their records may look newer than this ensemble's.
 fn without_discarded(plan: &Plan, views: &[NodeView]) -> Vec<NodeView> {
     let sets_aside = |view: &NodeView| {
-        plan.steps.iter().any(|step| matches!(step.action, Action::SetAside) && step.nodes.contains(&view.node.name))
+        plan.steps
+            .iter()
+            .any(|step| matches!(step.action, Action::SetAside) && step.nodes.contains(&view.node.name))
     };
     views.iter().filter(|view| !(is_given_up(view) && sets_aside(view))).cloned().collect()
 }
@@ -181,9 +186,6 @@ impl<'a> Run<'a> {
         facts: &O::Facts,
     ) -> Result<(), Failure> {
         operation.before_step(step, facts)?;
-        if self.agreed.may_lose_writes && self.done.is_empty() {
-            self.begin_recovery(facts.views()).await?;
-        }
 
         let engine_change = EngineChange::begin(&self.executor, step, facts.views()).await;
         let result = self.executor.execute(step, plan, facts.views(), &self.history).await;
@@ -200,8 +202,11 @@ impl<'a> Run<'a> {
     /// Chooses the recovered ensemble's epoch. The project gets its record before the recovery can take effect, because the command may
     /// be killed at any time.
     async fn begin_recovery(&mut self, views: &[NodeView]) -> Result<(), Failure> {
-        let Executor { project, goal: Some(goal), ensemble, reporter, .. } = &self.executor else { return Ok(()) };
-        let recorded = project.recovery_epoch(ensemble, views).max(Epoch(self.history.recovery_epoch.unwrap_or(0)));
+        let Executor { project, goal: Some(goal), ensemble, reporter, .. } = &self.executor else {
+            return Ok(());
+        };
+        let recorded =
+            project.recovery_epoch(ensemble, views).max(Epoch(self.history.recovery_epoch.unwrap_or(0)));
         let with_data: Vec<NodeView> = views.iter().filter(|view| view.has_data()).cloned().collect();
         self.history.recovery_epoch = Some(self.executor.unused_epoch(recorded, &with_data, views).await?.0);
         let file = goal.cluster_file_for(views);

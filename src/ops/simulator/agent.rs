@@ -33,7 +33,10 @@ fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_session: bool
     let port = server.map_or(spec.ports[0], |server| server.spec.ports[0]);
     let answer = answer_on(network, at, port);
     let is_taken = |port: &u16| {
-        machine.servers.iter().any(|other| Some(other.pid) != server.map(|it| it.pid) && other.spec.ports.contains(port))
+        machine
+            .servers
+            .iter()
+            .any(|other| Some(other.pid) != server.map(|it| it.pid) && other.spec.ports.contains(port))
     };
     let unit = text(&unit_file(spec)).filter(|_| !spec.is_foreign());
     let unit_dir =
@@ -133,7 +136,8 @@ fn directory(machine: &Machine, spec: &NodeSpec, path: &str) -> Directory {
         let names_it = |other: NodeSpec| other.data == path || other.txlog == path;
         owner.node_dir != spec.dir && machine.node_file(&owner.node_dir).is_some_and(names_it)
     };
-    let user = machine.user_of(path).filter(|server| Some(server.pid) != machine.server_of(spec).map(|own| own.pid));
+    let user =
+        machine.user_of(path).filter(|server| Some(server.pid) != machine.server_of(spec).map(|own| own.pid));
     Directory {
         has_files: true,
         has_snapshot: directory.snapshot.is_some(),

@@ -49,10 +49,15 @@ impl Checkout {
         let mut after = before.clone();
         change(&mut after);
         if after != before {
-            self.files.insert(self.inventory.to_owned(), serde_yaml::to_string(&after).unwrap().into());
-            self.commit();
+            self.replace_text(&serde_yaml::to_string(&after).unwrap());
         }
         after != before
+    }
+
+    /// Gives the inventory this text, and commits it.
+    pub(super) fn replace_text(&mut self, text: &str) {
+        self.files.insert(self.inventory.to_owned(), text.into());
+        self.commit();
     }
 
     pub(super) fn commit(&mut self) {

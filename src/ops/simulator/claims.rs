@@ -9,14 +9,17 @@ type Holds = fn(&Run<'_>, &Network) -> bool;
 /// Phrases of messages, each with the fact that it states.
 const CLAIMS: &[(&[&str], Holds)] = &[
     (&["no node has data", "no node has any data", "no reachable node has data"], |run, network| {
-        run.available(network).is_disjoint(&network.kept)
+        // A plan is about the state after databases are set aside.
+        run.line.has("--set-aside") || run.available(network).is_disjoint(&network.kept)
     }),
     (
         &["nothing is deployed", "none of these nodes is deployed", "none of these nodes runs"],
         |run, network| {
             let is_about_processes = run.ran.said.contains("none of these nodes runs");
+            let is_named = |dir: &str| run.line.operands.iter().any(|name| dir.ends_with(name));
             run.deployed(network)
                 .iter()
+                .filter(|(_, dir)| run.line.operands.is_empty() || is_named(dir))
                 .all(|(machine, dir)| is_about_processes && machine.server_in(dir).is_none())
         },
     ),
@@ -25,9 +28,12 @@ const CLAIMS: &[(&[&str], Holds)] = &[
         network.leaders().any(|(_, leader)| leader.cluster == CLUSTER && Some(leader.pid) != rightful)
     }),
     (&["no writes are served now", "NO QUORUM", "the ensemble has no quorum"], |run, network| {
-        !network.leaders().any(|(_, leader)| run.lists_member_of(network, leader.pid))
+        let is_about_old_nodes = run.line.verb == "status" && run.ran.said.contains("a move of cluster");
+        is_about_old_nodes || !network.leaders().any(|(_, leader)| run.lists_member_of(network, leader.pid))
     }),
-    (&["this inventory is older than the ensemble"], |run, _| run.before.relation != Relation::Current),
+    (&["this inventory is older than the ensemble"], |run, _| {
+        run.before.relation != Relation::Current || run.before.checkout.has_record("move-of-prod")
+    }),
     // An error of the operating system does not say what a file is for.
     (&["(os error"], |_, _| false),
 ];

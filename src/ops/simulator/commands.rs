@@ -13,8 +13,8 @@ use super::scripts::{decode, encode};
 use super::transport::{Session, SimulatedSsh};
 use crate::base::advice::Arguments;
 use crate::base::failure::{Failure, advised_commands, exit};
-use crate::base::{git, scratch};
 use crate::base::support::{locked, names_in};
+use crate::base::{git, scratch};
 use crate::features::backup::manifest::Manifest;
 use crate::features::backup::retention::purge_beside;
 use crate::features::backup::store::{Stage, pack_stage};
@@ -340,7 +340,10 @@ async fn back_up(line: &Line, context: &Context, backups: &mut Vec<Backup>) -> R
     let file = stage.publish(&archive, &dir)?;
     if let Some(keep) = line.values("--keep").next() {
         let purged = purge_beside(&file, &manifest.cluster, keep.parse().unwrap(), &present)?;
-        purged.spared.values().for_each(|why| context.warning(format!("a backup was not deleted, because {why}")));
+        purged
+            .spared
+            .values()
+            .for_each(|why| context.warning(format!("a backup was not deleted, because {why}")));
         backups.retain(|backup| !purged.removed.contains(&dir.join(&backup.name)));
     }
     let name = file.file_name().unwrap().to_string_lossy().into_owned();

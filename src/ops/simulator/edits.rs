@@ -166,7 +166,7 @@ impl Edit {
     }
 }
 
-/// Leaves the node as it is if its host has its files, or if no machine has them.
+/// Leaves the node as it is if its host has its files.
 fn follow_machine(node: &mut Value, network: &Network) {
     let has_node = |machine: &&super::machine::Machine| {
         machine.node_dirs().iter().any(|dir| {
@@ -179,6 +179,13 @@ fn follow_machine(node: &mut Value, network: &Network) {
         && let Some(home) = homes.next()
     {
         node["host"] = home.ip.as_str().into();
+    }
+    if node["address"].as_str().is_some_and(|address| network.route(address) != network.route(host(node))) {
+        node.as_mapping_mut().unwrap().remove("address");
+    }
+    let in_new_subnet = host(node).replace(".0.0.", ".0.1.");
+    if network.route(host(node)).is_none() && network.route(&in_new_subnet).is_some() {
+        node["host"] = in_new_subnet.into();
     }
 }
 

@@ -217,7 +217,9 @@ impl Machine {
 
     /// The server that an agent finds for a node. It knows an Apache server by its zoo.cfg.
     pub(super) fn server_of(&self, node: &NodeSpec) -> Option<&Server> {
-        let is_its = |server: &&Server| node.is_foreign() && server.spec.is_foreign() && server.spec.zoo_cfg == node.zoo_cfg;
+        let is_its = |server: &&Server| {
+            node.is_foreign() && server.spec.is_foreign() && server.spec.zoo_cfg == node.zoo_cfg
+        };
         self.server_in(&node.dir).or_else(|| self.servers.iter().find(is_its))
     }
 

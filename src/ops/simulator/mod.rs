@@ -8,12 +8,13 @@
 //! | `checkout`, `edits`, `commands` | the operator's machine |
 //! | `events`, `moves`, `world`, `operator` | what happens in a story, and how advice is followed |
 //! | `rules`, `claims` | what must hold |
-//! | `search`, `samples` | the tests |
+//! | `search`, `samples`, `comparison` | the tests |
 
 mod agent;
 mod checkout;
 mod claims;
 mod commands;
+mod comparison;
 mod edits;
 mod events;
 mod machine;

@@ -183,6 +183,23 @@ impl World {
         *self = attempts.find(|world| world.transcript().contains(&format!("] {title}"))).unwrap();
     }
 
+    fn lists(&self, host: usize) -> bool {
+        let nodes = self
+            .checkout
+            .ensemble(self.checkout.inventory)
+            .map(|ensemble| ensemble.nodes)
+            .unwrap_or_default();
+        nodes.iter().any(|node| self.network.route(&node.host) == Some(host - 1))
+    }
+
+    fn go_to_fresh_clone(&mut self) {
+        // Only the operator still knows the arguments of an unfinished move.
+        if self.checkout.has_record("move-of") {
+            self.harden(Nature::Unknown);
+        }
+        self.checkout = self.checkout.fresh_clone();
+    }
+
     fn harden(&mut self, nature: Nature) {
         self.nature = self.nature.max(nature);
     }
@@ -191,7 +208,9 @@ impl World {
         self.tell(format!("* {next:?}"));
         match next {
             Move::Happens(event) => {
-                self.harden(event.nature());
+                // Nothing tells the operator the new address of a host that the inventory does not name.
+                let is_hidden = matches!(event, Event::SwapAddresses(one, other) if !self.lists(one) || !self.lists(other));
+                self.harden(if is_hidden { Nature::Unknown } else { event.nature() });
                 event.apply(&mut self.network, &self.morning);
                 self.network.write();
             }
@@ -200,6 +219,8 @@ impl World {
                 self.edit(edit);
                 self.pursue(&Line::parse("deploy"))?;
             }
+            // The advice of these is for an operator who wants something else.
+            Move::Runs(command @ ("upgrade" | "rollback")) => self.try_once(command)?,
             Move::Runs(command) => {
                 if let Some(line) = self.line_for(command) {
                     self.pursue(&line)?;
@@ -211,7 +232,7 @@ impl World {
                     self.run_for(&line, changes)?;
                 }
             }
-            Move::FreshClone => self.checkout = self.checkout.fresh_clone(),
+            Move::FreshClone => self.go_to_fresh_clone(),
             Move::LeaveGit => {
                 self.checkout.commits.clear();
                 self.harden(Nature::Unknown);
@@ -225,7 +246,7 @@ impl World {
                 self.fall_behind();
             }
             Move::JobDeploys => {
-                self.checkout = self.checkout.fresh_clone();
+                self.go_to_fresh_clone();
                 self.run(&Line::parse("deploy"))?;
             }
             Move::Copies(edits) => {
@@ -241,7 +262,10 @@ impl World {
     fn edit(&mut self, edit: Edit) {
         if self.checkout.edit(|inventory| edit.apply(inventory, &self.network)) {
             let is_valid = self.checkout.ensemble(self.checkout.inventory).is_some();
-            self.harden(if is_valid { edit.nature() } else { Nature::Unknown });
+            let adds_nodes = matches!(edit, Edit::AddObserver | Edit::AddTwoVoters);
+            let needs_free_hosts =
+                adds_nodes && self.network.machines[4..].iter().any(|spare| !spare.files.is_empty());
+            self.harden(if is_valid && !needs_free_hosts { edit.nature() } else { Nature::Unknown });
         }
     }
 

@@ -15,11 +15,11 @@ const READ_ONLY: [&str; 6] = ["status", "logs", "check", "audit", "data", "backu
 /// The commands that take the flags of `deploy`.
 const DEPLOYING: [&str; 2] = ["deploy", "move"];
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Ending {
     Success,
     /// The last failure advises no command.
-    Choice,
+    Choice(String),
 }
 
 impl World {
@@ -30,12 +30,16 @@ impl World {
         let mut alternatives: Vec<Line> = Vec::new();
         for _ in 0..ADVICE_MAX {
             tried.insert(line.clone());
+            let before = self.fingerprint();
             let ran = self.run(&line)?;
             if ran.code == Some(0) {
                 if line.verb == goal.verb && line.inventory(&self.checkout) == goal.inventory(&self.checkout)
                 {
                     return Ok(Ending::Success);
                 }
+                // What has failed before may succeed now.
+                tried.retain(|earlier| *earlier == line);
+                alternatives.clear();
                 line = goal.clone();
                 continue;
             }
@@ -44,13 +48,16 @@ impl World {
             }
             // The operator of another checkout sees that something is wrong, and asks the team.
             if self.relation != Relation::Current {
-                return Ok(Ending::Choice);
+                return Ok(Ending::Choice(first_error(&ran)));
             }
             if events::mend_disks(&mut self.network) {
                 self.tell("* the operator mends the disks");
                 alternatives.clear();
                 tried.clear();
                 continue;
+            }
+            if !ran.steps.is_empty() && self.fingerprint() != before {
+                tried.retain(|earlier| *earlier == line);
             }
             let advised: Vec<Line> =
                 ran.advised.iter().filter_map(|words| self.fill_in(words, &line)).collect();
@@ -65,8 +72,8 @@ impl World {
                 tried.clear();
                 alternatives.clear();
                 (goal, line) = (wanted.clone(), wanted.clone());
-            } else if advised.is_empty() {
-                return Ok(Ending::Choice);
+            } else if advised.is_empty() || ran.said.contains("move the files on each host") {
+                return Ok(Ending::Choice(first_error(&ran)));
             } else {
                 return Err(self.violation(Rule::AdviceLeadsSomewhere, first_error(&ran)));
             }
@@ -93,7 +100,10 @@ impl World {
         let mut line = Line::parse(&words.iter().map(fill).collect::<Option<Vec<_>>>()?.join(" "));
         // Advice may name only the flags that the failed command lacks.
         let adds_flags = line.verb == "deploy" && !line.flags.is_empty() && !line.has("-i");
-        if adds_flags && DEPLOYING.contains(&failed.verb.as_str()) {
+        let only_sets_aside = line.flags.iter().all(|(flag, _)| flag == "--set-aside");
+        let takes_them =
+            DEPLOYING.contains(&failed.verb.as_str()) || (only_sets_aside && failed.has("--host"));
+        if adds_flags && takes_them {
             line = Line { flags: &failed.flags | &line.flags, ..failed.clone() };
         }
         (!READ_ONLY.contains(&line.verb.as_str()) && !line.has("--dry-run")).then_some(line)
@@ -130,10 +140,21 @@ impl World {
         }
     }
 
+    /// Gives the nodes of the inventory, and of a move's new one, the addresses of their machines. Returns whether any has changed.
+    fn correct_hosts(&mut self) -> bool {
+        let (own, mut has_changed) = (self.checkout.inventory, false);
+        for file in [MOVED, own] {
+            self.checkout.inventory = file;
+            has_changed |= self.checkout.files.contains_key(file)
+                && self.checkout.edit(|inventory| Edit::FollowMachines.apply(inventory, &self.network));
+        }
+        has_changed
+    }
+
     /// Does one thing by hand that makes the hosts and the inventory agree. Returns whether there was any.
     fn do_chore(&mut self) -> bool {
         let ensemble = self.checkout.ensemble(self.checkout.inventory);
-        let done = if self.checkout.edit(|inventory| Edit::FollowMachines.apply(inventory, &self.network)) {
+        let done = if self.correct_hosts() {
             "corrects the hosts in the inventory"
         } else if ensemble.is_some_and(|ensemble| events::move_files(&mut self.network, &ensemble)) {
             "moves the files"
@@ -148,14 +169,21 @@ impl World {
 
     /// Ends a story with `deploy`. The ensemble must become healthy, unless a person has a choice to make.
     pub(super) fn finish(&mut self) -> Result<(), Violation> {
-        let ending = self.pursue(&Line::parse("deploy"))?;
+        let mut ending = self.pursue(&Line::parse("deploy"))?;
+        if ending == Ending::Success && events::mend_disks(&mut self.network) {
+            self.tell("* the operator mends the disks");
+            ending = self.pursue(&Line::parse("deploy"))?;
+        }
         if self.nature == Nature::Unknown || self.relation != Relation::Current {
             return self.run(&Line::parse("status")).map(drop);
         }
-        if ending == Ending::Choice {
-            return Err(self.violation(Rule::StoryEndsWell, "no advice leads on"));
+        match ending {
+            Ending::Success => {}
+            // Only a person knows whether a host that the inventory no longer names is lost.
+            Ending::Choice(error) if error.contains("it must be stopped permanently") => return Ok(()),
+            Ending::Choice(_) if self.checkout.ensemble(self.checkout.inventory).is_none() => return Ok(()),
+            Ending::Choice(error) => return Err(self.violation(Rule::StoryEndsWell, error)),
         }
-        events::mend_disks(&mut self.network);
         match self.run(&Line::parse("status"))?.code {
             Some(0) if self.network.rightful_leader().is_some() => Ok(()),
             _ => Err(self.violation(Rule::StoryEndsWell, "the ensemble is not healthy")),

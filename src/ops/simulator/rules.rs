@@ -7,8 +7,10 @@ use super::commands::{Line, PANICKED, Ran};
 use super::machine::{Machine, Server, Writes, writes_in};
 use super::network::{CLUSTER, Network, Placed};
 use super::world::{Relation, World};
+use crate::hosts::agent::protocol::NodeSpec;
 use crate::inventory::Ensemble;
 use zkctl_proto::config::Member;
+use zkctl_proto::ids::Sid;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Rule {
@@ -47,7 +49,7 @@ fn require(holds: bool, rule: Rule, what: impl FnOnce() -> String) -> Checked {
 /// A command that has run, and the world before it.
 pub(super) struct Run<'a> {
     pub(super) before: &'a World,
-    line: &'a Line,
+    pub(super) line: &'a Line,
     pub(super) ran: &'a Ran,
     /// The command's inventory when it had ended.
     pub(super) ensemble: Ensemble,
@@ -232,16 +234,21 @@ fn undone_changes(run: &Run<'_>, network: &Network) -> Checked {
     };
     let is_asked = run.line.verb != "deploy" || run.line.has("--allow-older") || run.line.has("--gone");
     let (Some(old), Some(new)) = (voters(&run.before.network), voters(network)) else { return Ok(()) };
+    let is_unknown =
+        |sid: &Sid| !run.before.checkout.commits.iter().any(|text| text.contains(&format!("zk{sid}")));
     // Without git, only a warning can be expected.
     let is_warned = run.before.checkout.commits.is_empty() && run.ran.said.contains("may be older");
-    let is_undone = run.before.relation == Relation::Stale && !old.is_subset(&new) && !is_asked && !is_warned;
+    let is_undone = run.before.relation == Relation::Stale
+        && old.difference(&new).any(is_unknown)
+        && !is_asked
+        && !is_warned;
     require(!is_undone, Rule::NoChangeIsUndone, || "an older inventory has removed voters".into())
 }
 
 fn goal(run: &Run<'_>, network: &Network) -> Checked {
     let (verb, nodes) = (run.line.verb.as_str(), &run.ensemble.nodes);
     let server_of = |node: &crate::inventory::Node| -> Option<&Server> {
-        network.machines[network.route(&node.host)?].server_in(&node.paths.dir)
+        network.machines[network.route(&node.host)?].server_of(&NodeSpec::of(&run.ensemble, node))
     };
     match verb {
         "deploy" | "move" | "restore" => {

@@ -125,17 +125,21 @@ fn update_index(machine: &mut Machine, values: &[String]) -> Result<(), String> 
 }
 
 fn search(network: &Network, at: usize, values: &[String]) -> Printed {
-    let (machine, [whole_host, names, dirs @ ..]) = (&network.machines[at], values) else { panic!("{values:?}") };
+    let (machine, [whole_host, names, dirs @ ..]) = (&network.machines[at], values) else {
+        panic!("{values:?}")
+    };
     let parent = |dir: &str| Path::new(dir).parent().unwrap().to_owned();
     let is_found = |dir: &String| {
-        let is_beside = dirs.iter().map(String::as_str).chain(["/data/server/any"]).any(|it| parent(it) == parent(dir));
+        let is_beside =
+            dirs.iter().map(String::as_str).chain(["/data/server/any"]).any(|it| parent(it) == parent(dir));
         let is_known = machine.enabled.contains(dir) || machine.text(&format!("{INDEX}{dir}")).is_some();
         dirs.contains(dir) || (whole_host == "yes" && (is_beside || is_known))
     };
     let mut out = format!("address {}\n", machine.ip);
     for dir in machine.node_dirs().into_iter().filter(is_found) {
         let conf = |name: &str| machine.text(&format!("{dir}/conf/{name}")).unwrap_or_default();
-        let [node, cluster] = ["zkctl-node.json", "zkctl-cluster.json"].map(|name| STANDARD.encode(conf(name)));
+        let [node, cluster] =
+            ["zkctl-node.json", "zkctl-cluster.json"].map(|name| STANDARD.encode(conf(name)));
         writeln!(out, "node {dir}\nnode_file {node}\ncluster_file {cluster}").unwrap();
         for joined in conf("zoo.cfg").lines().filter_map(|line| line.strip_prefix("zkctl.joined.")) {
             writeln!(out, "joined {}", joined.replace('=', " ")).unwrap();

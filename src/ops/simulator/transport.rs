@@ -108,6 +108,8 @@ impl Host for Login {
             if let (Request::Await(wanted), Ok(Response::Awaited(awaited))) = (request, &response)
                 && awaited.session_ms.is_none()
             {
+                // The command may give up earlier.
+                tokio::time::sleep(Duration::from_secs(60)).await;
                 self.session.vain_waits.lock().unwrap().push(wanted.node.name.clone());
             }
             Ok(response.unwrap_or_else(|message| Response::Failed { message }))

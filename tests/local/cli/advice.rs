@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use harness::project::Project;
 use zkctl_ops::base::advice::Advice;
-use zkctl_ops::hosts::facts::{ANSWER, gather};
-use zkctl_ops::hosts::transport::{FactsTimeout, Fleet, SshClient};
+use zkctl_ops::features::facts_without_project;
+use zkctl_ops::hosts::transport::{Fleet, SshClient};
 use zkctl_ops::inventory;
 use zkctl_ops::planner::status::{Diagnosis, diagnose};
 
@@ -13,7 +13,7 @@ fn diagnosis(project: &Project) -> Diagnosis {
     let ensemble = inventory::load(&project.path.join("inventories/local.yaml")).unwrap().ensemble;
     let fleet = Arc::new(Fleet::new(Arc::new(SshClient::default())));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let views = runtime.block_on(gather(&fleet, &ensemble, true, FactsTimeout::ForAnswers(ANSWER)));
+    let views = runtime.block_on(facts_without_project(&fleet, &ensemble));
     diagnose(&ensemble, &views)
 }
 

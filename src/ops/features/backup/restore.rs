@@ -2,13 +2,14 @@
 
 use std::sync::{Arc, Mutex, OnceLock};
 
-use crate::identity::Intent;
 use super::manifest::Manifest;
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::{Finding, Verdict};
 use crate::hosts::agent::protocol::Answer;
 use crate::hosts::facts::NodeView;
+use crate::identity::Intent;
+use crate::identity::attributes::unknown_voters;
 use crate::planner::control::{Control, Verb, control, restore as plan_for};
 use crate::planner::fitness::{FIRST_LOG_BYTES, lacks_room};
 use crate::planner::step::{Backup, WriteSnapshot};
@@ -154,7 +155,12 @@ impl Operation for Restore<'_> {
     }
 
     async fn check(&self, views: &Vec<NodeView>) -> Result<Verdict, Failure> {
-        Ok(Verdict::refusing(exit::PREFLIGHT, lacking_room(views, &self.manifest.contents)))
+        // The voters would keep their data.
+        let elsewhere = unknown_voters(&self.job.project.gone, &self.job.ensemble.name, views);
+        Ok(Verdict::refusing(
+            exit::PREFLIGHT,
+            elsewhere.into_iter().chain(lacking_room(views, &self.manifest.contents)),
+        ))
     }
 
     fn question(&self, _: &Plan, views: &Vec<NodeView>) -> Option<Question> {

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::{fmt, io};
 use std::path::{Path, PathBuf};
+use std::{fmt, io};
 
 use super::archive::manifest_of;
 use super::manifest::{Lineage, StoredManifest};
@@ -22,7 +22,6 @@ pub struct Origin {
 }
 
 impl Origin {
-
     fn of_node(view: &NodeView) -> Origin {
         Origin { node: view.node.name.clone(), host: Some(view.node.host.clone()) }
     }
@@ -48,10 +47,15 @@ impl Present {
 /// Why a backup is not deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Spared {
-    LastOfNode { node: String, host: Option<String> },
+    LastOfNode {
+        node: String,
+        host: Option<String>,
+    },
     /// It may be the last one of a missing node.
     Unreadable,
-    LastOfCluster { id: String },
+    LastOfCluster {
+        id: String,
+    },
     LastBeforeRecovery,
     LastWithoutId,
 }
@@ -60,16 +64,29 @@ impl fmt::Display for Spared {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const DELETE: &str = "Delete it yourself when you no longer need it";
         match self {
-            Spared::LastOfNode { node, host: Some(host) } => write!(f, "it is the last backup of {node} on {host}, and that node is unavailable"),
-            Spared::LastOfNode { .. } => write!(f, "it does not record its host, and it may be the last backup of a node that is unavailable"),
-            Spared::Unreadable => write!(f, "it cannot be read, and it may be the last backup of a node that is unavailable"),
-            Spared::LastOfCluster { id } => write!(f, "it is the newest backup of another ensemble with this name (cluster id {id}). {DELETE}"),
+            Spared::LastOfNode { node, host: Some(host) } => {
+                write!(f, "it is the last backup of {node} on {host}, and that node is unavailable")
+            }
+            Spared::LastOfNode { .. } => write!(
+                f,
+                "it does not record its host, and it may be the last backup of a node that is unavailable"
+            ),
+            Spared::Unreadable => {
+                write!(f, "it cannot be read, and it may be the last backup of a node that is unavailable")
+            }
+            Spared::LastOfCluster { id } => write!(
+                f,
+                "it is the newest backup of another ensemble with this name (cluster id {id}). {DELETE}"
+            ),
             Spared::LastBeforeRecovery => write!(
                 f,
                 "the ensemble was recovered or created anew between that backup and this one, so that backup may have writes \
                  that this one lacks. {DELETE}"
             ),
-            Spared::LastWithoutId => write!(f, "it is the newest backup that records no cluster id, so it may be of another ensemble. {DELETE}"),
+            Spared::LastWithoutId => write!(
+                f,
+                "it is the newest backup that records no cluster id, so it may be of another ensemble. {DELETE}"
+            ),
         }
     }
 }
@@ -82,7 +99,8 @@ fn indispensable(files: &[PathBuf], present: &Present) -> BTreeMap<PathBuf, Spar
     };
     let (mut lineages, mut spared) = (Vec::<Lineage>::new(), BTreeMap::new());
     for file in files.iter().rev() {
-        let Some(StoredManifest { manifest, provenance }) = File::open(file).ok().and_then(manifest_of) else {
+        let Some(StoredManifest { manifest, provenance }) = File::open(file).ok().and_then(manifest_of)
+        else {
             spared.extend(origins.is_some().then(|| (file.clone(), Spared::Unreadable)));
             continue;
         };
@@ -153,8 +171,8 @@ fn purge_up_to(
 mod tests {
     use super::*;
     use crate::features::backup::archive::pack_with;
-    use crate::features::backup::manifest::Provenance;
     use crate::features::backup::manifest::Manifest;
+    use crate::features::backup::manifest::Provenance;
 
     #[test]
     fn only_the_oldest_backups_of_the_same_cluster_go() {
@@ -186,7 +204,14 @@ mod tests {
         fs::create_dir_all(dir.join("version-2")).unwrap();
         let file = dir.join(format!("prod-2026120{day}T040000Z.tar.gz"));
         let manifest = Manifest { node: node.into(), ..Manifest::example() };
-        pack_with(dir, "prod", manifest, Provenance { host: host.map(String::from), ..Provenance::default() }, File::create(&file).unwrap()).unwrap();
+        pack_with(
+            dir,
+            "prod",
+            manifest,
+            Provenance { host: host.map(String::from), ..Provenance::default() },
+            File::create(&file).unwrap(),
+        )
+        .unwrap();
         file
     }
 
@@ -206,7 +231,10 @@ mod tests {
         assert_eq!((purged.removed, purged.spared.len()), (vec![first], 0));
         let purged = purge_beside(&new, "prod", 1, &without_zk1()).unwrap();
         assert_eq!(purged.removed, [of_zk3]);
-        assert_eq!(purged.spared[&last_of_zk1], Spared::LastOfNode { node: "zk1".into(), host: Some("a".into()) });
+        assert_eq!(
+            purged.spared[&last_of_zk1],
+            Spared::LastOfNode { node: "zk1".into(), host: Some("a".into()) }
+        );
         assert_eq!(purge_beside(&new, "prod", 1, &Present::All).unwrap().removed, [last_of_zk1]);
     }
 

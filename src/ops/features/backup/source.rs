@@ -21,7 +21,6 @@ pub fn choose(views: &[NodeView]) -> Option<&NodeView> {
     here.rev().max_by_key(rank)
 }
 
-
 /// Whether a node's server serves, so that its files have every acknowledged write.
 pub(super) fn serves(view: &NodeView) -> bool {
     choose(std::slice::from_ref(view)).is_some()

@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use zkctl_proto::ids::Sid;
 use super::fetch::{self, Fetched, fetch};
 use super::manifest::{Lineage, Manifest, Provenance, VERSION};
 use super::retention::Present;
@@ -12,11 +11,12 @@ use crate::base::advice::{advice, zkctl};
 use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
 use crate::hosts::facts::NodeView;
-use crate::inventory::Node;
 use crate::identity::{MemberHistory, cluster_id, survivors::survivors};
+use crate::inventory::Node;
 use crate::runner::event::Event;
 use crate::runner::job::{Context, Job};
 use zkctl_proto::format::contents::{Contents, Digest};
+use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// Attempts to get a complete copy.
@@ -95,7 +95,11 @@ pub async fn backup_with(
     let cluster = job.ensemble.name.clone();
     let manifest =
         Manifest { version: VERSION, cluster, node, taken, epoch, contents, files: Default::default() };
-    Ok(Copied { manifest, provenance: Provenance { host: Some(source.host.clone()), lineage }, present: Present::of(&current) })
+    Ok(Copied {
+        manifest,
+        provenance: Provenance { host: Some(source.host.clone()), lineage },
+        present: Present::of(&current),
+    })
 }
 
 async fn best_source<'a>(job: &Job<'_>, views: &'a [NodeView]) -> Result<&'a NodeView, Failure> {
@@ -113,7 +117,11 @@ async fn best_source<'a>(job: &Job<'_>, views: &'a [NodeView]) -> Result<&'a Nod
             return Failure::new(exit::PARTIAL, what).advise(next);
         }
         let what = "no server is serving clients, so zkctl cannot tell which one has the newest data";
-        Failure::new(exit::NO_QUORUM, what).advise(advice!("`{}` shows each server's state; {}", zkctl!("status"), of_one))
+        Failure::new(exit::NO_QUORUM, what).advise(advice!(
+            "`{}` shows each server's state; {}",
+            zkctl!("status"),
+            of_one
+        ))
     })
 }
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::identity::Intent;
 use super::authority::expiry_if_issued;
 use super::rollout::{NodeFiles, Rollout, Server, Stage, Survey};
 use super::trust::{self, Trust};
@@ -13,6 +12,7 @@ use super::{check_client_name, own_place};
 use crate::base::advice::{advice, zkctl};
 use crate::base::clock::unix_seconds;
 use crate::base::failure::{Failure, exit};
+use crate::identity::Intent;
 use crate::inventory::Node;
 use crate::planner::releases::too_old;
 use crate::planner::step::CertificatePurpose;

@@ -13,7 +13,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-use crate::identity::Intent;
 use super::authority::{Authority, Holder};
 use super::keyring::{Keyring, file_of};
 use super::rollout::{NodeFiles, Rollout, Server, Stage, Survey};
@@ -25,6 +24,7 @@ use crate::base::failure::{Failure, exit};
 use crate::base::finding::{Finding, Refusal};
 use crate::base::git_ignore;
 use crate::base::pem::NEXT_AUTHORITY;
+use crate::identity::Intent;
 use crate::planner::step::{AuthorityFile, CertificatePurpose};
 use crate::planner::{Action, Plan, Step};
 use crate::runner::event::Question;

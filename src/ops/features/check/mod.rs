@@ -15,7 +15,9 @@ mod tests;
 
 use std::path::Path;
 
-pub use crate::hosts::facts::host_report::{CheckedDirectory, Dial, HostReport, Listener, Reach, clock, dial, disks, read, ways};
+pub use crate::hosts::facts::host_report::{
+    CheckedDirectory, Dial, HostReport, Listener, Reach, clock, dial, disks, read, ways,
+};
 pub(crate) use preflight::Preflight;
 pub use run::{Checked, check};
 

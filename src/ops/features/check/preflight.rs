@@ -7,7 +7,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::identity::unfinished_move;
 use super::run::ask_all;
 use super::{Blocks, CheckedHost, Findings, of_hosts};
 use crate::base::failure::exit;
@@ -15,6 +14,7 @@ use crate::base::finding::{Finding, Severity, Verdict};
 use crate::features::check::other_engine;
 use crate::features::deploy_goal::DeployGoal;
 use crate::hosts::facts::{NodeView, named_files};
+use crate::identity::unfinished_move;
 use crate::inventory::{Connection, Ensemble, Inventory, Node, move_target};
 use crate::planner::converge::{JudgedPlan, obstacles};
 use crate::planner::preparation::prepare;
@@ -62,14 +62,20 @@ impl Preflight<'_> {
         let JudgedPlan { plan, verdict: of_planner, .. } = self.goal.plan(inventory, views, None);
         verdict.append(of_planner);
         if plan.initialize {
-            let is_asked_for = plan.steps.iter().any(Step::changes_databases);
+            // To set a stranger's database aside says nothing about the cluster's own data.
+            let is_deployed =
+                |name: &String| views.iter().any(|view| view.node.name == *name && view.is_deployed());
+            let is_asked_for =
+                plan.steps.iter().any(|step| step.changes_databases() && step.nodes.iter().any(is_deployed));
             match move_target(&job.context.directory, &job.ensemble).filter(|_| self.is_check) {
                 Some(warning) => verdict.warn([warning]),
                 None => verdict.refuse(exit::FAILED, job.inquiry().against_founding(views, is_asked_for)),
             }
         }
         let adopts = |view: &&NodeView| {
-            plan.steps.iter().any(|step| matches!(step.action, Action::Adopt) && step.nodes.contains(&view.node.name))
+            plan.steps
+                .iter()
+                .any(|step| matches!(step.action, Action::Adopt) && step.nodes.contains(&view.node.name))
         };
         verdict.refuse(exit::FAILED, job.inquiry().against_adoption(views.iter().filter(adopts)));
         verdict.warn(obstacles(goal, &prepare(goal, &self.goal.recovery.choices, views).views));
@@ -108,7 +114,8 @@ impl Preflight<'_> {
         }
         let gone = &goal.state.allowed.gone | &goal.state.allowed.forget;
         // A move cannot be completed after its hosts or its data are lost.
-        let is_lost = !gone.is_empty() || views.iter().all(|view| view.facts.is_ok() && !view.has_data());
+        let is_lost = !gone.is_empty()
+            || (views.iter().any(|view| view.facts.is_ok()) && !views.iter().any(NodeView::has_data));
         let is_other_command = job.ensemble.leaving.is_empty() && !is_lost;
         let unfinished = unfinished_move::finding(&job.project, &job.ensemble).filter(|_| is_other_command);
         unfinished.or_else(|| Some(job.inquiry().outdated(views, self.origin, &gone)?.finding()))

@@ -6,13 +6,13 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use tokio::task::JoinSet;
 
-use crate::hosts::facts::host_report::inspect;
 use super::conditions::Conditions;
 use super::kerberos_script::{self, KerberosReport};
 use super::{CheckedHost, HostReport, Preflight, Reach, Trouble, clock, lacks_quorum, read, ways};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::{Finding, Severity};
 use crate::features::deploy_goal::GoalInputs;
+use crate::hosts::facts::host_report::inspect;
 use crate::hosts::transport::{Command, Fleet, Output, by_host};
 use crate::inventory::{Ensemble, Node};
 use crate::planner::goal::AllowedChanges;

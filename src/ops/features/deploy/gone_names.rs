@@ -10,8 +10,13 @@ use crate::runner::job::{Context, Job, read};
 use zkctl_proto::ids::Sid;
 
 /// The ids that these words stand for. A number is always an id. `old_inventory` is that of `move --from`.
-pub async fn gone_ids(context: &Context, words: &[String], old_inventory: Option<&Path>) -> Result<BTreeSet<Sid>, Failure> {
-    let (numbers, names): (Vec<&String>, Vec<&String>) = words.iter().partition(|word| word.parse::<i64>().is_ok());
+pub async fn gone_ids(
+    context: &Context,
+    words: &[String],
+    old_inventory: Option<&Path>,
+) -> Result<BTreeSet<Sid>, Failure> {
+    let (numbers, names): (Vec<&String>, Vec<&String>) =
+        words.iter().partition(|word| word.parse::<i64>().is_ok());
     let mut ids: BTreeSet<Sid> = numbers.iter().filter_map(|word| word.parse().ok()).map(Sid).collect();
     if names.is_empty() {
         return Ok(ids);
@@ -36,8 +41,11 @@ pub async fn gone_ids(context: &Context, words: &[String], old_inventory: Option
     for name in names {
         let unknown = || {
             let all: Vec<String> = known.iter().map(|(name, sid)| format!("{name} (id {sid})")).collect();
-            let what = format!("--gone {name}: neither the inventory nor a reachable host knows a node of this name");
-            Failure::new(exit::USAGE, what).next(format!("pass the server's id, or one of {}", all.join(", ")))
+            let what = format!(
+                "--gone {name}: neither the inventory nor a reachable host knows a node of this name"
+            );
+            Failure::new(exit::USAGE, what)
+                .next(format!("pass the server's id, or one of {}", all.join(", ")))
         };
         ids.insert(*known.get(name).ok_or_else(unknown)?);
     }

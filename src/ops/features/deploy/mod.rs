@@ -1,7 +1,7 @@
 //! `deploy`, and the part that all commands share which edit the inventory and then apply it.
 
-mod histories;
 pub(crate) mod gone_names;
+mod histories;
 pub(crate) mod old_server;
 pub(crate) mod secret_file;
 
@@ -18,9 +18,9 @@ use crate::features::certificates;
 use crate::features::check::Preflight;
 use crate::features::deploy_goal::{DeployGoal, GoalInputs};
 use crate::hosts::agent::Mode;
-use crate::identity::{Intent, founding, gone, unfinished_move};
 use crate::hosts::facts::{NodeView, Service, Standing};
 use crate::hosts::transport::unoptimized;
+use crate::identity::{Intent, founding, gone, unfinished_move};
 use crate::inventory::session_key::{KEY_FROM, KEY_OPTIONAL, Passwords};
 use crate::inventory::{Engine, Ensemble, Inventory, Node, remember, replace_file};
 use crate::planner::goal::AllowedChanges;
@@ -154,8 +154,8 @@ pub(super) async fn converge(
 fn make_default(job: &Job<'_>, path: &Path, cluster_id: &str, is_edited: bool) {
     let Job { context, ensemble, .. } = job;
     certificates::ignore_authority(context, ensemble);
-    let remembered =
-        remember(&context.directory, path).and_then(|()| job.project.note_deploy(ensemble, cluster_id, is_edited));
+    let remembered = remember(&context.directory, path)
+        .and_then(|()| job.project.note_deploy(ensemble, cluster_id, is_edited));
     if let Err(error) = remembered {
         context.warning(format!(
             ".zkctl/current could not be written ({error}); name the inventory with -i next time"
@@ -317,13 +317,25 @@ impl Operation for Converge<'_> {
         {
             job.context.warning(text);
         }
-        let preflight = Preflight { job, inventory, origin, goal: &self.goal, is_check: false };
-        let mut verdict = preflight.verdict(views).await;
-        let plan = (!self.gone.is_empty() || !prepared.iter().any(NodeView::has_data)).then(|| self.plan(views));
-        let gives_up_writes = plan.is_some_and(|plan| plan.may_lose_writes || plan.initialize);
+        let has_data = prepared.iter().any(NodeView::has_data);
+        if let Some(old_server) = old_server.as_ref().filter(|_| !has_data) {
+            old_server.refuse_to_lose_its_database()?;
+        }
+        let is_empty =
+            !has_data && prepared.iter().all(|view| view.facts.is_ok() && !view.acknowledges_writes());
+        let plan = (!self.gone.is_empty() || !has_data).then(|| self.plan(views));
+        let gives_up_writes = is_empty || plan.is_some_and(|plan| plan.may_lose_writes || plan.initialize);
         let recovery = gives_up_writes.then(|| self.deployment.choices.survivor.is_some());
         let histories = async |views: &[NodeView]| histories::read(job, views).await;
-        verdict.append(job.inquiry().check_losses(&prepared, &self.gone, recovery, histories).await?);
+        let mut losses = job.inquiry().check_losses(&prepared, &self.gone, recovery, histories).await?;
+        // If the data is on other servers, the planner's advice for an ensemble without any would mislead.
+        if is_empty && !losses.refusals().is_empty() {
+            losses.includes_planner = true;
+            return Ok(losses);
+        }
+        let preflight = Preflight { job, inventory, origin, goal: &self.goal, is_check: false };
+        let mut verdict = preflight.verdict(views).await;
+        verdict.append(losses);
         if let Some(old_server) = old_server {
             verdict.append(old_server.check(job).await);
         }
@@ -363,8 +375,7 @@ impl Operation for Converge<'_> {
     fn begin(&mut self, views: &Vec<NodeView>) -> Result<(), Failure> {
         self.has_begun = true;
         if let Some(arguments) = &self.deployment.move_arguments
-            && let Err(error) =
-                unfinished_move::begin(&self.job.project, &self.ensemble, arguments)
+            && let Err(error) = unfinished_move::begin(&self.job.project, &self.ensemble, arguments)
         {
             self.job.context.warning(format!(
                 ".zkctl could not be written ({error}); if the move is interrupted, run it again"

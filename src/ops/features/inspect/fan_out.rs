@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use crate::identity::{Inquiry, Project};
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::base::stragglers::{LAG, Requests, SUSPECT};
@@ -13,6 +12,7 @@ use crate::hosts::agent::protocol::{LogPart, LogPlace, NodeSpec, Request, Respon
 use crate::hosts::agent::{time_for, time_of};
 use crate::hosts::facts::{GLANCE, NodeView};
 use crate::hosts::transport::{Command, FactsTimeout, Fleet, Output, by_host};
+use crate::identity::{Inquiry, Project};
 use crate::inventory::{Ensemble, Node};
 use crate::planner::Plan;
 use crate::planner::releases;

@@ -10,8 +10,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::identity::{Inquiry, Project, unfinished_move};
-use crate::planner::causes::add_danger;
 use crate::base::durable::{self, Access};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::earlier_wording::Silence;
@@ -19,7 +17,9 @@ use crate::hosts::agent::has_systemd;
 use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::facts::{self, ClientPorts, NodeView};
 use crate::hosts::transport::{FactsTimeout, Fleet};
-use crate::inventory::{self, Connection, InventoryError, Manager};
+use crate::identity::{Inquiry, Project, unfinished_move};
+use crate::inventory::{self, Connection, Ensemble, InventoryError, Manager};
+use crate::planner::causes::add_danger;
 use crate::planner::render::Renderer;
 use crate::planner::status::{Health, Status, status, status_without_deploy};
 use crate::runner::event::Event;
@@ -58,6 +58,13 @@ pub async fn examine(context: &Context, names: &[String]) -> Result<Examination,
     status
 }
 
+/// The facts of the inventory's nodes, as the hosts alone show them.
+pub async fn facts_without_project(fleet: &Arc<Fleet>, ensemble: &Ensemble) -> Vec<NodeView> {
+    Inquiry { fleet, ensemble, project: &Project::default() }
+        .gather(true, FactsTimeout::ForAnswers(facts::ANSWER))
+        .await
+}
+
 /// As `show`, over connections that stay open.
 pub async fn show_through(
     context: &Context,
@@ -90,9 +97,12 @@ async fn survey(context: &Context, fleet: &Arc<Fleet>, names: &[String]) -> Resu
         views = inquiry.gather(true, FactsTimeout::ForAnswers(BUSY)).await;
     }
     client_ports.add_to(&mut views);
-    let older = || inquiry.outdated(&views, &ensemble.members(), &BTreeSet::new()).filter(|older| older.is_refused);
-    let older = || Some(format!("{}; get the current inventory, and do not deploy this one", older()?.cause()));
-    let mut status = match unfinished_move::finding(project, ensemble).map(|it| it.to_string()).or_else(older) {
+    let older =
+        || inquiry.outdated(&views, &ensemble.members(), &BTreeSet::new()).filter(|older| older.is_refused);
+    let older =
+        || Some(format!("{}; get the current inventory, and do not deploy this one", older()?.cause()));
+    let mut status = match unfinished_move::finding(project, ensemble).map(|it| it.to_string()).or_else(older)
+    {
         Some(reason) => status_without_deploy(ensemble, &views, &reason),
         None => status(ensemble, &views),
     };

@@ -1,9 +1,9 @@
 //! `start`, `stop`, `restart` and `lead`: of all nodes, or of some.
 
-use crate::identity::Intent;
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::Failure;
 use crate::hosts::facts::{NodeView, acknowledges_writes};
+use crate::identity::Intent;
 use crate::planner::Plan;
 use crate::planner::control::{Control, Verb, control as plan_for};
 use crate::planner::model::Effect;

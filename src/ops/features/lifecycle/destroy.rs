@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::identity::Intent;
 use crate::base::failure::Failure;
 use crate::hosts::facts::NodeView;
+use crate::identity::Intent;
 use crate::inventory::was_deployed;
 use crate::planner::Plan;
 use crate::planner::destroy::{destroy as plan_for, remaining};

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::identity::Intent;
 use super::control::are_up;
 use super::downgrade;
 use crate::base::advice::{advice, zkctl};
@@ -14,6 +13,7 @@ use crate::engine::Installation;
 use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::facts::NodeView;
 use crate::hosts::transport::{Fleet, Program, binaries};
+use crate::identity::Intent;
 use crate::inventory::{Engine, Ensemble, Node};
 use crate::planner::Plan;
 use crate::planner::control::{Control, Verb, control as plan_for};

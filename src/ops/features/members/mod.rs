@@ -90,7 +90,13 @@ pub async fn change_members_with(
     let mut from = edited.text.is_some().then(|| old.clone());
     if let (MemberChange::Replace { name, .. }, None) = (change, &from) {
         from = before_edit(context, &old, name).await;
-        let known = from.as_ref().and_then(|from| from.node(name));
+        let known = from.as_ref().zip(old.node(name)).and_then(|(from, node)| from.node_of(node.sid));
+        if let Some(Node { name: deployed, host, .. }) = known.filter(|known| known.name != *name) {
+            let what = format!("{name} has the id of {deployed} on {host}, and a node cannot be renamed");
+            return Err(
+                Failure::new(exit::FAILED, what).next(format!("call the node {deployed} in the inventory"))
+            );
+        }
         edited.text = known.map_or(Ok(None), |known| with_new_time(&inventory, known, &file, &base))?;
     }
     let before = edited.text.is_some().then(|| inventory.text.clone());

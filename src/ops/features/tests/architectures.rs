@@ -96,7 +96,7 @@ fn check_finds_the_host_without_a_binary() {
 fn the_flag_wins_over_the_inventory() {
     let (world, dir) = mixed("architectures-flag");
     world.write(&inventory("zk1 zk2 zk3", "binary: missing\n"));
-    world.refuses(&Invocation::Deploy, "inventories/missing: No such file");
+    world.refuses(&Invocation::Deploy, "inventories/missing: there is no such file");
     let expected = [OWN_ARCH, OTHER_ARCH].map(|arch| release(&dir, VERSION, arch));
     let options = ConvergeOptions { binary: Some(dir.clone()), ..ConvergeOptions::default() };
     assert!(world.block_on(deploy(&world.context(), &options)).unwrap().done);

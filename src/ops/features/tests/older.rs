@@ -42,7 +42,8 @@ pub(super) fn remove(name: &str) -> Invocation {
     Invocation::Members(MemberChange::Remove { name: name.into(), gone: false })
 }
 
-const OLDER: &str = "this inventory is older than the ensemble";
+/// These inventories are not in git.
+const OLDER: &str = "this inventory may be older than the ensemble";
 
 /// While a host is unreachable, a plan may have no step at all.
 #[test]
@@ -130,7 +131,9 @@ fn an_earlier_member_list_can_be_chosen_on_purpose() {
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
     assert!(!world.run(&Invocation::Deploy).unwrap().done);
     world.write(&four);
-    world.refuses(&Invocation::Deploy, "removed zk4");
+    // The project's record shows that the file has had the current list, so this is an edit.
+    assert!(world.run(&Invocation::Deploy).unwrap().done);
+    assert_eq!(world.shown(), "zk1/4 zk2/4 zk3/4 zk4/4");
 }
 
 /// The command has written the inventory, and no host has recorded its list yet.

@@ -142,7 +142,7 @@ fn the_data_of_a_lost_node_is_refused_without_a_reachable_leader() {
     world.hosts.cut("10.0.0.3");
     assert_data_is_refused(&world, "The recovered ensemble (zk1 on 10.0.0.1) is unreachable");
     world.hosts.change("zk2", |facts| facts.process = None);
-    assert_data_is_refused(&world, "have missed the last recovery");
+    assert_data_is_refused(&world, "whose data may be outdated");
 
     std::fs::remove_file(record(&world).unwrap()).unwrap();
     assert_eq!(try_backup(&world, Some("zk2")).exit, exit::FAILED);
@@ -404,8 +404,8 @@ fn lost_nodes_are_not_started_under_other_names() {
         let context = world.context();
         let (job, _) = Job::open(&context, &[]).unwrap();
         let views = world.block_on(job.facts());
-let given_up = views.iter().filter(|view| view.judgement.standing == Standing::GivenUp);
-assert_eq!(Vec::from_iter(given_up.map(|view| view.node.sid)), [Sid(2), Sid(3)]);
+        let given_up = views.iter().filter(|view| view.judgement.standing == Standing::GivenUp);
+        assert_eq!(Vec::from_iter(given_up.map(|view| view.node.sid)), [Sid(2), Sid(3)]);
 
         world.hosts.cut("10.0.0.1");
         for command in [Invocation::Control(Verb::Start, &["zk2", "zk3"]), START, Invocation::Deploy] {
@@ -533,7 +533,7 @@ fn resume_recovery(nodes: &str, missed: &'static [i64], can_reconfig: bool, rebo
     };
     let context = Context { reporter: Arc::new(Begun(cut)), ..world.context() };
     let failure = world.run_in(&context, &recovery).unwrap_err();
-    let cause = format!("zk{0} (10.0.0.{0}): its files could not be written", missed[0]);
+    let cause = format!("zk{0} (10.0.0.{0}): it did not stop", missed[0]);
     assert!(failure.to_string().contains(&cause), "{failure}");
     if reboots {
         world.lose(1..=2);

@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use super::{ANSWER, NodeView};
-use crate::hosts::agent::{Mode, Srvr};
 use crate::hosts::agent::protocol::Answer;
+use crate::hosts::agent::{Mode, Srvr};
 use crate::hosts::transport::{Fleet, Transport};
 use crate::inventory::Node;
 
@@ -37,7 +37,8 @@ impl ClientPorts {
             let transport = Arc::clone(fleet.transport());
             tasks.spawn(async move {
                 let answer = transport.ask_server(&node.address, node.client_port, within).await;
-                matches!(answer, Answer::Serving(Srvr { mode: Mode::Leader | Mode::Standalone, .. })).then_some(node)
+                matches!(answer, Answer::Serving(Srvr { mode: Mode::Leader | Mode::Standalone, .. }))
+                    .then_some(node)
             });
         }
         tasks.join_all().await.into_iter().flatten().collect()
@@ -47,7 +48,9 @@ impl ClientPorts {
     pub(crate) fn add_to(mut self, views: &mut [NodeView]) {
         for view in views {
             // Another server may answer in the place of a node that was found elsewhere.
-if let Err(unreachable) = &mut view.facts && view.whereabouts.claims.is_empty() {
+            if let Err(unreachable) = &mut view.facts
+                && view.whereabouts.claims.is_empty()
+            {
                 unreachable.srvr = self.0.remove(&view.node.name);
             }
         }

@@ -114,7 +114,7 @@ impl NodeView {
             }
         }
         let (whereabouts, judgement) = Default::default();
-NodeView { node, in_inventory: true, host, facts, extra, whereabouts, judgement }
+        NodeView { node, in_inventory: true, host, facts, extra, whereabouts, judgement }
     }
 
     pub(crate) fn process(&self) -> Option<&ProcessFacts> {
@@ -335,7 +335,6 @@ NodeView { node, in_inventory: true, host, facts, extra, whereabouts, judgement 
         self.is_running() && self.service() == Service::No && self.extra.vitals.is_disk_full
     }
 
-
     /// Whether a write was acknowledged through this server just now.
     pub fn acknowledges_writes(&self) -> bool {
         self.facts.as_ref().is_ok_and(|facts| matches!(facts.session, Some(Ok(_))))
@@ -353,17 +352,6 @@ pub fn live_members(views: &[NodeView]) -> Option<MemberList> {
 pub fn acknowledges_writes(views: &[NodeView]) -> bool {
     views.iter().any(NodeView::acknowledges_writes)
 }
-
-
-
-
-
-
-
-
-
-
-
 
 /// Pairs each node with its host's facts.
 pub(crate) fn views(ensemble: &Ensemble, nodes: &[Node], found: &Found, in_inventory: bool) -> Vec<NodeView> {

@@ -20,7 +20,13 @@ pub(crate) struct FoundNode {
     pub(crate) cluster_id: String,
     pub(crate) sid: Sid,
     pub(crate) joined: Option<i64>,
-    pub(crate) is_running: bool,
+}
+
+impl FoundNode {
+    pub(crate) fn paths(&self) -> Paths {
+        let NodeSpec { dir, data, txlog, logs, zoo_cfg, .. } = self.spec.clone();
+        Paths { dir, data, txlog, logs, zoo_cfg }
+    }
 }
 
 /// What the search has found out about one of the inventory's nodes. Empty if the node is where the inventory puts it.
@@ -83,7 +89,8 @@ impl SearchReport {
     /// and so do their clones, so that proves something only if all nodes are on one machine.
     pub(crate) fn leads_here(&self, address: &str, is_one_machine: bool) -> bool {
         let literal = address.parse().ok().map(|ip| vec![ip]);
-        let is_own = |ip: &IpAddr| if ip.is_loopback() { is_one_machine } else { self.addresses.contains(ip) };
+        let is_own =
+            |ip: &IpAddr| if ip.is_loopback() { is_one_machine } else { self.addresses.contains(ip) };
         let all = literal.as_ref().or(self.names.get(address));
         all.is_some_and(|all| !all.is_empty() && all.iter().all(is_own))
     }
@@ -91,11 +98,11 @@ impl SearchReport {
 
 /// `None` for a directory that was copied or renamed by hand: no server can start from it.
 fn found_node(host: &str, lines: &[(&str, &str)]) -> Option<FoundNode> {
-    let values = |wanted: &'static str| lines.iter().filter(move |(key, _)| *key == wanted).map(|(_, value)| *value);
+    let values =
+        |wanted: &'static str| lines.iter().filter(move |(key, _)| *key == wanted).map(|(_, value)| *value);
     let spec = NodeSpec::from_node_file(&decoded(values("node_file").next()?)?)?;
     let file = ClusterFile::read(&decoded(values("cluster_file").next()?)?)?;
     let sid = file.id_of(&spec.name).filter(|_| values("node").eq([spec.dir.as_str()]))?;
     let joined = values("joined").find_map(|line| line.strip_prefix(&format!("{sid} "))?.parse().ok());
-    let is_running = values("running").next().is_some();
-    Some(FoundNode { host: host.to_owned(), spec, cluster: file.name, cluster_id: file.id, sid, joined, is_running })
+    Some(FoundNode { host: host.to_owned(), spec, cluster: file.name, cluster_id: file.id, sid, joined })
 }

@@ -3,14 +3,12 @@
 whole_host=$1 names=$2
 shift 2
 
-running=$(for pid in $(processes_with '/run/server[.]json$'); do
-  tr '\0' '\n' <"/proc/$pid/cmdline" | sed -n 's|/run/server[.]json$||p'
-done 2>/dev/null)
-
 {
   for dir in "$@"; do echo "$dir"; done
   if [ "$whole_host" = yes ]; then
-    echo "$running"
+    for pid in $(processes_with '/run/server[.]json$'); do
+      tr '\0' '\n' <"/proc/$pid/cmdline" | sed -n 's|/run/server[.]json$||p'
+    done
     sed -n 's/%%/%/g; s/^WorkingDirectory=//p' /etc/systemd/system/zkctl-*.service "$HOME"/.config/systemd/user/zkctl-*.service
     cat /var/lib/zkctl/nodes/* "$HOME"/.local/state/zkctl/nodes/*
     for dir in "$@"; do printf '%s\n' "${dir%/*}"/*; done
@@ -22,7 +20,6 @@ done 2>/dev/null)
   print_file node_file "$dir/conf/zkctl-node.json"
   print_file cluster_file "$dir/conf/zkctl-cluster.json"
   sed -n 's/^zkctl[.]joined[.]\([0-9]*\)=/joined \1 /p' "$dir/conf/zoo.cfg" 2>/dev/null
-  if echo "$running" | grep -qxF -- "$dir"; then echo "running yes"; fi
 done
 
 [ -z "$names" ] || print_addresses 2>/dev/null

@@ -15,7 +15,6 @@ const START: Duration = Duration::from_secs(15);
 /// Longest wait for followers to give up a dead leader. With a longer syncLimit the command must be repeated.
 const SYNC_LIMIT_MAX: Duration = Duration::from_secs(60);
 
-
 /// Servers that acknowledge no write now, but may soon.
 pub(crate) struct Wait {
     /// Counted from the first facts.
@@ -28,19 +27,25 @@ pub(crate) struct Wait {
 pub(crate) fn wait(views: &[NodeView]) -> Option<Wait> {
     let running = || views.iter().filter(|view| view.is_running());
     let is_silent = |view: &&NodeView| !view.acknowledges_writes() && !view.takes_no_clients();
-    let is_settled = !running().any(|view| is_silent(&view)) && (acknowledges_writes(views) || running().next().is_none());
+    let is_settled =
+        !running().any(|view| is_silent(&view)) && (acknowledges_writes(views) || running().next().is_none());
     if is_settled || !can_settle(views) {
         return None;
     }
-    let has_just_started = |view: &NodeView| view.process().is_some_and(|process| Duration::from_millis(process.up_ms) < START);
-    let starting = running().filter(|view| is_silent(view) && has_just_started(view) && !view.waits_for_room());
+    let has_just_started =
+        |view: &NodeView| view.process().is_some_and(|process| Duration::from_millis(process.up_ms) < START);
+    let starting =
+        running().filter(|view| is_silent(view) && has_just_started(view) && !view.waits_for_room());
     let starting: Vec<&str> = starting.map(|view| view.node.name.as_str()).collect();
     let silence = leader_timeout(views);
     let reason = match silence.as_secs() {
         0 => format!("waiting for {}: started a moment ago", starting.join(", ")),
         seconds => format!("no write is acknowledged; waiting for another leader, up to {seconds} s more"),
     };
-    Some(Wait { patience: (ELECTION + silence).max(if starting.is_empty() { ELECTION } else { START }), reason })
+    Some(Wait {
+        patience: (ELECTION + silence).max(if starting.is_empty() { ELECTION } else { START }),
+        reason,
+    })
 }
 
 /// How long the running servers may keep following a leader whose host is unreachable: their `syncLimit`.

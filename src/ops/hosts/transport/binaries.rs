@@ -277,7 +277,7 @@ pub(crate) mod tests {
             (&archive, b"", ".", "this is not a zkctl binary"),
             (&archive, &gzip(&tar("x/other", &binary)), ".", "holds no file named zkctl"),
             (&format!("{archive}.part"), &zipped, ".", "holds no release archive"),
-            (&archive, &zipped, "missing", "No such file"),
+            (&archive, &zipped, "missing", "there is no such file"),
         ];
         let release = format!("7.1.0-rc.1-{}", &hex::encode(Sha256::digest(&binary))[..12]);
         for (file, content, named, error) in cases {

@@ -27,7 +27,8 @@ impl Change {
         }
         let is_kept_out = self.reachable() & self.model.running() & !self.model.serving();
         let list = self.list_with(now.voters);
-        let would_join = |server: &usize| self.model.clone().restart(*server, Arc::clone(&list)) != Effect::Stuck;
+        let would_join =
+            |server: &usize| self.model.clone().restart(*server, Arc::clone(&list)) != Effect::Stuck;
         if let Some(server) = each(self.goal.members() & !now.members() & is_kept_out).find(would_join) {
             return Some(Move { act: Act::Restart, servers: bit(server), list, effect: Effect::None });
         }

@@ -9,9 +9,9 @@ use super::{CONTROL, Executor, rewrites_zoo_cfg, unexpected};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::Owner;
 use crate::hosts::agent::protocol::{ApplyRequest, FileSpec, NodeSpec, Request, Response};
-use crate::identity::{MemberHistory, behind};
 use crate::hosts::facts::NodeView;
 use crate::hosts::transport::{Program, Target, binaries};
+use crate::identity::{MemberHistory, behind};
 use crate::inventory::Node;
 use crate::planner::Plan;
 use crate::planner::goal::Goal;
@@ -42,7 +42,8 @@ impl NewFiles {
         history: &MemberHistory,
     ) -> NewFiles {
         // A server takes a zoo.cfg with a list that it has had before for an outdated one.
-        let returns_to_addresses = plan.readdresses && update.members.as_ref().is_some_and(|list| history.has_had(list));
+        let returns_to_addresses =
+            plan.readdresses && update.members.as_ref().is_some_and(|list| history.has_had(list));
         let forget_members = if plan.may_lose_writes || returns_to_addresses {
             views.iter().map(|view| view.node.sid).collect()
         } else {
@@ -63,6 +64,10 @@ impl NewFiles {
     pub(super) fn raised_epoch(&self, view: &NodeView) -> Option<u32> {
         let votes = self.update.members.as_ref()?.get(view.node.sid)?.votes();
         self.epoch.filter(|_| votes && view.in_inventory && view.has_data())
+    }
+
+    pub(super) fn is_for_recovery(&self) -> bool {
+        self.epoch.is_some()
     }
 
     /// Whether a server gets files or a release before it starts.
@@ -137,7 +142,12 @@ impl Executor {
     }
 
     /// `epoch` is the `acceptedEpoch` for a server that is stopped.
-    pub(super) async fn configure(&self, view: &NodeView, to: &NewFiles, epoch: Option<u32>) -> Result<String, Failure> {
+    pub(super) async fn configure(
+        &self,
+        view: &NodeView,
+        to: &NewFiles,
+        epoch: Option<u32>,
+    ) -> Result<String, Failure> {
         let node = &view.node;
         if let Some(release) = &to.update.release {
             return self.switch(node, release).await;
@@ -169,7 +179,9 @@ impl Executor {
             file(node.paths.my_id(), files.my_id, 0o644),
             file(spec.cluster_file(), to.cluster_file.clone(), 0o644),
         ];
-        let epoch = epoch.map(|epoch| file(format!("{}/version-2/acceptedEpoch", node.paths.data), epoch.to_string(), 0o644));
+        let epoch = epoch.map(|epoch| {
+            file(format!("{}/version-2/acceptedEpoch", node.paths.data), epoch.to_string(), 0o644)
+        });
         let marks = first_marks(view, &Owner::new(&goal.ensemble.name, &goal.cluster_id, node));
         let request = Request::Apply(ApplyRequest {
             files: marks

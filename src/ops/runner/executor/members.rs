@@ -10,9 +10,9 @@ use tokio::time::Instant;
 use super::{AGAIN, CONTROL, ELECT, Executor, rewrites_zoo_cfg, unexpected};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::protocol::{NodeSpec, Request, Response};
-use crate::identity::{MemberHistory, RecordedServer};
 use crate::hosts::facts::{self, NodeView};
 use crate::hosts::transport::Command;
+use crate::identity::{MemberHistory, RecordedServer};
 use crate::inventory::Node;
 use crate::planner::control::leads;
 use crate::planner::{Plan, Step};
@@ -190,8 +190,7 @@ impl Executor {
     async fn wait_for_files(&self, members: &MemberList, version: Option<u64>) {
         let begun = Instant::now();
         loop {
-            let views =
-                self.glance(false).await;
+            let views = self.glance(false).await;
             let is_old = |view: &&NodeView| view.members().map(|list| list.version) < version;
             let stay = views.iter().filter(|view| members.get(view.node.sid).is_some());
             if !stay.filter(|view| rewrites_zoo_cfg(view)).any(|view| is_old(&view))

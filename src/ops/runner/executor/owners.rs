@@ -31,7 +31,8 @@ impl Executor {
     pub(crate) async fn mark_directories(&self, views: &[NodeView]) {
         let Some(id) = self.cluster_id(views) else { return };
         let is_own = |view: &&NodeView| {
-            (view.is_deployed() || self.goal.is_some()) && matches!(view.judgement.standing, Standing::Current | Standing::Joining | Standing::Behind)
+            (view.is_deployed() || self.goal.is_some())
+                && matches!(view.judgement.standing, Standing::Current | Standing::Joining | Standing::Behind)
         };
         for view in views.iter().filter(is_own) {
             let owner = Owner::new(&self.ensemble.name, &id, &view.node);
@@ -50,7 +51,8 @@ impl Executor {
 
     /// Lets a later search find the nodes that a deploy is about to change, whatever an inventory then says.
     pub(crate) async fn index_directories(&self, views: &[NodeView]) {
-        let nodes = views.iter().filter(|view| self.goal.is_some() && view.in_inventory && view.facts.is_ok());
+        let nodes =
+            views.iter().filter(|view| self.goal.is_some() && view.in_inventory && view.facts.is_ok());
         self.update_index(&Vec::from_iter(nodes.map(|view| view.node.clone())), true).await;
     }
 

@@ -4,6 +4,7 @@ use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::files::NewFiles;
@@ -57,6 +58,9 @@ impl Executor {
         plan: &Plan,
         files: Arc<NewFiles>,
     ) -> Result<(), Failure> {
+        if files.is_for_recovery() {
+            self.stop_before_recovery(nodes).await;
+        }
         self.each(nodes, |executor, view| {
             let control = if step.restarts() && view.is_running() { RESTART } else { START };
             let files = Arc::clone(&files);
@@ -78,8 +82,7 @@ impl Executor {
         let mut earlier = None;
         loop {
             tokio::time::sleep(SHORTAGE_INTERVAL).await;
-            let views =
-                self.glance(false).await;
+            let views = self.glance(false).await;
             let found = shortage_of_databases(&views);
             // The hosts are not asked at one instant, so one look may catch servers that are taking a database.
             if let Some(finding) = found.as_ref().filter(|_| found == earlier) {
@@ -89,7 +92,23 @@ impl Executor {
         }
     }
 
-    async fn start(&self, view: &NodeView, mut control: Control, files: &NewFiles) -> Result<String, Failure> {
+    /// A server that still ran would pass its old member list, which may have a higher version, to those that start without it. A host
+    /// that fails here fails again when its server is started, and does not hold up the others.
+    async fn stop_before_recovery(&self, nodes: &[NodeView]) {
+        let mut tasks = JoinSet::new();
+        for view in nodes.iter().filter(|view| view.is_running()) {
+            let (executor, node) = (self.clone(), view.node.clone());
+            tasks.spawn(async move { executor.control(&node, STOP).await });
+        }
+        tasks.join_all().await;
+    }
+
+    async fn start(
+        &self,
+        view: &NodeView,
+        mut control: Control,
+        files: &NewFiles,
+    ) -> Result<String, Failure> {
         // A running server would overwrite its epoch.
         if files.raised_epoch(view).is_some() && view.is_running() {
             self.control(&view.node, STOP).await?;
@@ -185,8 +204,7 @@ impl Executor {
     pub(super) async fn await_quorum(&self, after: &str) -> Result<(), Failure> {
         let begun = Instant::now();
         loop {
-            let views =
-                self.glance(true).await;
+            let views = self.glance(true).await;
             let runs = views.iter().any(NodeView::is_running);
             if !runs || facts::acknowledges_writes(&views) {
                 return Ok(());

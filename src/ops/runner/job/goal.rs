@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::identity::cluster_id;
 use super::{Context, Job, apache_archive};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::facts::{self, NodeView};
 use crate::hosts::transport::{Program, binaries};
+use crate::identity::cluster_id;
 use crate::inventory::{Ensemble, secrets};
 use crate::planner::goal::{AllowedChanges, Goal};
 use crate::planner::render::{RenderError, Renderer};
@@ -35,7 +35,12 @@ pub(crate) fn goal(
     views: &[NodeView],
 ) -> Goal {
     Goal {
-        cluster_id: job.project.pin.clone().or_else(|| cluster_id(&job.ensemble.name, views)).unwrap_or_else(facts::new_id),
+        cluster_id: job
+            .project
+            .pin
+            .clone()
+            .or_else(|| cluster_id(&job.ensemble.name, views))
+            .unwrap_or_else(facts::new_id),
         ensemble: Goal::with_join_times(&job.ensemble, views),
         renderer,
         program,

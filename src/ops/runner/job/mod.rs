@@ -15,8 +15,8 @@ use super::event::{Approval, Approver, Event, Question, Reporter};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::facts::{ANSWER, NodeView, Standing};
 use crate::hosts::transport::{FactsTimeout, Fleet, Transport};
-use crate::inventory::{self, Ensemble, Inventory, InventoryProblem, Node, locate};
 use crate::identity::{self, Inquiry, Intent, MemberHistory, Project};
+use crate::inventory::{self, Ensemble, Inventory, InventoryProblem, Node, locate};
 use crate::planner::status::Status;
 use crate::planner::{Plan, refusals, view};
 use zkctl_proto::config::nearest;
@@ -160,7 +160,7 @@ impl Job<'_> {
     pub(crate) fn new(context: &Context, ensemble: Ensemble) -> Job<'_> {
         let fleet = Arc::new(Fleet::new(Arc::clone(&context.transport)));
         let project = Arc::new(Project::open(&context.directory, &ensemble));
-Job { context, ensemble: Arc::new(ensemble), fleet, project, noted: tokio::sync::Mutex::default() }
+        Job { context, ensemble: Arc::new(ensemble), fleet, project, noted: tokio::sync::Mutex::default() }
     }
 
     /// A job for another inventory of the same ensemble. It shares this job's connections.
@@ -199,22 +199,33 @@ Job { context, ensemble: Arc::new(ensemble), fleet, project, noted: tokio::sync:
     ) -> Result<Vec<NodeView>, Failure> {
         let history = MemberHistory::of(&self.ensemble.name, views);
         // A lost host may only be slow, and still deliver its files.
-        let is_lost = |view: &NodeView| view.facts.is_err() && !history.recoveries.is_empty() && history.has_lost(view);
-        let (usable, others): (Vec<NodeView>, Vec<NodeView>) =
-            views.iter().cloned().partition(|view| identity::permits(Intent::UseData, view) && !is_lost(view));
+        let is_lost =
+            |view: &NodeView| view.facts.is_err() && !history.recoveries.is_empty() && history.has_lost(view);
+        let (usable, others): (Vec<NodeView>, Vec<NodeView>) = views
+            .iter()
+            .cloned()
+            .partition(|view| identity::permits(Intent::UseData, view) && !is_lost(view));
         let is_any_left = usable.iter().any(|view| view.in_inventory && view.is_deployed());
-        let is_fatal = |view: &&NodeView| !is_any_left || is_needed(view) || view.judgement.standing == Standing::OtherCluster;
+        let is_fatal = |view: &&NodeView| {
+            !is_any_left || is_needed(view) || view.judgement.standing == Standing::OtherCluster
+        };
         let others = || others.iter().filter(|view| view.in_inventory);
-        if let Some(failure) = Failure::refused(&identity::refusals(Intent::UseData, others().filter(is_fatal))) {
+        if let Some(failure) =
+            Failure::refused(&identity::refusals(Intent::UseData, others().filter(is_fatal)))
+        {
             return self.end(Err(failure)).await;
         }
         for view in others() {
             let why = match (view.judgement.standing, &view.judgement.finding) {
-                (Standing::GivenUp | Standing::Forked, _) | (_, None) => "the ensemble was recovered without that node",
+                (Standing::GivenUp | Standing::Forked, _) | (_, None) => {
+                    "the ensemble was recovered without that node"
+                }
                 (_, Some(finding)) => &finding.what,
             };
             let name = &view.node.name;
-            self.context.warning(format!("the data of {name} is not used, because {why}; check that the inventory is current"));
+            self.context.warning(format!(
+                "the data of {name} is not used, because {why}; check that the inventory is current"
+            ));
         }
         Ok(usable)
     }

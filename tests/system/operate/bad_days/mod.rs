@@ -9,6 +9,7 @@
 
 mod advice;
 mod clients;
+mod comparison;
 mod day;
 mod dead_ends;
 mod stories;

@@ -322,7 +322,7 @@ impl World {
     }
 
     /// Runs a script on each of these hosts while the servers of all of them are down.
-    fn reboot(&mut self, hosts: &[usize], script: &str) {
+    pub(super) fn reboot(&mut self, hosts: &[usize], script: &str) {
         let servers: Vec<_> = hosts.iter().map(|host| self.switch_off(*host)).collect();
         for (&host, servers) in hosts.iter().zip(servers) {
             self.on(host, script);
