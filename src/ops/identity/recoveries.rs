@@ -11,7 +11,7 @@ use super::records::{MemberHistory, RecordedServer, cluster_id};
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
 use crate::hosts::facts::{ClusterFile, Judgement, NodeView, Service, Standing};
-use zkctl_proto::config::Member;
+use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
 
 /// The project's copy of a survivor's cluster file.
@@ -29,6 +29,8 @@ pub(super) struct Witness {
     pub(super) history: MemberHistory,
     /// The nodes with which the ensemble went on.
     survivors: Vec<RecordedServer>,
+    /// The member list of the node that has the file. A reconfig may have given new servers their votes since it was written.
+    members: Option<MemberList>,
 }
 
 impl Witness {
@@ -37,17 +39,21 @@ impl Witness {
         Witness {
             survivors: nodes.filter(|node| !history.lost.iter().any(|lost| lost.is_like(node))).collect(),
             history,
+            members: None,
         }
     }
 
     fn of(view: &NodeView, history: &MemberHistory) -> Option<Witness> {
-        Some(Witness::new(view.cluster_file()?, history.clone()))
+        Some(Witness { members: view.members(), ..Witness::new(view.cluster_file()?, history.clone()) })
     }
 
     /// The new servers of a membership change were never declared lost. Without a vote they just follow the new leader.
     fn goes_on_without(&self, view: &NodeView) -> bool {
         let votes = || view.members().is_some_and(|list| list.get(view.node.sid).is_some_and(Member::votes));
-        self.history.has_lost(view) || (!self.survivors.iter().any(|it| self.shows(it, view)) && votes())
+        let listed = self.members.as_ref().and_then(|list| list.get(view.node.sid));
+        let is_member = listed.is_some_and(|member| member.address().host == view.node.address);
+        self.history.has_lost(view)
+            || (!is_member && !self.survivors.iter().any(|it| self.shows(it, view)) && votes())
     }
 
     /// Whether these are the facts of that survivor. Its epoch shows it also after the node has lost its configuration.

@@ -29,10 +29,15 @@ pub(super) struct Session(Framed);
 impl Session {
     /// `None` unless the server serves.
     pub(super) fn open(server: SocketAddr) -> Option<Session> {
+        Session::open_after(server, 0)
+    }
+
+    /// As a client that has seen this zxid.
+    pub(super) fn open_after(server: SocketAddr, last_zxid_seen: i64) -> Option<Session> {
         let mut stream = Framed::dial(server, PATIENCE, PATIENCE).ok()?;
         let hello = ConnectRequest {
             protocol_version: 0,
-            last_zxid_seen: 0,
+            last_zxid_seen,
             timeout_ms: 10_000,
             session: 0,
             password: &[0; 16],

@@ -2,7 +2,7 @@
 //!
 //! A story is a sequence of events and commands (`story`). `world` has the hosts and carries out the events, `day` runs the commands
 //! and asserts what must hold after each, and `advice` reads what a failed command says to do. A story that fails is shrunk and
-//! printed. It belongs in `stories`, or in `dead_ends` for as long as the product has no advice that leads on.
+//! printed. It belongs in `stories`. `comparison` has the stories that the simulator of hosts plays too.
 //!
 //! Settings: `BAD_DAYS_FROM` (the first seed), `BAD_DAYS_SEEDS` (how many), `BAD_DAYS_MINUTES` (a limit), `BAD_DAYS_JOBS` (worlds that
 //! run at once), and `BAD_DAYS_SHRINK=0`. `ZKCTL_TEST_PROGRAM` names another binary.
@@ -11,7 +11,6 @@ mod advice;
 mod clients;
 mod comparison;
 mod day;
-mod dead_ends;
 mod stories;
 mod story;
 mod world;
@@ -42,7 +41,6 @@ fn shrink(world: &mut World, mut story: Vec<Move>, mut violation: Violation) -> 
         let shorter = [&story[..at], &story[at + 1..]].concat();
         if let Err(same) = play(world, &shorter)
             && same.rule == violation.rule
-            && !dead_ends::is_known(&same)
         {
             (story, violation) = (shorter, same);
         }
@@ -60,9 +58,6 @@ fn explore(seeds: impl Iterator<Item = u64> + Send, jobs: u64, limit: Duration) 
                 Ok(()) => {
                     eprintln!("seed {seed} is clean");
                     ledger::record("bad days", "", [("seeds", 1)]);
-                }
-                Err(violation) if dead_ends::is_known(&violation) => {
-                    eprintln!("seed {seed} leads to a known dead end: {}", violation.what);
                 }
                 Err(violation) => {
                     let shrinks = setting("BAD_DAYS_SHRINK", 1) == 1;

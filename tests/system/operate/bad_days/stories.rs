@@ -1,5 +1,6 @@
 //! Bad days that were reported or found. `Day::expect` and `Day::tell` assert the explorer's rules after each command.
 
+mod epochs;
 mod second_ensembles;
 mod survivors;
 
@@ -92,6 +93,7 @@ fn advice_leads_on_when_disks_fail_around_a_command() {
         disks_are_lost_in_an_unfinished_replace,
         restart_with_a_full_disk,
         disks_are_lost_in_an_unfinished_move,
+        disks_are_lost_before_a_move_has_started_servers,
     ]);
 }
 
@@ -482,6 +484,15 @@ fn disks_are_lost_in_an_unfinished_move(day: &mut Day<'_>) {
     day.tell(&[Interrupts(Verb::Move { keep_old: false }, 3), Happens(Lose(&[1, 2, 3], Both))]);
     day.tell(&[Runs(Main, Verb::Deploy)]);
     day.assert_whole();
+}
+
+/// `deploy` advised completing the move, and `move` advised `deploy`.
+fn disks_are_lost_before_a_move_has_started_servers(day: &mut Day<'_>) {
+    day.tell(&[
+        Interrupts(Verb::Move { keep_old: true }, 2),
+        Happens(Lose(&[1, 2, 3], Both)),
+        Runs(Main, Verb::Deploy),
+    ]);
 }
 
 /// The command waited a minute for a server that stayed out of the ensemble.

@@ -307,9 +307,7 @@ impl World {
             let script = "</dev/null >/dev/null 2>&1 & while [ /proc/$!/exe -ef /proc/$$/exe ]; do :; done";
             self.on(host, &format!("{} {script}", words.join(" ")));
             let runs = || self.servers(host).iter().any(|(_, running)| *running == words);
-            until("the server listens, or has exited", || {
-                !runs() || std::net::TcpStream::connect(socket(host, port)).is_ok()
-            });
+            until("the server listens, or has exited", || !runs() || self.hosts.listens(&name(host), port));
             if !runs() {
                 self.enabled.entry(host).or_default().push(words);
             }

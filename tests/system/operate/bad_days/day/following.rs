@@ -28,7 +28,7 @@ enum Reaction {
     Stuck,
 }
 
-/// A failed command and its error, by which `dead_ends` recognizes a violation.
+/// A failed command and its error.
 fn describe(line: &[String], ran: &Ran) -> String {
     format!("`zkctl {}` fails: {}", line.join(" "), advice::error_in(&ran.said).unwrap_or(&ran.said))
 }
