@@ -142,7 +142,9 @@ fn of_removed_node(
         let storage = view.storage().filter(|it| it.left_after_recovery.as_ref().is_some_and(is_unknown));
         !view.is_deployed() && storage.is_some_and(|it| it.left_cluster == cluster_id(cluster, views))
     };
-    let node = &views.iter().find(knows_more)?.node;
+    // If these nodes have a leader, the operator may have chosen their ensemble over the other one.
+    let has_leader = nodes.iter().any(|(view, _)| view.says_it_leads());
+    let node = &views.iter().find(knows_more).filter(|_| !has_leader)?.node;
     let whereabouts = format!(
         "{} has since been removed from the recovered ensemble, but that ensemble may still be running on other hosts",
         node.name

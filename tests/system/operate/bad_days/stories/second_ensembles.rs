@@ -207,7 +207,7 @@ fn an_old_inventory_does_not_lead_to_the_data_of_a_second_ensemble() {
         expect(day, "stop zk2 zk3 --force --yes -i old.yaml", 0);
         day.world.on(1, BLOCK_SSH);
         for line in [&format!("{BACKUP} zk2"), EXPORT] {
-            assert_says(&expect(day, line, 8), &["have missed the last recovery"]);
+            assert_says(&expect(day, line, 8), &["whose data may be outdated"]);
         }
 
         day.world.on(1, "nft delete table inet off");
