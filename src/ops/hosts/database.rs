@@ -19,7 +19,7 @@ use zkctl_proto::zxid::Epoch;
 const FUNCTIONS: &str = include_str!("database/functions.sh");
 
 /// Allowance for elections that neither the hosts nor the backup have recorded: one a minute for six weeks.
-const EPOCH_MARGIN: u32 = 1 << 16;
+pub(crate) const EPOCH_MARGIN: u32 = 1 << 16;
 /// The largest epoch for which Apache ZooKeeper's signed zxids stay positive.
 const EPOCH_MAX: u32 = i32::MAX as u32;
 

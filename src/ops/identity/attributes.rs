@@ -188,7 +188,7 @@ fn other_members(goal: Wanted<'_>, view: &NodeView, views: &[NodeView]) -> Optio
 }
 
 /// How the node's data and log directories would change. Its old ones are known to hold no database, unless their paths are relative.
-fn new_paths(view: &NodeView) -> Vec<String> {
+pub(crate) fn new_paths(view: &NodeView) -> Vec<String> {
     let Some(config) = static_settings(view.zoo_cfg()) else { return Vec::new() };
     let is_there = view.has_data() || view.srvr().is_some_and(|srvr| srvr.zxid == "0x0");
     // A relative path is the inventory's if it ends like that one, and the data is there.
@@ -321,7 +321,9 @@ pub(crate) fn id_of_a_successor(goal: Wanted<'_>, views: &[NodeView]) -> Option<
 /// The finding if every node with data gets a later `joined` time. Each would distrust its database, as that of a predecessor.
 fn only_successors(views: &[NodeView]) -> Option<Finding> {
     let is_successor = |view: &NodeView| {
-        view.is_deployed() && view.node.joined > joined(std::slice::from_ref(view)).remove(&view.node.sid)
+        // Apache's zoo.cfg has no such time.
+        let records_it = view.node_file().is_some_and(|spec| spec.engine.profile().reads_zkctl_settings);
+        records_it && view.node.joined > joined(std::slice::from_ref(view)).remove(&view.node.sid)
     };
     let with_data = || views.iter().filter(|view| view.has_data());
     let first = with_data().next().filter(|_| with_data().all(is_successor))?;

@@ -108,7 +108,7 @@ impl Inquiry<'_> {
 
     /// Whether the suspect's host shows that a member, or something else than the cluster, answers at its address.
     fn is_harmless(self, suspect: &NodeView, views: &[NodeView]) -> bool {
-        let is_own = suspect.is_running()
+        let is_own = (suspect.is_running() || suspect.server_by_hand().is_some())
             && suspect.cluster_file().map(|file| file.id) == cluster_id(&self.ensemble.name, views);
         suspect.facts.is_ok()
             && (!is_own || views.iter().any(|view| is_member(view) && is_same_process(view, suspect)))
@@ -152,7 +152,7 @@ impl Inquiry<'_> {
 }
 
 fn is_member(view: &NodeView) -> bool {
-    matches!(view.judgement.standing, Standing::Current | Standing::Misplaced)
+    matches!(view.judgement.standing, Standing::Current | Standing::Joining | Standing::Misplaced)
 }
 
 /// The finding if nodes that a recovery has given up serve under a leader of their own, and no survivor could be asked.

@@ -32,8 +32,7 @@ impl Inquiry<'_> {
         views.iter_mut().for_each(|view| view.in_inventory = true);
         raise_join_times(&mut views);
         let id = cluster_id(&self.ensemble.name, &views);
-        let departing = [self.ensemble.leaving.as_slice(), &self.ensemble.removed].concat();
-        Box::pin(self.locate(&mut views, &departing, id, session, timeout)).await;
+        Box::pin(self.locate(&mut views, &[], id, session, timeout)).await;
         self.add_other_members(&mut views, session, timeout).await;
         raise_join_times(&mut views);
         judge(&self.ensemble.name, &self.project.evidence(self.ensemble, &views), &mut views);
@@ -93,9 +92,14 @@ impl Inquiry<'_> {
             .clone()
             .or_else(|| cluster_id(&ensemble.name, &others))
             .or_else(|| self.project.id_of_any_deploy(ensemble));
-        let reachable: Vec<Node> =
-            views.iter().filter(|view| view.facts.is_ok()).map(|view| view.node.clone()).collect();
-        Box::pin(self.locate(&mut others, &reachable, known, session, timeout)).await;
+        // Hosts of the two groups may have swapped their addresses.
+        let is_missing = |view: &&mut NodeView| view.facts.is_ok() && !view.is_deployed() && !view.has_data();
+        let (missing, hosts) = (Vec::from_iter(views.iter_mut().filter(is_missing)), reachable(&others));
+        let mut located: Vec<NodeView> = missing.iter().map(|view| (**view).clone()).collect();
+        Box::pin(self.locate(&mut located, &hosts, known.clone(), session, timeout)).await;
+        let is_elsewhere = |(_, found): &(_, NodeView)| found.facts.is_err();
+        missing.into_iter().zip(located).filter(is_elsewhere).for_each(|(view, found)| *view = found);
+        Box::pin(self.locate(&mut others, &reachable(views), known, session, timeout)).await;
         others[..recorded].iter_mut().for_each(|view| forget_successor(view, id.as_deref()));
         let has_not_left = |view: &NodeView| view.facts.is_err() || view.is_deployed();
         let leaving = others.split_off(recorded).into_iter().filter(has_not_left);
@@ -164,4 +168,8 @@ fn listed_address(views: &[NodeView], sid: Sid) -> Option<String> {
     let lists = views.iter().filter_map(NodeView::members).filter(|list| list.get(sid).is_some());
     let newest = lists.max_by_key(|list| list.version)?;
     Some(newest.get(sid)?.address().host.clone())
+}
+
+fn reachable(views: &[NodeView]) -> Vec<Node> {
+    views.iter().filter(|view| view.facts.is_ok()).map(|view| view.node.clone()).collect()
 }

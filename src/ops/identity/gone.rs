@@ -76,7 +76,8 @@ impl Inquiry<'_> {
         if let Some(names_survivor) = recovery {
             let of_new_servers =
                 self.against_leaving_new_servers(views, gone, names_survivor, histories).await?;
-            let finding = match of_new_servers.or_else(|| working_quorum(views)) {
+            let finding = match of_new_servers.or_else(|| working_quorum(views).filter(|_| !gone.is_empty()))
+            {
                 None => leading_without_ssh(&self.with_client_ports(views).await),
                 found => found,
             };

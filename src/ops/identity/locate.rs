@@ -39,11 +39,13 @@ impl Inquiry<'_> {
         let id = self.project.pin.clone().or(id);
         // Projects on one machine often have clusters of the same name.
         let is_local = self.ensemble.connection == Connection::Local;
-        let id = id.or_else(|| is_local.then(|| self.project.deployed_id(self.ensemble).unwrap_or_default()));
+        let id = id.or_else(|| self.project.id_of_any_deploy(self.ensemble).filter(|_| is_local));
         for view in views.iter_mut().filter(|view| !found.is_empty() && !is_at_home(view)) {
             let claims_it = |other: &&FoundNode| {
-                let is_member = other.cluster == self.ensemble.name
-                    && id.as_ref().is_none_or(|id| *id == other.cluster_id);
+                let has_its_port = other.spec.ports[0] == view.node.client_port
+                    && !self.project.contains(&view.node.paths.dir);
+                let has_id = id.as_ref().map_or(!is_local || has_its_port, |id| *id == other.cluster_id);
+                let is_member = other.cluster == self.ensemble.name && has_id;
                 is_member && other.sid == view.node.sid && other.joined >= view.node.joined
             };
             let mut claims: Vec<&FoundNode> = view.whereabouts.neighbours.iter().filter(claims_it).collect();
@@ -95,9 +97,10 @@ impl Inquiry<'_> {
             nodes.iter().map(|node| node.paths.dir.clone()).chain(self.project.deployed_dirs(self.ensemble)),
         );
         let (is_local, mut tasks) = (self.ensemble.connection == Connection::Local, JoinSet::new());
+        let is_shared = !is_local || nodes.iter().any(|node| !self.project.contains(&node.paths.dir));
         for (target, here) in by_host(self.ensemble, &nodes) {
             let names: BTreeSet<String> = here.into_iter().filter_map(addresses).flatten().collect();
-            let (fleet, command) = (Arc::clone(self.fleet), search::command(!is_local, &names, &dirs));
+            let (fleet, command) = (Arc::clone(self.fleet), search::command(is_shared, &names, &dirs));
             tasks.spawn(async move {
                 (fleet.run_on(&target, command).await.and_then(Output::into_text), target, names)
             });
@@ -156,6 +159,11 @@ impl Inquiry<'_> {
                 deployed.whereabouts.listed_paths = Some(listed.node.paths.clone());
                 *listed = deployed;
             } else {
+                let (old, new) = (&deployed.node.paths, &listed.node.paths);
+                let has_two = deployed.has_data()
+                    && Lack::of(&deployed).is_none()
+                    && (old.data != new.data || old.txlog != new.txlog);
+                listed.whereabouts.left_behind = has_two.then(|| old.clone());
                 listed.whereabouts.claims.clear();
             }
         }
@@ -268,7 +276,7 @@ pub(super) fn judge(
         false => advice!("to move the files, run `{}`", zkctl!("stop", "--force").args(&running)),
     };
     let fix = advice!(
-        "{}, move the files on each host, and {}. Otherwise correct the inventory",
+        "{}, move the files on each host, so that `version-2` lies directly in each new data and txn log directory, and {}. Otherwise correct the inventory",
         stop,
         Advice::allow_move(&names.join(","))
     );

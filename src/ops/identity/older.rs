@@ -84,7 +84,7 @@ impl Inquiry<'_> {
             list.members().is_some_and(|list| removed.iter().any(|sid| list.get(*sid).is_none()))
         };
         let (since_origin, since_added) = (history.since(origin), history.after_last(lacks_one));
-        if since_origin.is_empty() && since_added.is_empty() {
+        if since_origin.is_empty() && removed.is_empty() {
             return None;
         }
         // The file of a `move` describes the new nodes, so its history says nothing about `origin`.
@@ -96,7 +96,17 @@ impl Inquiry<'_> {
         let lists = self.lists_of_file(&versions, &members, origin);
         let is_in_file = |deployed: &DeployedList| lists.iter().any(|list| deployed.is(list));
         if is_in_file(current) {
-            return None;
+            // The same members may have been added again on another branch.
+            let has_it: Vec<bool> = lists.iter().map(|list| current.is(list)).collect();
+            let times_in_file = has_it.chunk_by(PartialEq::eq).filter(|run| run[0]).count();
+            let is_missed = !removed.is_empty()
+                && !versions.texts.is_empty()
+                && history.times_deployed(&members) > times_in_file;
+            return is_missed.then(|| Outdated {
+                changes: vec![current.clone()],
+                is_certain: false,
+                is_refused: false,
+            });
         }
         let is_certain = versions.is_complete;
         if !since_origin.is_empty() {
@@ -104,8 +114,11 @@ impl Inquiry<'_> {
         }
         let never_had = |sid: &Sid| lists.iter().all(|list| list.get(*sid).is_none());
         let is_refused = is_certain && removed.iter().any(never_had);
-        removed.iter().any(never_had).then(|| Outdated {
-            changes: since_added.to_vec(),
+        // The hosts' record may have begun with the current list.
+        let changes =
+            if since_added.is_empty() && is_refused { vec![current.clone()] } else { since_added.to_vec() };
+        (removed.iter().any(never_had) && !changes.is_empty()).then_some(Outdated {
+            changes,
             is_certain,
             is_refused,
         })

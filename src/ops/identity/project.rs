@@ -13,7 +13,9 @@ use super::unfinished_move;
 use crate::base::{durable, git};
 use crate::hosts::agent::sha256;
 use crate::hosts::facts::{ClusterFile, NodeView};
-use crate::inventory::{self, Ensemble, create_state_dir, forget_nodes, remember_nodes, state_dir};
+use crate::inventory::{
+    self, Connection, Ensemble, create_state_dir, forget_nodes, remember_nodes, state_dir,
+};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Epoch;
 
@@ -35,6 +37,8 @@ pub(crate) struct Project {
 pub(super) struct DeployRecord {
     /// The inventory's path, relative to the project if it lies there. A copy of the inventory may be meant for another ensemble.
     inventory: PathBuf,
+    /// Where this record was written.
+    state_dir: Option<PathBuf>,
     cluster_id: String,
     dirs: BTreeSet<String>,
     /// As dynamic configuration.
@@ -79,7 +83,25 @@ impl Project {
     }
 
     fn deploy_record(&self, ensemble: &Ensemble) -> Option<DeployRecord> {
-        serde_json::from_slice(&fs::read(self.file("deploy", ensemble)?).ok()?).ok()
+        let file = self.file("deploy", ensemble)?;
+        let record: DeployRecord = serde_json::from_slice(&fs::read(&file).ok()?).ok()?;
+        // A copy of a project must not take the original's local servers for its own.
+        let is_copy = ensemble.connection == Connection::Local && record.state_dir != self.own_state_dir();
+        (!is_copy).then_some(record)
+    }
+
+    fn own_state_dir(&self) -> Option<PathBuf> {
+        state_dir(self.directory.as_ref()?).canonicalize().ok()
+    }
+
+    /// Whether a path lies in the project.
+    pub(super) fn contains(&self, path: &str) -> bool {
+        let state = self.directory.as_deref().map(state_dir);
+        let root = state.as_deref().and_then(Path::parent);
+        root.is_some_and(|root| {
+            Path::new(path).starts_with(root)
+                || root.canonicalize().is_ok_and(|root| Path::new(path).starts_with(root))
+        })
     }
 
     /// The id of the cluster with this name, whichever inventory it was deployed from. A `move` has two.
@@ -98,7 +120,7 @@ impl Project {
     }
 
     pub(super) fn deployed_dirs(&self, ensemble: &Ensemble) -> BTreeSet<String> {
-        self.last_deploy(ensemble).map(|record| record.dirs).unwrap_or_default()
+        self.deploy_record(ensemble).map(|record| record.dirs).unwrap_or_default()
     }
 
     /// Records that the inventory was deployed to the cluster with this id.
@@ -115,6 +137,7 @@ impl Project {
             .is_some_and(|last| last.is_edited_by_command && last.members == members);
         let record = DeployRecord {
             inventory: inventory_path(directory, ensemble),
+            state_dir: create_state_dir(directory).ok().and_then(|_| self.own_state_dir()),
             cluster_id: id.to_owned(),
             dirs: ensemble.nodes.iter().map(|node| node.paths.dir.clone()).collect(),
             members,

@@ -248,6 +248,10 @@ impl MemberHistory {
         self.deployed.iter().rposition(matches).map_or(&[], |last| &self.deployed[last + 1..])
     }
 
+    pub(super) fn times_deployed(&self, list: &MemberList) -> usize {
+        self.deployed.iter().filter(|known| known.is(list)).count()
+    }
+
     /// Whether these members were deployed before the current list too.
     pub(crate) fn has_had(&self, list: &MemberList) -> bool {
         self.deployed.iter().rev().skip(1).any(|known| known.is(list))

@@ -53,15 +53,15 @@ impl Witness {
         let listed = self.members.as_ref().and_then(|list| list.get(view.node.sid));
         let is_member = listed.is_some_and(|member| member.address().host == view.node.address);
         self.history.has_lost(view)
-            || (!is_member && !self.survivors.iter().any(|it| self.shows(it, view)) && votes())
+            || (!is_member && !self.survivors.iter().any(|it| it.shows(view)) && votes())
     }
 
-    /// Whether these are the facts of that survivor. Its epoch shows it also after the node has lost its configuration.
-    fn shows(&self, survivor: &RecordedServer, view: &NodeView) -> bool {
+    /// Whether the node's database has gone through the recovery. Its configuration may be older, or lost.
+    fn shows_in_data(&self, view: &NodeView, own: &MemberHistory) -> bool {
         let epochs = self.history.recovery_epoch.zip(view.storage());
-        survivor.shows(view)
-            || (survivor.id == view.node.sid.0
-                && epochs.is_some_and(|(raised, own)| own.data.epoch >= raised.into()))
+        let has_epoch = epochs.is_some_and(|(raised, storage)| storage.data.epoch >= raised.into());
+        // Another recovery raises the epoch too.
+        has_epoch && !self.history.has_lost(view) && !self.history.has_missed(own)
     }
 }
 
@@ -97,8 +97,10 @@ impl RecoveryRecord {
             }
         };
         let survivors = || witness.survivors.iter();
-        let is_known = nodes.iter().any(|(_, own)| !own.has_missed(&witness.history));
-        let have_answered = survivors().all(|it| nodes.iter().any(|(view, _)| witness.shows(it, view)));
+        let is_known = nodes
+            .iter()
+            .any(|(view, own)| !own.has_missed(&witness.history) || witness.shows_in_data(view, own));
+        let have_answered = survivors().all(|it| nodes.iter().any(|(view, _)| it.shows(view)));
         // The id must mean the same host in the facts, because that host is the one that is probed, or in an earlier step's record.
         let was_probed = |it: &RecordedServer| {
             views.iter().any(|view| it.shows(view))

@@ -7,7 +7,6 @@ use serde::Serialize;
 
 use super::membership::Act;
 use super::model::{Effect, Set, bit, each};
-use super::preparation::is_given_up;
 use super::preparation::{as_if_set_aside, note_on_setting_aside};
 use super::step::{Backup, Update};
 use super::{Action, Observation, Plan, Step, first_on_each_host};
@@ -18,6 +17,7 @@ use crate::engine::Installation;
 use crate::hosts::agent::protocol::NodeSpec;
 use crate::hosts::agent::server_release::without_control_socket;
 use crate::hosts::agent::{Mode, Owner};
+use crate::hosts::facts::Standing;
 use crate::hosts::facts::{Lack, NodeView, Service};
 use crate::identity::databases::{self, can_rejoin};
 use crate::identity::{self, Intent, cluster_id, earlier, unreadable};
@@ -82,8 +82,9 @@ impl Control {
 
     /// The facts of the chosen nodes. `start` does nothing to a member that runs, whatever recovery it has missed.
     pub(crate) fn subjects(&self, views: &[NodeView]) -> Vec<NodeView> {
-        let is_left_alone =
-            |view: &NodeView| self.verb == Verb::Start && view.is_running() && is_given_up(view);
+        let is_left_alone = |view: &NodeView| {
+            self.verb == Verb::Start && view.is_running() && view.judgement.standing == Standing::GivenUp
+        };
         views
             .iter()
             .filter(|view| self.nodes.contains(&view.node.name) && !is_left_alone(view))

@@ -609,7 +609,12 @@ fn vanished_databases(recovery: &Recovery, views: &[NodeView]) -> Vec<Finding> {
     );
     let finding = |view: &NodeView| {
         let lack = Lack::of(view).filter(|lack| lack.is_loss())?;
-        Some(Finding::error(lack.describe(view), fix.clone()).on(&view.node.name))
+        let what = [lack.describe(view)]
+            .into_iter()
+            .chain(attributes::new_paths(view))
+            .collect::<Vec<_>>()
+            .join("; ");
+        Some(Finding::error(what, fix.clone()).on(&view.node.name))
     };
     views.iter().filter(|view| view.in_inventory).filter_map(finding).collect()
 }

@@ -72,7 +72,9 @@ pub(crate) fn prepare(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]
         }
         if is_set_aside {
             preparation.notes.push(note_on_setting_aside(view));
-            stopped.extend(view.is_running().then(|| view.node.name.clone()));
+            // systemd would start the server as soon as its database is out of the way.
+            let is_retried = view.facts.as_ref().is_ok_and(|facts| facts.unit_alone);
+            stopped.extend((view.is_running() || is_retried).then(|| view.node.name.clone()));
             set_aside.push(view.node.name.clone());
             as_if_set_aside(view, owner);
             if was_given_up {
@@ -234,7 +236,8 @@ pub(super) fn as_if_set_aside(view: &mut NodeView, owner: Owner) {
     let empty = Directory { has_files: true, owner: Some(owner), ..Directory::default() };
     view.extra.storage = Some(Storage { data: empty.clone(), txlog: empty, ..Storage::default() });
     if let Ok(facts) = &mut view.facts {
-        (facts.has_data, facts.process, facts.answer) = (false, None, Answer::Refused);
+        (facts.has_data, facts.process, facts.answer, facts.unit_alone) =
+            (false, None, Answer::Refused, false);
         facts.my_id = facts.my_id.as_ref().map(|_| view.node.sid.to_string());
     }
 }

@@ -144,6 +144,18 @@ pub(crate) fn way_on(views: &[NodeView], list: &MemberList) -> Option<Advice> {
             zkctl!("check")
         ));
     }
+    let has_new_address =
+        |view: &&NodeView| list.get(view.node.sid).is_some_and(|it| it.address().host != view.node.address);
+    if let Some(view) =
+        views.iter().filter(|view| view.in_inventory && view.is_deployed()).find(has_new_address)
+    {
+        let name = view.node.name.clone().into();
+        return Some(advice!(
+            "the inventory has a new address for {}; `{}` gives it to the servers",
+            name,
+            zkctl!("deploy")
+        ));
+    }
     let names =
         |views: &[&NodeView]| views.iter().map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(",");
     let away: Vec<&NodeView> =
@@ -175,6 +187,9 @@ fn health(views: &[NodeView], nodes: &[Row], list: &MemberList) -> Health {
         let serves = |row: &Row| row.writes.unwrap_or(row.state == NodeState::Serving);
         let is_whole = nodes.iter().all(|row| serves(row) && row.remark.is_none());
         return if is_whole { Health::Healthy } else { Health::Degraded };
+    }
+    if views.iter().any(|view| view.facts.is_err() && view.judgement.standing == Standing::Misplaced) {
+        return Health::Unknown;
     }
     let fails = |(view, row): (&NodeView, &Row)| {
         row.writes == Some(false) || view.service() == Service::No || view.is_silent()

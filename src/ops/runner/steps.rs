@@ -91,7 +91,7 @@ fn is_declared_lost(goal: &Goal, plan: &Plan, views: &[NodeView], sid: Sid, cont
         let own_time = identity::joined(std::slice::from_ref(view)).remove(&sid);
         let is_same_member = view.is_deployed() && view.has_data() && own_time == view.node.joined;
         let is_moved = goal.allowed.moves.contains(&view.node.name) && view.node.host != contact.host;
-        view.in_inventory && view.node.sid == sid && is_moved && !is_same_member
+        view.in_inventory && view.facts.is_ok() && view.node.sid == sid && is_moved && !is_same_member
     };
     let stops_old_server = plan.steps.iter().any(|step| matches!(step.action, Action::RetireReplaced(_)));
     goal.allowed.gone.contains(&sid) || (views.iter().any(is_replacement) && !stops_old_server)

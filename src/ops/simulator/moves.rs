@@ -32,7 +32,7 @@ pub(super) enum Move {
     Copies(&'static [Edit]),
 }
 
-const MOVE: &str = "move inventories/moved.yaml --from inventories/prod.yaml";
+pub(super) const MOVE: &str = "move inventories/moved.yaml --from inventories/prod.yaml";
 const MOVE_AND_KEEP: &str = "move inventories/moved.yaml --from inventories/prod.yaml --keep-old";
 const REPLACE: &str = "replace zk3 --host 10.0.0.5";
 
@@ -174,7 +174,7 @@ impl Start {
 
 impl World {
     /// Kills a command as soon as it begins the step with this title.
-    fn interrupt_before(&mut self, command: &'static str, title: &str) {
+    pub(super) fn interrupt_before(&mut self, command: &'static str, title: &str) {
         let mut attempts = (0..100).map(|changes| {
             let mut world = self.clone();
             world.play(Move::Interrupts(command, changes)).unwrap();
@@ -262,6 +262,10 @@ impl World {
     fn edit(&mut self, edit: Edit) {
         if self.checkout.edit(|inventory| edit.apply(inventory, &self.network)) {
             let is_valid = self.checkout.ensemble(self.checkout.inventory).is_some();
+            // The move then forgets the old node, and only a person can stop it.
+            if edit == Edit::RemoveLast && self.checkout.has_record("move-of") {
+                self.harden(Nature::Unknown);
+            }
             let adds_nodes = matches!(edit, Edit::AddObserver | Edit::AddTwoVoters);
             let needs_free_hosts =
                 adds_nodes && self.network.machines[4..].iter().any(|spare| !spare.files.is_empty());

@@ -8,7 +8,7 @@ use super::machine::Entry;
 use super::moves::Move::{
     self, Colleague, Copies, Deploys, Edits, FreshClone, Happens, Interrupts, LeaveGit, Runs, StaleBranch,
 };
-use super::moves::{NEW_TXLOG, OWN_PLACES, SESSION_KEY, Start};
+use super::moves::{MOVE, NEW_TXLOG, OWN_PLACES, SESSION_KEY, Start};
 use super::operator::Ending;
 use super::world::World;
 
@@ -78,7 +78,7 @@ fn the_backups_of_an_empty_successor_do_not_displace_the_last_one_with_data() {
 #[test]
 fn the_last_backup_from_before_a_recovery_stays() {
     let mut world = Start::Recovered.world();
-    assert_says(&mut world, "backup --keep 1", 0, "the ensemble was recovered or created anew");
+    assert_says(&mut world, "backup --keep 1", 0, "the ensemble was recovered, restored or created anew");
     assert_eq!(world.backups.len(), 2);
 }
 
@@ -186,4 +186,45 @@ fn a_move_finds_the_old_servers_after_their_hosts_have_swapped_addresses() {
         "{}",
         world.transcript()
     );
+}
+
+/// The new servers have no record of the recovery, and took themselves for a second ensemble once the survivors had left.
+#[test]
+fn a_move_is_completed_after_its_old_nodes_were_recovered() {
+    let mut world = Start::Healthy.world();
+    world.interrupt_before(MOVE, "change the members");
+    world.play(Happens(Event::Lose(&[1, 2], Disks::Both))).unwrap();
+    world.expect("deploy --gone 1 --gone 2 --survivor zk3", 0);
+    world.expect(MOVE, 0);
+}
+
+#[test]
+fn a_node_does_not_move_to_an_outdated_copy_of_its_files() {
+    let mut world = Start::Healthy.world();
+    for machine in &mut world.network.machines[..3] {
+        let copies = machine.files.iter().filter_map(|(path, entry)| {
+            Some((format!("/copy{}", path.strip_prefix("/data")?), entry.clone()))
+        });
+        machine.files.extend(copies.collect::<Vec<_>>());
+    }
+    world.expect("status", 0);
+    world.expect("stop --force", 0);
+    world.checkout.replace_text(&world.checkout.text().replace("/data/disk", "/copy/disk"));
+    assert_says(&mut world, "deploy --allow-move zk1,zk2,zk3", 1, "but the copy in /copy/disk1/zk1");
+}
+
+#[test]
+fn the_last_backup_from_before_a_restore_stays() {
+    let mut world = after(Start::Healthy, &[Runs("restore backup")]);
+    assert_says(&mut world, "backup --keep 1", 0, "the ensemble was recovered, restored or created anew");
+}
+
+#[test]
+fn a_branch_is_warned_of_members_that_were_added_again_elsewhere() {
+    let removal = [Edits(Edit::RemoveLast), Deploys(Edit::RemoveLast)];
+    let mut world = after(
+        Start::Healthy,
+        &[&[Deploys(Edit::AddTwoVoters)], &removal[..], &[Colleague(Edit::AddTwoVoters)]].concat(),
+    );
+    assert_says(&mut world, "deploy", 0, "warning: this inventory may be older than the ensemble");
 }

@@ -7,6 +7,7 @@ mod commands;
 mod compat;
 mod direct;
 mod drop_in_scripts;
+mod elsewhere;
 mod exec;
 mod hung_server;
 mod inventories;

@@ -12,6 +12,7 @@ use super::source::serves;
 use crate::base::durable;
 use crate::base::failure::{Failure, exit};
 use crate::base::support::names_in;
+use crate::hosts::database::EPOCH_MARGIN;
 use crate::hosts::facts::NodeView;
 
 /// Where a backup came from. The name alone does not tell, because a replacement can take the name of a lost node.
@@ -80,8 +81,8 @@ impl fmt::Display for Spared {
             ),
             Spared::LastBeforeRecovery => write!(
                 f,
-                "the ensemble was recovered or created anew between that backup and this one, so that backup may have writes \
-                 that this one lacks. {DELETE}"
+                "the ensemble was recovered, restored or created anew after that backup, so that backup may have writes \
+                 that later ones lack. {DELETE}"
             ),
             Spared::LastWithoutId => write!(
                 f,
@@ -97,21 +98,23 @@ fn indispensable(files: &[PathBuf], present: &Present) -> BTreeMap<PathBuf, Spar
         Present::All => None,
         Present::Only(present) => Some(present.clone()),
     };
-    let (mut lineages, mut spared) = (Vec::<Lineage>::new(), BTreeMap::new());
+    let (mut lineages, mut spared) = (Vec::<(Lineage, u32)>::new(), BTreeMap::new());
     for file in files.iter().rev() {
         let Some(StoredManifest { manifest, provenance }) = File::open(file).ok().and_then(manifest_of)
         else {
             spared.extend(origins.is_some().then(|| (file.clone(), Spared::Unreadable)));
             continue;
         };
-        if !lineages.contains(&provenance.lineage) {
+        // A restore shows only in the epoch, which it raises by the margin.
+        let lineage = (provenance.lineage.clone(), manifest.epoch.0 / EPOCH_MARGIN);
+        if !lineages.contains(&lineage) {
             let why = match provenance.lineage.cluster_id.clone() {
                 None => Spared::LastWithoutId,
-                id if lineages.first().is_some_and(|new| new.cluster_id == id) => Spared::LastBeforeRecovery,
+                id if lineages.iter().any(|(later, _)| later.cluster_id == id) => Spared::LastBeforeRecovery,
                 Some(id) => Spared::LastOfCluster { id },
             };
             spared.insert(file.clone(), why);
-            lineages.push(provenance.lineage);
+            lineages.push(lineage);
         }
         let origin = Origin { node: manifest.node, host: provenance.host };
         if origins.as_mut().is_some_and(|covered| covered.insert(origin.clone())) {

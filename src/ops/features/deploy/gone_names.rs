@@ -15,6 +15,7 @@ pub async fn gone_ids(
     words: &[String],
     old_inventory: Option<&Path>,
 ) -> Result<BTreeSet<Sid>, Failure> {
+    let words: Vec<String> = words.iter().map(|word| word.trim().to_owned()).collect();
     let (numbers, names): (Vec<&String>, Vec<&String>) =
         words.iter().partition(|word| word.parse::<i64>().is_ok());
     let mut ids: BTreeSet<Sid> = numbers.iter().filter_map(|word| word.parse().ok()).map(Sid).collect();

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use self::old_server::OldServer;
 use self::secret_file::SecretFile;
-use crate::base::advice::Arguments;
+use crate::base::advice::{Arguments, advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Verdict;
 use crate::features::certificates;
@@ -318,11 +318,15 @@ impl Operation for Converge<'_> {
             job.context.warning(text);
         }
         let has_data = prepared.iter().any(NodeView::has_data);
-        if let Some(old_server) = old_server.as_ref().filter(|_| !has_data) {
-            old_server.refuse_to_lose_its_database()?;
-        }
         let is_empty =
             !has_data && prepared.iter().all(|view| view.facts.is_ok() && !view.acknowledges_writes());
+        if let Some(name) = new_node.as_ref().filter(|_| is_empty && self.deployment.verb == "replace") {
+            let what = format!(
+                "{name} cannot be replaced: no other node has a database that its new server could copy"
+            );
+            let next = advice!("`{}` says how to bring the other nodes back first", zkctl!("deploy"));
+            return Err(Failure::new(exit::FAILED, what).state("nothing was changed").advise(next));
+        }
         let plan = (!self.gone.is_empty() || !has_data).then(|| self.plan(views));
         let gives_up_writes = is_empty || plan.is_some_and(|plan| plan.may_lose_writes || plan.initialize);
         let recovery = gives_up_writes.then(|| self.deployment.choices.survivor.is_some());
@@ -336,6 +340,7 @@ impl Operation for Converge<'_> {
         let preflight = Preflight { job, inventory, origin, goal: &self.goal, is_check: false };
         let mut verdict = preflight.verdict(views).await;
         verdict.append(losses);
+        verdict.refuse(exit::FAILED, histories::stale_copies(job, &prepared).await);
         if let Some(old_server) = old_server {
             verdict.append(old_server.check(job).await);
         }

@@ -5,8 +5,6 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::base::advice::{advice, zkctl};
-use crate::base::failure::Failure;
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Verdict};
 use crate::hosts::facts::NodeView;
@@ -79,17 +77,6 @@ impl OldServer {
         let leaving = self.leaving();
         let step = Step::new(Action::RetireReplaced(Box::new(view.clone())), vec![name.clone()]);
         Plan { steps: vec![Step { writes: leaving.worst(), ..step }], ..leaving }
-    }
-
-    /// Fails if the server has a database. The caller has found none on the other nodes.
-    pub(crate) fn refuse_to_lose_its_database(&self) -> Result<(), Failure> {
-        let Node { name, host, .. } = self.node();
-        if !self.view().has_data() {
-            return Ok(());
-        }
-        let what = format!("{name} cannot be replaced: {host} has the only database that zkctl can reach");
-        let next = advice!("`{}` says how to bring the other nodes back first", zkctl!("deploy"));
-        Err(Failure::new(exit::FAILED, what).state("nothing was changed").advise(next))
     }
 
     /// Finds out what else would stop with the server.

@@ -1,7 +1,7 @@
 //! `start`, `stop`, `restart` and `lead`: of all nodes, or of some.
 
 use crate::base::advice::{advice, zkctl};
-use crate::base::failure::Failure;
+use crate::base::failure::{Failure, exit};
 use crate::hosts::facts::{NodeView, acknowledges_writes};
 use crate::identity::Intent;
 use crate::planner::Plan;
@@ -100,8 +100,8 @@ impl Operation for Controlling {
 
     fn verify(&self, views: &Vec<NodeView>) -> Result<(), Failure> {
         match self.wanted.verb {
-            // For these, a plan without steps is the goal.
-            Verb::Stop | Verb::Lead => Ok(()),
+            Verb::Lead => Ok(()),
+            Verb::Stop => self.wanted.subjects(views).iter().find_map(started_by_hand).map_or(Ok(()), Err),
             _ => are_up(views, |name| self.wanted.nodes.contains(name)),
         }
     }
@@ -131,4 +131,11 @@ pub(super) fn are_up(views: &[NodeView], is_wanted: impl Fn(&str) -> bool) -> Re
     let is_up =
         |view| if acknowledges_writes(views) { runner::serves(view, views) } else { runner::runs(view) };
     views.iter().filter(|view| is_wanted(&view.node.name)).try_for_each(is_up)
+}
+
+/// The failure if a process that zkctl has not started runs on the node's files.
+fn started_by_hand(view: &NodeView) -> Option<Failure> {
+    let (name, host, pid) = (&view.node.name, &view.node.host, view.server_by_hand()?);
+    let what = format!("{name} still runs as process {pid}, which zkctl has not started");
+    Some(Failure::new(exit::FAILED, what).next(format!("stop that process on {host}")))
 }

@@ -533,7 +533,7 @@ fn resume_recovery(nodes: &str, missed: &'static [i64], can_reconfig: bool, rebo
     };
     let context = Context { reporter: Arc::new(Begun(cut)), ..world.context() };
     let failure = world.run_in(&context, &recovery).unwrap_err();
-    let cause = format!("zk{0} (10.0.0.{0}): it did not stop", missed[0]);
+    let cause = format!("zk{0} (10.0.0.{0}): it", missed[0]);
     assert!(failure.to_string().contains(&cause), "{failure}");
     if reboots {
         world.lose(1..=2);

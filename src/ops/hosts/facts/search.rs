@@ -38,6 +38,8 @@ pub(crate) struct Whereabouts {
     pub(crate) claims: Vec<FoundNode>,
     /// The inventory's paths, if the facts are those of the paths with which the node is deployed.
     pub(crate) listed_paths: Option<Paths>,
+    /// The paths at which a node that may move still has a database.
+    pub(crate) left_behind: Option<Paths>,
     /// Which of its earlier and new addresses provably lead to its host.
     pub(crate) addresses: BTreeSet<String>,
 }

@@ -36,3 +36,11 @@ pub(crate) struct Judgement {
     /// Why a command is refused, for a standing that can refuse one.
     pub(crate) finding: Option<Finding>,
 }
+
+impl super::NodeView {
+    /// The pid of a server that runs with the node's zoo.cfg, and of which the node's state file knows nothing.
+    pub(crate) fn server_by_hand(&self) -> Option<i32> {
+        let user = self.storage()?.data.user.as_ref()?;
+        (!self.is_running() && user.config == self.node.paths.zoo_cfg()).then_some(user.pid)
+    }
+}
