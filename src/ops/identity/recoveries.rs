@@ -59,7 +59,7 @@ impl Witness {
     /// Whether the node's database has gone through the recovery. Its configuration may be older, or lost.
     fn shows_in_data(&self, view: &NodeView, own: &MemberHistory) -> bool {
         let epochs = self.history.recovery_epoch.zip(view.storage());
-        let has_epoch = epochs.is_some_and(|(raised, storage)| storage.data.epoch >= raised.into());
+        let has_epoch = epochs.is_some_and(|(raised, storage)| storage.data.epoch >= raised);
         // Another recovery raises the epoch too.
         has_epoch && !self.history.has_lost(view) && !self.history.has_missed(own)
     }

@@ -97,7 +97,7 @@ fn diagnose_with(ensemble: &Ensemble, views: &[NodeView], is_useful: impl Fn(&Ad
             health = Health::Degraded;
         }
         let fix = advice!("; `{}` gives all servers the same list", zkctl!("deploy"));
-        let has_lost_nodes = views.iter().any(|view| is_given_up(view));
+        let has_lost_nodes = views.iter().any(is_given_up);
         summary = advice!(
             "{}\nDANGER: {a} and {b} use different member lists, so each could form a separate majority{}",
             summary,
