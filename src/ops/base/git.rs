@@ -5,14 +5,14 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 /// The most versions that are read.
-const VERSIONS_MAX: &str = "200";
+const VERSIONS_MAX: usize = 200;
 
 /// The texts that a file has had on the branch that is checked out.
 #[derive(Clone, Default)]
 pub(crate) struct Versions {
     /// The newest first.
     pub(crate) texts: Vec<String>,
-    /// False for a shallow clone, and for a file without commits.
+    /// False if older versions may be missing, as in a shallow clone, and for a file without commits.
     pub(crate) is_complete: bool,
 }
 
@@ -52,14 +52,18 @@ pub(crate) fn versions(file: &Path) -> Versions {
     let changes = git(file, |name| [words(&log), vec![name.to_owned()]].concat(), "").unwrap_or_default();
     // A line is `:MODE MODE OLD NEW STATUS`.
     let changes = String::from_utf8_lossy(&changes);
-    let blobs: String =
-        changes.lines().filter_map(|line| line.split(' ').nth(3)).map(|id| format!("{id}\n")).collect();
+    let is_deletion = |id: &str| id.bytes().all(|digit| digit == b'0');
+    let blobs: String = changes
+        .lines()
+        .filter_map(|line| line.split(' ').nth(3))
+        .filter(|id| !is_deletion(id))
+        .map(|id| format!("{id}\n"))
+        .collect();
     let texts = read_batch(&git(file, |_| words("cat-file --batch"), &blobs).unwrap_or_default());
     let is_shallow = git(file, |_| words("rev-parse --is-shallow-repository"), "");
-    Versions {
-        is_complete: !texts.is_empty() && is_shallow.is_some_and(|answer| answer == b"false\n"),
-        texts,
-    }
+    // A partial clone lacks old versions.
+    let has_all = texts.len() == blobs.lines().count() && (1..VERSIONS_MAX).contains(&texts.len());
+    Versions { is_complete: has_all && is_shallow.is_some_and(|answer| answer == b"false\n"), texts }
 }
 
 /// Each object is a line `ID blob BYTES`, its content and a line break. One that git lacks is a line `ID missing`.
@@ -123,6 +127,11 @@ mod tests {
         assert!(versions(&file).is_complete);
         let shallow = versions(&dir.join(".git/shallow/my [prod].yaml"));
         assert_eq!((shallow.texts, shallow.is_complete), (vec!["two\n".to_owned()], false));
+
+        run("config uploadpack.allowFilter true");
+        run("clone -q --filter=blob:none --no-local . .git/partial");
+        let partial = versions(&dir.join(".git/partial/my [prod].yaml"));
+        assert!(!partial.is_complete || partial.texts.len() == 3);
 
         run("checkout -q HEAD~1");
         assert_eq!((committed(&file).unwrap(), versions(&file).texts.len()), ("one\n".to_owned(), 2));

@@ -2,9 +2,10 @@
 //! far as the operator has allowed it, or as it is provably harmless.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::path::Path;
 
-use super::databases::gone_flags;
+use super::databases::{Attempt, gone_flags};
 use super::records::{MemberHistory, joined};
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
@@ -108,6 +109,7 @@ pub(crate) fn obstacles(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
     );
     out.extend(retired_with_data(goal, views));
     out.extend(only_successors(views));
+    out.extend(taken_address(goal, views));
     out
 }
 
@@ -332,4 +334,53 @@ fn only_successors(views: &[NodeView]) -> Option<Finding> {
         Finding::error(what, "remove `joined` from the inventory, or put the deployed value back")
             .on(&first.node.name),
     )
+}
+
+/// The finding if a member gets the address that the member list still has for one that leaves.
+fn taken_address(goal: Wanted<'_>, views: &[NodeView]) -> Option<Finding> {
+    let members = known_members(views);
+    let mut leaving = views.iter().filter(|view| {
+        !view.in_inventory && view.is_deployed() && !goal.allowed.gone.contains(&view.node.sid)
+    });
+    leaving.find_map(|view| {
+        let listed = members.get(&view.node.sid)?.address();
+        let takes_it = |node: &&Node| {
+            members.contains_key(&node.sid)
+                && node.address == listed.host
+                && node.quorum_port == view.node.quorum_port
+        };
+        let (node, Node { name, host, .. }) = (goal.ensemble.nodes.iter().find(takes_it)?, &view.node);
+        let what = format!(
+            "the member list still has its new address {} for {name}, which is on {host}",
+            node.address
+        );
+        let fix = format!(
+            "keep {name} in the inventory until the new addresses are deployed, and remove it afterwards"
+        );
+        Some(Finding::error(what, fix).on(&node.name))
+    })
+}
+
+/// The finding if stopped old nodes of a move have lost their addresses. A move does not rewrite their files, so they could not start.
+pub(crate) fn readdressed_old_nodes(
+    goal: Wanted<'_>,
+    attempt: &Attempt,
+    views: &[NodeView],
+) -> Option<Finding> {
+    let has_lost_it = |view: &&NodeView| {
+        let own = view.members().and_then(|list| Some(list.get(view.node.sid)?.address().host.clone()));
+        let here = &view.whereabouts.addresses;
+        here.contains(&view.node.address)
+            && own.is_some_and(|own| own.parse::<IpAddr>().is_ok() && !here.contains(&own))
+    };
+    let stopped = views
+        .iter()
+        .filter(|view| goal.moves_away_from(view.node.sid) && view.is_deployed() && !view.is_running());
+    let names: Vec<&str> = stopped.filter(has_lost_it).map(|view| view.node.name.as_str()).collect();
+    if names.is_empty() || views.iter().any(NodeView::says_it_leads) {
+        return None;
+    }
+    let deploy = attempt.deploy_of_old_nodes()?.args(["--allow-older", "--allow-move", &names.join(",")]);
+    let what = format!("the hosts of {} have new addresses, which the member list lacks", names.join(", "));
+    Some(Finding::error(what, advice!("run `{}`, and then the move again", deploy)))
 }

@@ -311,8 +311,13 @@ impl MemberHistory {
             let is_away = views.iter().any(|view| view.node.sid == node.sid && view.facts.is_err());
             is_away && (is_recovery || !members.iter().any(|member| member.sid == node.sid && member.votes()))
         };
+        let has_place = |lost: &RecordedServer, node: &Node| {
+            let view = views.iter().find(|view| view.node.sid == node.sid);
+            let is_its_host = view.is_some_and(|view| view.whereabouts.addresses.contains(&lost.address));
+            lost.has_place_of(node) || (is_its_host && lost.contact.spec.ports[1] == node.quorum_port)
+        };
         self.lost
-            .retain(|lost| ensemble.nodes.iter().filter(|node| lost.has_place_of(node)).all(is_still_lost));
+            .retain(|lost| ensemble.nodes.iter().filter(|node| has_place(lost, node)).all(is_still_lost));
         self.lost.drain(..self.lost.len().saturating_sub(KEPT));
     }
 

@@ -173,7 +173,14 @@ pub(crate) fn shortage_of_databases(views: &[NodeView]) -> Option<Finding> {
 
 /// A message if more than one server reports that it leads.
 pub fn several_leaders(views: &[NodeView]) -> Option<String> {
-    let leaders = views.iter().filter(|view| view.says_it_leads());
+    // A node without a server may have the client port of another node's.
+    let is_echo = |view: &NodeView| {
+        let has_its_port = |other: &NodeView| {
+            (&other.node.host, other.node.client_port) == (&view.node.host, view.node.client_port)
+        };
+        !view.is_running() && views.iter().any(|other| other.is_running() && has_its_port(other))
+    };
+    let leaders = views.iter().filter(|view| view.says_it_leads() && !is_echo(view));
     let leaders: Vec<&str> = leaders.map(|view| view.node.name.as_str()).collect();
     (leaders.len() > 1).then(|| format!("{} each say that they lead", leaders.join(" and ")))
 }

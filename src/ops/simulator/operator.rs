@@ -181,6 +181,9 @@ impl World {
             Ending::Success => {}
             // Only a person knows whether a host that the inventory no longer names is lost.
             Ending::Choice(error) if error.contains("it must be stopped permanently") => return Ok(()),
+            Ending::Choice(error) if error.contains("the member list still has its new address") => {
+                return Ok(());
+            }
             Ending::Choice(_) if self.checkout.ensemble(self.checkout.inventory).is_none() => return Ok(()),
             Ending::Choice(error) => return Err(self.violation(Rule::StoryEndsWell, error)),
         }

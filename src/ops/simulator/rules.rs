@@ -197,7 +197,9 @@ fn new_ensembles(run: &Run<'_>, network: &mut Network) -> Checked {
     };
     let is_new = |leader: &Placed<'_>| !network.ensemble_of(leader.1.pid).any(was_serving);
     let leaders = || network.leaders().filter(|(_, leader)| leader.cluster == CLUSTER);
-    let Some(new) = leaders().find(is_new) else { return Ok(()) };
+    // A reconfig hands an ensemble over to other servers.
+    let is_handed_over = run.line.verb == "move" && before.rightful_leader().is_some();
+    let Some(new) = leaders().find(is_new).filter(|_| !is_handed_over) else { return Ok(()) };
     let is_empty = network.writes_of(new).is_disjoint(&before.stored_writes());
     let is_recorded = match is_empty {
         true => {

@@ -320,9 +320,10 @@ impl Operation for Converge<'_> {
         let has_data = prepared.iter().any(NodeView::has_data);
         let is_empty =
             !has_data && prepared.iter().all(|view| view.facts.is_ok() && !view.acknowledges_writes());
-        if let Some(name) = new_node.as_ref().filter(|_| is_empty && self.deployment.verb == "replace") {
+        let has_no_source = is_empty || (!has_data && old_server.is_some());
+        if let Some(name) = new_node.as_ref().filter(|_| has_no_source && self.deployment.verb == "replace") {
             let what = format!(
-                "{name} cannot be replaced: no other node has a database that its new server could copy"
+                "{name} cannot be replaced: no other node that answers has a database that its new server could copy"
             );
             let next = advice!("`{}` says how to bring the other nodes back first", zkctl!("deploy"));
             return Err(Failure::new(exit::FAILED, what).state("nothing was changed").advise(next));
