@@ -45,7 +45,7 @@ fn members_that_a_client_has_changed_are_shown_and_changed_back() {
     let moved = format!("name: zk1, paths: {{ txlog: {}/elsewhere }},", project.path.display());
     project.edit("name: zk1,", &moved);
     let said = project.expect("deploy --yes", 1);
-    assert!(said.contains("zk1: its txn log directory would change"), "{said}");
+    assert!(said.contains("zk1: its txn log directory is "), "{said}");
     project.edit(&moved, "name: zk1,");
     let said = project.expect("deploy --dry-run", 0);
     assert!(said.contains("clients have changed the members since the last deploy"), "{said}");
@@ -211,7 +211,11 @@ fn an_older_commit_is_refused_and_git_takes_no_key() {
     let taken = git("ls-files --others --exclude-standard");
     assert_eq!(taken, ".gitignore\nca.pem\ninventories/.gitignore\ninventories/local.yaml\n");
 
+    // The job's checkout has no record of the colleague's deploy.
+    fs::remove_file(project.path.join(".zkctl/deploy-of-local")).unwrap();
     project.write("inventories/local.yaml", &old);
+    git("add inventories/local.yaml");
+    git("-c user.name=test -c user.email=test@example.test commit -q -m old");
     let said = project.expect("deploy --yes", 1);
     assert!(said.contains("this inventory is older than the ensemble"), "{said}");
     assert!(said.contains(": added zk2 on 127.0.0.1\n"), "{said}");

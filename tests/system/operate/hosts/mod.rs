@@ -143,9 +143,7 @@ fn a_changed_setting_rolls_and_a_new_node_joins() {
 
     // A member that the inventory does not name any more is stopped permanently.
     world.write("inventories/prod.yaml", &shipped("prod.yaml").replace("syncLimit: 5", "syncLimit: 6"));
-    world.zkctl("deploy --yes").expect(1).says("older than the ensemble").says("added zk4 on 192.168.10.129");
-    assert_eq!(field(&world.word("zk4", "srvr"), "Mode"), "observer");
-    let done = world.zkctl("deploy --yes --allow-older").expect(0);
+    let done = world.zkctl("deploy --yes").expect(0);
     done.says("zk4: stopped permanently").says("healthy: 3 of 3 voters");
     assert!(!world.listens("zk4", 2181));
     world.zkctl("deploy --yes").expect(0).says("nothing to change");
