@@ -250,7 +250,8 @@ pub(crate) fn unknown_voters(gone: &BTreeSet<Sid>, cluster: &str, views: &[NodeV
         unknown.join(", ")
     );
     let fix = advice!(
-        "run the same `{}` again to complete the move, or get the current inventory. Only if those servers are permanently lost, name them all with --gone",
+        "run the same `{}` again to complete the move, or get the current inventory. Only if those servers are \
+         permanently lost, name them all with --gone",
         zkctl!("move"; "NEW.yaml", "--from", "OLD.yaml")
     );
     Some(Finding::error(what, fix))
@@ -336,24 +337,23 @@ fn only_successors(views: &[NodeView]) -> Option<Finding> {
     )
 }
 
-/// The finding if a member gets the address that the member list still has for one that leaves.
+/// The finding if a member gets the address that the member list still has for one that leaves. Without a leader, both would be in
+/// the list with which the servers start.
 fn taken_address(goal: Wanted<'_>, views: &[NodeView]) -> Option<Finding> {
+    if views.iter().any(NodeView::says_it_leads) {
+        return None;
+    }
     let members = known_members(views);
-    let mut leaving = views.iter().filter(|view| {
-        !view.in_inventory && view.is_deployed() && !goal.allowed.gone.contains(&view.node.sid)
-    });
-    leaving.find_map(|view| {
-        let listed = members.get(&view.node.sid)?.address();
+    let is_leaving = |view: &&NodeView| !view.in_inventory && !goal.allowed.gone.contains(&view.node.sid);
+    views.iter().filter(is_leaving).find_map(|view| {
+        let (name, listed) = (&view.node.name, &members.get(&view.node.sid)?.address().host);
         let takes_it = |node: &&Node| {
             members.contains_key(&node.sid)
-                && node.address == listed.host
+                && node.address == *listed
                 && node.quorum_port == view.node.quorum_port
         };
-        let (node, Node { name, host, .. }) = (goal.ensemble.nodes.iter().find(takes_it)?, &view.node);
-        let what = format!(
-            "the member list still has its new address {} for {name}, which is on {host}",
-            node.address
-        );
+        let node = goal.ensemble.nodes.iter().find(takes_it)?;
+        let what = format!("the member list still has its new address {listed} for {name}");
         let fix = format!(
             "keep {name} in the inventory until the new addresses are deployed, and remove it afterwards"
         );
@@ -361,8 +361,9 @@ fn taken_address(goal: Wanted<'_>, views: &[NodeView]) -> Option<Finding> {
     })
 }
 
-/// The finding if stopped old nodes of a move have lost their addresses. A move does not rewrite their files, so they could not start.
-pub(crate) fn readdressed_old_nodes(
+/// The finding if stopped old nodes of a move have new addresses or directories. A move does not rewrite their files, so they could
+/// not start.
+pub(crate) fn displaced_old_nodes(
     goal: Wanted<'_>,
     attempt: &Attempt,
     views: &[NodeView],
@@ -373,14 +374,21 @@ pub(crate) fn readdressed_old_nodes(
         here.contains(&view.node.address)
             && own.is_some_and(|own| own.parse::<IpAddr>().is_ok() && !here.contains(&own))
     };
+    let has_moved = |view: &NodeView| view.node_file().is_some_and(|spec| spec.dir != view.node.paths.dir);
     let stopped = views
         .iter()
         .filter(|view| goal.moves_away_from(view.node.sid) && view.is_deployed() && !view.is_running());
-    let names: Vec<&str> = stopped.filter(has_lost_it).map(|view| view.node.name.as_str()).collect();
+    let names: Vec<&str> = stopped
+        .filter(|view| has_lost_it(view) || has_moved(view))
+        .map(|view| view.node.name.as_str())
+        .collect();
     if names.is_empty() || views.iter().any(NodeView::says_it_leads) {
         return None;
     }
     let deploy = attempt.deploy_of_old_nodes()?.args(["--allow-older", "--allow-move", &names.join(",")]);
-    let what = format!("the hosts of {} have new addresses, which the member list lacks", names.join(", "));
+    let what = format!(
+        "the old nodes {} have new addresses or directories, which were never deployed",
+        names.join(", ")
+    );
     Some(Finding::error(what, advice!("run `{}`, and then the move again", deploy)))
 }

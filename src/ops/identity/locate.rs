@@ -276,7 +276,8 @@ pub(super) fn judge(
         false => advice!("to move the files, run `{}`", zkctl!("stop", "--force").args(&running)),
     };
     let fix = advice!(
-        "{}, move the files on each host, so that `version-2` lies directly in each new data and txn log directory, and {}. Otherwise correct the inventory",
+        "{}, move the files on each host, so that `version-2` lies directly in each new data and txn log \
+         directory, and {}. Otherwise correct the inventory",
         stop,
         Advice::allow_move(&names.join(","))
     );

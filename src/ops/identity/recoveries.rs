@@ -225,7 +225,8 @@ impl<'a> Recoveries<'a> {
         Unconfirmed { witness, is_abandoned, whereabouts, fix }: &Unconfirmed,
     ) -> Judgement {
         if *is_abandoned {
-            let what = "these nodes have missed the last recovery, and its survivors are declared lost. Writes since that recovery are lost too";
+            let what = "these nodes have missed the last recovery, and its survivors are declared lost. \
+                        Writes since that recovery are lost too";
             return Judgement {
                 standing: Standing::Behind,
                 is_in_doubt: false,

@@ -94,8 +94,7 @@ pub(crate) fn judged(
     let doubt = other_id
         .or_else(|| two_leaders(views))
         .or_else(|| attributes::unknown_voters(&goal.allowed.gone, &goal.ensemble.name, views));
-    let doubt =
-        doubt.or_else(|| attributes::readdressed_old_nodes(goal.wanted(), &recovery.attempt(), views));
+    let doubt = doubt.or_else(|| attributes::displaced_old_nodes(goal.wanted(), &recovery.attempt(), views));
     if let Some(finding) = doubt.or_else(|| attributes::id_of_a_successor(goal.wanted(), views)) {
         return JudgedPlan::blocked(exit::FAILED, [finding]);
     }

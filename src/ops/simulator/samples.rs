@@ -8,7 +8,7 @@ use super::machine::Entry;
 use super::moves::Move::{
     self, Colleague, Copies, Deploys, Edits, FreshClone, Happens, Interrupts, LeaveGit, Runs, StaleBranch,
 };
-use super::moves::{MOVE, NEW_TXLOG, OWN_PLACES, SESSION_KEY, Start};
+use super::moves::{MOVE, MOVE_AND_KEEP, NEW_BASE, NEW_TXLOG, OWN_PLACES, SESSION_KEY, Start};
 use super::operator::Ending;
 use super::world::World;
 
@@ -227,4 +227,16 @@ fn a_branch_is_warned_of_members_that_were_added_again_elsewhere() {
         &[&[Deploys(Edit::AddTwoVoters)], &removal[..], &[Colleague(Edit::AddTwoVoters)]].concat(),
     );
     assert_says(&mut world, "deploy", 0, "warning: this inventory may be older than the ensemble");
+}
+
+#[test]
+fn old_nodes_that_cannot_start_as_they_are_deployed_are_no_dead_end() {
+    let moving = Interrupts(MOVE_AND_KEEP, 5);
+    for (start, story) in [
+        (Start::Healthy, [Happens(Event::SwapAddresses(2, 3)), Edits(Edit::RemoveLast)]),
+        (Start::HalfReplaced, [Edits(NEW_BASE), moving]),
+        (Start::HalfReplaced, [moving, Happens(Event::Readdress(&[1, 2, 3]))]),
+    ] {
+        after(start, &story).finish().unwrap();
+    }
 }

@@ -37,7 +37,11 @@ impl Agents {
             (Ok(found), before) => {
                 let is_other = |node: &NodeFacts| found.nodes.iter().all(|new| new.name != node.name);
                 let mut host = found.clone();
-                host.nodes.extend(before.into_iter().flat_map(|host| host.nodes).filter(is_other));
+                // The agent may lie below the base directory of a node that this survey was not about.
+                if let Some(before) = before.filter(|before| before.nodes.iter().any(is_other)) {
+                    host.agent = host.agent.or(before.agent);
+                    host.nodes.extend(before.nodes.into_iter().filter(is_other));
+                }
                 Ok(host)
             }
             (Err(_), Some(before)) => Ok(before),
