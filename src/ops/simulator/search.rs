@@ -209,7 +209,7 @@ fn some_pairs_of_moves_keep_the_rules() {
 }
 
 #[test]
-#[ignore = "plays 100,000 stories: make gate-hosts"]
+#[ignore = "plays 55,000 stories: make gate-hosts"]
 fn all_pairs_of_moves_keep_the_rules() {
     search_pairs(1);
 }
