@@ -81,11 +81,19 @@ pub(crate) fn permits(intent: Intent, view: &NodeView) -> bool {
     }
 }
 
+const KEEP_FOREIGN_DATA: &str = "leave out --data, or correct the inventory; before you delete those files by hand, check \
+                                 whether a stopped ensemble still needs them";
+
 /// The reasons why a command with this intent may not act on these nodes.
 pub(crate) fn refusals<'a>(intent: Intent, nodes: impl IntoIterator<Item = &'a NodeView>) -> Vec<Refusal> {
     let mut verdict = Verdict::default();
     for view in nodes.into_iter().filter(|view| !permits(intent, view)) {
-        let Judgement { standing, is_in_doubt, finding } = view.judgement.clone();
+        let Judgement { standing, is_in_doubt, mut finding } = view.judgement.clone();
+        if let (Intent::DestroyData, Standing::ForeignDatabase, Some(finding)) =
+            (intent, standing, &mut finding)
+        {
+            finding.fix = KEEP_FOREIGN_DATA.into();
+        }
         let is_unconfirmed_loss = is_in_doubt && matches!(standing, Standing::GivenUp | Standing::Forked);
         let code =
             if intent == Intent::Deploy && !is_unconfirmed_loss { exit::FAILED } else { exit::PREFLIGHT };

@@ -107,7 +107,8 @@ async fn best_source<'a>(job: &Job<'_>, views: &'a [NodeView]) -> Result<&'a Nod
     choose(views).ok_or_else(|| {
         // Which of these is the newest only a recovery finds out.
         let with_data = survivors(views).find(|view| view.in_inventory).map(|view| view.node.name.as_str());
-        let of_one = zkctl!("backup", with_data.unwrap_or("NODE"), "--to", "DIR");
+        let node = with_data.unwrap_or("NODE");
+        let of_one = zkctl!("backup", node, "--to", "DIR");
         let of_one = advice!("`{}` copies the files of one node, which may lack the last writes", of_one);
         let unasked: Vec<String> = views.iter().filter_map(NodeView::why_unknown).collect();
         if unasked.len() * 2 > views.len() {
