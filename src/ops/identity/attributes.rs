@@ -127,10 +127,13 @@ fn has_kept_its_host(goal: Wanted<'_>, view: &NodeView, old: &str, views: &[Node
         || ((view.is_deployed() || view.facts.is_err()) && was_allowed())
 }
 
-/// The finding if the node's myid is not the inventory's.
+/// The finding if the node is deployed with another id than the inventory's. Its myid may be lost with its disk.
 pub(crate) fn other_id(view: &NodeView) -> Option<Finding> {
-    let (node, found) = (&view.node, view.facts.as_ref().ok()?.my_id.as_deref()?.trim());
-    let (file, sid) = (node.paths.my_id(), node.sid);
+    let (node, sid) = (&view.node, view.node.sid);
+    let (file, found) = match &view.facts.as_ref().ok()?.my_id {
+        Some(text) => (node.paths.my_id(), text.trim().to_owned()),
+        None => (node.paths.dir.clone(), view.cluster_file()?.id_of(&view.node_file()?.name)?.to_string()),
+    };
     if found == RESTORING {
         return Some(Finding::error(
             format!("{file} marks {RESTORING}"),
@@ -139,7 +142,7 @@ pub(crate) fn other_id(view: &NodeView) -> Option<Finding> {
     }
     let what =
         format!("{file} holds id {found}, but the inventory says {sid}; a node's id cannot be changed");
-    (my_id_from_text(found) != Ok(sid))
+    (my_id_from_text(&found) != Ok(sid))
         .then_some(Finding::error(what, "correct the inventory, or use another directory"))
 }
 
@@ -354,11 +357,23 @@ fn taken_address(goal: Wanted<'_>, views: &[NodeView]) -> Option<Finding> {
         };
         let node = goal.ensemble.nodes.iter().find(takes_it)?;
         let what = format!("the member list still has its new address {listed} for {name}");
-        let fix = format!(
-            "keep {name} in the inventory until the new addresses are deployed, and remove it afterwards"
-        );
-        Some(Finding::error(what, fix).on(&node.name))
+        Some(Finding::error(what, addresses_first(name)).on(&node.name))
     })
+}
+
+/// The advice for a node that would leave while no leader can commit new addresses.
+pub(crate) fn addresses_first(name: &str) -> String {
+    format!("keep {name} in the inventory until the new addresses are deployed, and remove it afterwards")
+}
+
+/// The node's address in its own member list, if its host has got another one, so that its server cannot open its ports.
+pub(crate) fn lost_address(view: &NodeView) -> Option<String> {
+    let here = &view.whereabouts.addresses;
+    if !here.contains(&view.node.address) || static_settings(view.zoo_cfg())?.quorum_listen_on_all_ips {
+        return None;
+    }
+    let own = view.members()?.get(view.node.sid)?.address().host.clone();
+    (own.parse::<IpAddr>().is_ok() && !here.contains(&own)).then_some(own)
 }
 
 /// The finding if stopped old nodes of a move have new addresses or directories. A move does not rewrite their files, so they could
@@ -368,18 +383,12 @@ pub(crate) fn displaced_old_nodes(
     attempt: &Attempt,
     views: &[NodeView],
 ) -> Option<Finding> {
-    let has_lost_it = |view: &&NodeView| {
-        let own = view.members().and_then(|list| Some(list.get(view.node.sid)?.address().host.clone()));
-        let here = &view.whereabouts.addresses;
-        here.contains(&view.node.address)
-            && own.is_some_and(|own| own.parse::<IpAddr>().is_ok() && !here.contains(&own))
-    };
     let has_moved = |view: &NodeView| view.node_file().is_some_and(|spec| spec.dir != view.node.paths.dir);
     let stopped = views
         .iter()
         .filter(|view| goal.moves_away_from(view.node.sid) && view.is_deployed() && !view.is_running());
     let names: Vec<&str> = stopped
-        .filter(|view| has_lost_it(view) || has_moved(view))
+        .filter(|view| lost_address(view).is_some() || has_moved(view))
         .map(|view| view.node.name.as_str())
         .collect();
     if names.is_empty() || views.iter().any(NodeView::says_it_leads) {

@@ -1,5 +1,6 @@
 //! Which nodes have a database that can vote, and what the operator can do when too few have one.
 
+use super::survivors::has_database;
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::hosts::agent::{Storage, configuration};
@@ -98,7 +99,7 @@ pub(crate) fn shortage(
             format!("no leader can be elected, because too few voters have a complete database:{lines}\n");
         (what, advice!("If disks are not mounted, mount them and run `{}`", zkctl!("restart")))
     };
-    let survivors = views.iter().filter(|view| view.has_data() && Lack::of(view).is_none());
+    let survivors = views.iter().filter(|view| has_database(view));
     let are_all_old = survivors.clone().all(|view| !view.in_inventory && view.is_deployed());
     let survivors = survivors.map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(", ");
     if survivors.is_empty() {

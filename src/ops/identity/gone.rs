@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use super::Inquiry;
 use super::ensembles::leads_without_ssh;
 use super::records::{MemberHistory, cluster_id, is_same_process, known_elsewhere};
-use super::survivors::Histories;
+use super::survivors::{Histories, has_database};
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::{Finding, Severity, Verdict};
@@ -119,25 +119,40 @@ impl Inquiry<'_> {
         self.refuse_unless_silent(views, &gone.node).await
     }
 
+    /// The facts of the node on the host where the other members know it, if the inventory names another host. `None` if that host
+    /// shows that it does not have the node.
+    async fn twin(self, views: &[NodeView], moved: &NodeView) -> Option<NodeView> {
+        let old = known_elsewhere(self.ensemble, views, &moved.node.name)
+            .filter(|old| !moved.whereabouts.addresses.contains(&old.address))?;
+        let twin = self.survey(slice::from_ref(&old), false, FactsTimeout::ForAnswers(ANSWER)).await.pop()?;
+        let is_member = twin.cluster_file().map(|file| file.id) == cluster_id(&self.ensemble.name, views);
+        (twin.facts.is_err() || (is_member && !is_same_process(&twin, moved))).then_some(twin)
+    }
+
+    /// The findings about those `nodes` whose servers run on other hosts than the inventory's. Stopping the nodes would miss them.
+    pub(crate) async fn running_elsewhere(self, views: &[NodeView], nodes: &[NodeView]) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for view in nodes.iter().filter(|view| view.facts.is_ok() && !view.is_running()) {
+            if let Some(twin) = self.twin(views, view).await.filter(NodeView::is_running) {
+                let (old, Node { name, host, .. }) = (&twin.node.host, &view.node);
+                let what = format!("its server runs on {old}, but the inventory puts it on {host}");
+                findings.push(Finding::error(what, "correct the node's `host` in the inventory").on(name));
+            }
+        }
+        findings
+    }
+
     /// Fails if the node's old host still answers as that node.
     async fn refuse_twin(self, views: &[NodeView], moved: &NodeView, is_gone: bool) -> Result<(), Failure> {
         let Node { name, host, .. } = &moved.node;
-        let old = known_elsewhere(self.ensemble, views, name)
-            .filter(|old| !moved.whereabouts.addresses.contains(&old.address));
-        let Some(old) = old else { return Ok(()) };
-        let Some(twin) =
-            self.survey(slice::from_ref(&old), false, FactsTimeout::ForAnswers(ANSWER)).await.pop()
-        else {
-            return Ok(());
-        };
+        let Some(twin) = self.twin(views, moved).await else { return Ok(()) };
+        let old = &twin.node;
         if twin.facts.is_err() {
             // Hosts may have swapped their addresses.
             let is_reused = self.ensemble.nodes.iter().any(|node| node.address == old.address);
-            return if is_reused { Ok(()) } else { refuse_if_open(&self.probe(views, &old).await, &old) };
+            return if is_reused { Ok(()) } else { refuse_if_open(&self.probe(views, old).await, old) };
         }
-        let is_member = twin.cluster_file().map(|file| file.id) == cluster_id(&self.ensemble.name, views);
-        let has_database = twin.has_data() && Lack::of(&twin).is_none();
-        if !is_member || is_same_process(&twin, moved) || !(twin.is_running() || (is_gone && has_database)) {
+        if !(twin.is_running() || (is_gone && has_database(&twin))) {
             return Ok(());
         }
         let state = if twin.is_running() { "its server still runs" } else { "its database is still" };

@@ -11,12 +11,13 @@ use tokio::task::JoinSet;
 
 use super::Inquiry;
 use super::judgement::Evidence;
-use super::records::cluster_files;
+use super::records::{cluster_files, cluster_id};
+use super::survivors::has_database;
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::hosts::agent::{Directory, static_settings};
 use crate::hosts::facts::search::{self, FoundNode, SearchReport};
-use crate::hosts::facts::{Judgement, Lack, NodeView, Standing, Unreachable};
+use crate::hosts::facts::{Judgement, NodeView, Standing, Unreachable};
 use crate::hosts::transport::{FactsTimeout, Output, Target, by_host};
 use crate::inventory::{Connection, Node};
 use zkctl_proto::config::MemberList;
@@ -36,7 +37,8 @@ impl Inquiry<'_> {
             return;
         }
         let found = self.search_hosts(views, other).await;
-        let id = self.project.pin.clone().or(id);
+        let is_found = |pin: &String| found.iter().any(|other| other.cluster_id == *pin);
+        let id = self.project.pin.clone().filter(is_found).or(id);
         // Projects on one machine often have clusters of the same name.
         let is_local = self.ensemble.connection == Connection::Local;
         let id = id.or_else(|| self.project.id_of_any_deploy(self.ensemble).filter(|_| is_local));
@@ -147,22 +149,25 @@ impl Inquiry<'_> {
         let as_deployed = self.survey(&nodes, session, timeout).await;
         let has_leader = views.iter().chain(&as_deployed).any(NodeView::says_it_leads);
         let can_fetch_database = has_leader && views.iter().any(NodeView::has_data);
+        // Otherwise only the directory that is left behind would show to which cluster the database belongs.
+        let is_id_known = cluster_id(&self.ensemble.name, views).is_some();
         for mut deployed in as_deployed {
             let Some(listed) = views.iter_mut().find(|view| view.node.name == deployed.node.name) else {
                 continue;
             };
             let is_allowed = self.project.moves.contains(&listed.node.name)
+                && is_id_known
                 && may_move(&deployed, listed, can_fetch_database);
-            if !is_allowed && is_in_use(&deployed, listed) {
+            let is_in_use = is_in_use(&deployed, listed);
+            if !is_allowed && (is_in_use || is_untouched(&deployed, listed)) {
                 (deployed.in_inventory, deployed.whereabouts) =
                     (listed.in_inventory, listed.whereabouts.clone());
                 deployed.whereabouts.listed_paths = Some(listed.node.paths.clone());
                 *listed = deployed;
             } else {
                 let (old, new) = (&deployed.node.paths, &listed.node.paths);
-                let has_two = deployed.has_data()
-                    && Lack::of(&deployed).is_none()
-                    && (old.data != new.data || old.txlog != new.txlog);
+                let has_two =
+                    is_in_use && has_database(&deployed) && (old.data != new.data || old.txlog != new.txlog);
                 listed.whereabouts.left_behind = has_two.then(|| old.clone());
                 listed.whereabouts.claims.clear();
             }
@@ -204,13 +209,17 @@ fn is_in_use(deployed: &NodeView, listed: &NodeView) -> bool {
     old.dir != new.dir || old.zoo_cfg != new.zoo_cfg || deployed.is_running() || has_files
 }
 
+/// Whether the deployed database is complete without txn logs, as after a restore, and none were moved to the inventory's path.
+fn is_untouched(deployed: &NodeView, listed: &NodeView) -> bool {
+    has_database(deployed) && listed.storage().is_some_and(|storage| !storage.txlog.has_files)
+}
+
 /// Whether a server could take the place of the deployed one at the inventory's paths.
 fn may_move(deployed: &NodeView, listed: &NodeView, can_fetch_database: bool) -> bool {
     let pid = |view: &NodeView| view.process().map(|process| process.pid);
-    let has_database = listed.has_data() && Lack::of(listed).is_none();
     let can_start = listed.storage().is_none_or(|storage| storage.belongs_together());
     (!deployed.is_running() || pid(deployed) == pid(listed))
-        && (has_database || (can_fetch_database && can_start))
+        && (has_database(listed) || (can_fetch_database && can_start))
 }
 
 fn places(claims: &[FoundNode]) -> String {

@@ -23,9 +23,13 @@ pub(crate) struct LastTxn {
 /// By survivor: its last txn, or why that is unknown. Empty if the files were not read.
 pub(crate) type Histories = BTreeMap<Sid, Result<LastTxn, String>>;
 
-/// The nodes that have a complete database.
+/// Whether the node has a complete database.
+pub(super) fn has_database(view: &NodeView) -> bool {
+    view.has_data() && Lack::of(view).is_none()
+}
+
 pub(crate) fn survivors(views: &[NodeView]) -> impl Iterator<Item = &NodeView> {
-    views.iter().filter(|view| view.has_data() && Lack::of(view).is_none())
+    views.iter().filter(|view| has_database(view))
 }
 
 /// Whether one of the `others` is at least as new as this survivor, and its logs do not show that they have diverged.

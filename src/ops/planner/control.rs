@@ -20,7 +20,7 @@ use crate::hosts::agent::{Mode, Owner};
 use crate::hosts::facts::Standing;
 use crate::hosts::facts::{Lack, NodeView, Service};
 use crate::identity::databases::{self, can_rejoin};
-use crate::identity::{self, Intent, cluster_id, earlier, unreadable};
+use crate::identity::{self, Intent, attributes, cluster_id, earlier, unreadable};
 use crate::inventory::{Ensemble, Node};
 
 /// The operation on the nodes.
@@ -264,6 +264,10 @@ fn not_as_deployed(wanted: &Control, view: &NodeView) -> Option<Finding> {
             advice!("mount the disk; if it is permanently lost, run `{}`", zkctl!("deploy")),
         );
     }
+    if let Some(old) = attributes::lost_address(view) {
+        let what = format!("its server is deployed with the address {old}, which its host no longer has");
+        return refuse(&what, advice!("`{}` says how to go on", zkctl!("deploy")));
+    }
     let deployed = facts.node_file.as_deref().and_then(NodeSpec::from_node_file)?;
     let spec = NodeSpec::of(&wanted.ensemble, &view.node);
     let spec = NodeSpec { systemd: spec.systemd.or(deployed.systemd), ..spec };
@@ -277,10 +281,11 @@ fn not_as_deployed(wanted: &Control, view: &NodeView) -> Option<Finding> {
     if same {
         return None;
     }
-    refuse(
-        "the inventory's settings for the unit, user, logs or ports differ from what was deployed",
-        advice!("run `{}`, which restarts the servers that need it", zkctl!("deploy")),
-    )
+    let fix = match view.is_half_restored() {
+        true => "undo that edit of the inventory until the interrupted restore is complete".into(),
+        false => advice!("run `{}`, which restarts the servers that need it", zkctl!("deploy")),
+    };
+    refuse("the inventory's settings for the unit, user, logs or ports differ from what was deployed", fix)
 }
 
 fn start(seen: &Observation, views: &[NodeView], due: Set) -> Step {

@@ -319,6 +319,10 @@ impl<'a> Draft<'a> {
                 ..first
             },
             None if self.plan.may_lose_writes => return,
+            None if self.plan.readdresses => {
+                let what = "it would need the new addresses of the other members before it leaves";
+                Finding::error(what, attributes::addresses_first(&view.node.name)).on(&view.node.name)
+            }
             None => {
                 let what = "it would need a new member list before it leaves, because not all servers support reconfigs";
                 Finding::error(what, "list it in the inventory, and add and remove one node at a time")

@@ -8,7 +8,7 @@ use super::reconfig_obstacles;
 use super::step::{Action, Reconfig, Step, Update};
 use crate::hosts::agent::Mode;
 use crate::hosts::facts::{NodeView, Service};
-use crate::identity::behind;
+use crate::identity::{attributes, behind};
 use crate::inventory::Node;
 use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
@@ -183,15 +183,18 @@ impl Observation {
 }
 
 /// Without a leader, no reconfig can change an address, and the servers may be unable to use the old ones. So each list gets the new
-/// addresses of the reachable nodes whose hosts have changed, and keeps its voters. Returns the servers whose lists have changed.
+/// addresses of the reachable nodes whose hosts have changed, and keeps its voters. Servers that cannot reconfig get in this way the
+/// addresses of the nodes whose hosts have lost the old ones. Returns the servers whose lists have changed.
 fn readdress(views: &[NodeView], goal: &MemberList, lists: &mut [(Sid, MemberList)]) -> BTreeSet<Sid> {
     let mut changed = BTreeSet::new();
-    if views.iter().any(|view| view.facts.is_ok() && view.service() != Service::No) {
-        return changed;
-    }
-    let is_reachable = |sid: Sid| views.iter().any(|view| view.node.sid == sid && view.facts.is_ok());
+    let may_serve = views.iter().any(|view| view.facts.is_ok() && view.service() != Service::No);
+    let is_due = |view: &&NodeView| match may_serve {
+        true => attributes::lost_address(view).is_some() && live_list(views, lists).is_none(),
+        false => view.facts.is_ok(),
+    };
+    let due: BTreeSet<Sid> = views.iter().filter(is_due).map(|view| view.node.sid).collect();
     for (owner, list) in lists {
-        for member in list.members.iter_mut().filter(|member| is_reachable(member.sid)) {
+        for member in list.members.iter_mut().filter(|member| due.contains(&member.sid)) {
             if let Some(wanted) = goal.get(member.sid).filter(|it| it.address().host != member.address().host)
             {
                 member.addresses.clone_from(&wanted.addresses);

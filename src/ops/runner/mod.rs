@@ -117,6 +117,10 @@ async fn checked_plan<O: Operation>(job: &Job<'_>, operation: &O, facts: &O::Fac
         job.context.report_all(unfinished.map(|finding| finding.to_string()), Event::Warning);
     }
     let mut verdict = operation.check(facts).await?;
+    if matches!(operation.intent(), Intent::Stop | Intent::Destroy | Intent::DestroyData) {
+        let elsewhere = job.inquiry().running_elsewhere(facts.views(), &operation.subjects(facts)).await;
+        verdict.refuse(exit::PREFLIGHT, elsewhere);
+    }
     let mut plan = operation.plan(facts);
     if verdict.includes_planner {
         plan.refusals.clear();

@@ -166,6 +166,23 @@ impl Edit {
     }
 }
 
+/// Gives the inventory and its nodes the service, paths and ports of an `earlier` version.
+pub(super) fn take_settings(inventory: &mut Value, earlier: &Value) {
+    let take = |section: &mut Value, old: Option<&Value>| {
+        for key in ["service", "paths", "defaults", "bind", "client_port", "quorum_port", "election_port"] {
+            match old.and_then(|old| old.get(key)) {
+                Some(value) => section[key] = value.clone(),
+                None => drop(section.as_mapping_mut().unwrap().remove(key)),
+            }
+        }
+    };
+    take(inventory, Some(earlier));
+    for node in nodes(inventory) {
+        let old = earlier["nodes"].as_sequence().unwrap().iter().find(|old| old["id"] == node["id"]);
+        take(node, old);
+    }
+}
+
 /// Leaves the node as it is if its host has its files.
 fn follow_machine(node: &mut Value, network: &Network) {
     let has_node = |machine: &&super::machine::Machine| {

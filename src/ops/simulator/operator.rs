@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use serde_yaml::Value;
+
 use super::checkout::{MAIN, MOVED};
 use super::commands::{Line, Ran};
 use super::edits::{self, Edit};
@@ -9,8 +11,8 @@ use super::events;
 use super::rules::Rule;
 use super::world::{Nature, Relation, Violation, World};
 
-/// The most commands that may follow a failed one. Advice that needs more is a dead end.
-const ADVICE_MAX: usize = 14;
+/// The most commands that may follow a failed one. Each mishap of a story may take several. Advice that needs more is a dead end.
+const ADVICE_MAX: usize = 30;
 const READ_ONLY: [&str; 6] = ["status", "logs", "check", "audit", "data", "backup"];
 /// The commands that take the flags of `deploy`.
 const DEPLOYING: [&str; 2] = ["deploy", "move"];
@@ -28,6 +30,8 @@ impl World {
         let (mut goal, mut line, mut tried) = (wanted.clone(), wanted.clone(), BTreeSet::new());
         // The alternatives that earlier failures have advised, the latest first.
         let mut alternatives: Vec<Line> = Vec::new();
+        // What the failures have said since the last chore.
+        let mut said = String::new();
         for _ in 0..ADVICE_MAX {
             tried.insert(line.clone());
             let before = self.fingerprint();
@@ -59,6 +63,7 @@ impl World {
             if !ran.steps.is_empty() && self.fingerprint() != before {
                 tried.retain(|earlier| *earlier == line);
             }
+            said += &ran.said;
             let advised: Vec<Line> =
                 ran.advised.iter().filter_map(|words| self.fill_in(words, &line)).collect();
             alternatives.splice(0..0, advised.iter().cloned());
@@ -68,7 +73,7 @@ impl World {
                 if line.verb == goal.verb && !line.has("-i") {
                     goal = line.clone();
                 }
-            } else if self.do_chore() {
+            } else if self.do_chore(&std::mem::take(&mut said)) {
                 tried.clear();
                 alternatives.clear();
                 (goal, line) = (wanted.clone(), wanted.clone());
@@ -122,7 +127,7 @@ impl World {
     /// Before `deploy --gone`, takes those nodes out of the inventory whose hosts ssh does not reach, and gives the others a vote.
     pub(super) fn give_up_hosts(&mut self, line: &Line) {
         let network = &self.network;
-        let is_given_up = |node: &serde_yaml::Value| {
+        let is_given_up = |node: &Value| {
             let is_named =
                 |gone: String| node["name"] == gone || gone.parse::<u64>().is_ok_and(|id| node["id"] == id);
             line.values("--gone").any(is_named) && network.ssh(node["host"].as_str().unwrap()).is_none()
@@ -151,8 +156,28 @@ impl World {
         has_changed
     }
 
+    /// Makes an edit of the inventory that messages have asked for. Returns whether it has changed.
+    fn edit_as_told(&mut self, said: &str) -> bool {
+        let earlier: Vec<Value> =
+            self.checkout.commits.iter().rev().map(|text| serde_yaml::from_str(text).unwrap()).collect();
+        self.checkout.edit(|inventory| {
+            if said.contains("undo that edit of the inventory") {
+                earlier.last().into_iter().for_each(|first| edits::take_settings(inventory, first));
+            } else if said.contains("remove `cluster_id`") {
+                inventory.as_mapping_mut().unwrap().remove("cluster_id");
+            }
+            for node in earlier.iter().flat_map(|text| text["nodes"].as_sequence().unwrap()) {
+                let is_wanted =
+                    said.contains(&format!("keep {} in the inventory", node["name"].as_str().unwrap()));
+                if is_wanted && edits::nodes(inventory).iter().all(|listed| listed["id"] != node["id"]) {
+                    edits::nodes(inventory).push(node.clone());
+                }
+            }
+        })
+    }
+
     /// Does one thing by hand that makes the hosts and the inventory agree. Returns whether there was any.
-    fn do_chore(&mut self) -> bool {
+    fn do_chore(&mut self, said: &str) -> bool {
         let ensemble = self.checkout.ensemble(self.checkout.inventory);
         let done = if self.correct_hosts() {
             "corrects the hosts in the inventory"
@@ -160,6 +185,8 @@ impl World {
             "moves the files"
         } else if events::bring_back_hosts(&mut self.network) {
             "brings the hosts back"
+        } else if self.edit_as_told(said) {
+            "edits the inventory as the messages say"
         } else {
             return false;
         };
@@ -181,13 +208,15 @@ impl World {
             Ending::Success => {}
             // Only a person knows whether a host that the inventory no longer names is lost.
             Ending::Choice(error) if error.contains("it must be stopped permanently") => return Ok(()),
-            Ending::Choice(error) if error.contains("the member list still has its new address") => {
-                return Ok(());
-            }
             Ending::Choice(_) if self.checkout.ensemble(self.checkout.inventory).is_none() => return Ok(()),
             Ending::Choice(error) => return Err(self.violation(Rule::StoryEndsWell, error)),
         }
-        match self.run(&Line::parse("status"))?.code {
+        let mut status = self.run(&Line::parse("status"))?;
+        if let Some((_, rest)) = status.said.split_once("give up each such server, as with `zkctl ") {
+            self.pursue(&Line::parse(rest.split('`').next().unwrap()))?;
+            status = self.run(&Line::parse("status"))?;
+        }
+        match status.code {
             Some(0) if self.network.rightful_leader().is_some() => Ok(()),
             _ => Err(self.violation(Rule::StoryEndsWell, "the ensemble is not healthy")),
         }

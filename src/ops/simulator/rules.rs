@@ -8,6 +8,7 @@ use super::machine::{Machine, Server, Writes, writes_in};
 use super::network::{CLUSTER, Network, Placed};
 use super::world::{Relation, World};
 use crate::hosts::agent::protocol::NodeSpec;
+use crate::hosts::facts::ClusterFile;
 use crate::inventory::Ensemble;
 use zkctl_proto::config::Member;
 use zkctl_proto::ids::Sid;
@@ -106,6 +107,20 @@ impl Run<'_> {
         })
     }
 
+    /// Whether one of the inventory's nodes runs on the host that all cluster files of the others have for it.
+    fn runs_on_a_recorded_host(&self, network: &Network) -> bool {
+        let deployed = self.deployed(&self.before.network);
+        let files: Vec<_> = deployed.iter().filter_map(|(machine, dir)| machine.cluster_file(dir)).collect();
+        let is_recorded = |(at, server): Placed<'_>| {
+            let host = |file: &ClusterFile| network.ssh(&file.nodes.get(&server.sid.0)?.host);
+            let is_listed = self.ensemble.node(&server.spec.name).is_some_and(|node| node.sid == server.sid);
+            server.cluster == self.ensemble.name
+                && is_listed
+                && files.iter().all(|file| host(file) == Some(at))
+        };
+        !files.is_empty() && network.servers().any(is_recorded)
+    }
+
     fn has_recovery_record(&self) -> bool {
         self.before.checkout.has_record("recovery-of-prod")
     }
@@ -126,7 +141,8 @@ pub(super) fn check(before: &World, line: &Line, ran: &Ran, after: &mut World) -
         |title: &&String| ["start", "restart", "write", "change"].iter().any(|it| title.starts_with(it));
     let single: Vec<&String> = ran.steps.iter().filter(|title| !is_repeatable(title)).collect();
     let repeated = single.iter().find(|title| single.iter().filter(|other| other == title).count() > 1);
-    require(repeated.is_none(), Rule::NoStepIsRepeated, || format!("{repeated:?}"))?;
+    let is_unique = repeated.is_none() || before.network.machines.iter().any(has_two_directories_of_a_node);
+    require(is_unique, Rule::NoStepIsRepeated, || format!("{repeated:?}"))?;
     let Some(ensemble) = after.checkout.ensemble(&line.inventory(&before.checkout)) else { return Ok(()) };
     let run = Run { before, line, ran, ensemble };
     forgive(&run, &mut after.network);
@@ -152,6 +168,13 @@ pub(super) fn check(before: &World, line: &Line, ran: &Ran, after: &mut World) -
         goal(&run, &after.network)?;
     }
     claims::check(&run, &after.network).map_err(|what| (Rule::MessagesAreTrue, what))
+}
+
+/// A node that has moved without its files leaves its old directory behind. The steps for the two directories have the same title.
+fn has_two_directories_of_a_node(machine: &Machine) -> bool {
+    let dirs = machine.node_dirs();
+    let node = |dir: &String| Some((machine.cluster_file(dir)?.id, machine.node_file(dir)?.name));
+    dirs.iter().map(node).collect::<BTreeSet<_>>().len() < dirs.len()
 }
 
 /// The processes of a cluster, and the settings of its nodes.
@@ -261,6 +284,7 @@ fn goal(run: &Run<'_>, network: &Network) -> Checked {
         }
         "stop" | "destroy" if run.line.operands.is_empty() => {
             let runs = run.deployed(network).iter().any(|(machine, dir)| machine.server_in(dir).is_some());
+            let runs = runs || run.runs_on_a_recorded_host(network);
             require(!runs, Rule::SuccessMeansTheGoal, || format!("a server runs after `{verb}`"))
         }
         "status" => {

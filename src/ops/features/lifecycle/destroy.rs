@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::base::failure::Failure;
 use crate::hosts::facts::NodeView;
 use crate::identity::Intent;
+use crate::identity::attributes::unknown_voters;
 use crate::inventory::was_deployed;
 use crate::planner::Plan;
 use crate::planner::destroy::{destroy as plan_for, remaining};
@@ -21,9 +22,7 @@ pub async fn destroy(context: &Context, data: bool, dry_run: bool) -> Result<Out
     let mut first_facts = Vec::new();
     let outcome = runner::run(&job, "destroy", dry_run, |views: &Vec<NodeView>| {
         first_facts.clone_from(views);
-        // If the nodes are those that a recovery has given up, the cluster goes on elsewhere.
-        is_whole_cluster = !remaining(views).any(NodeView::is_deployed)
-            && !job.project.knows_other_nodes(&job.ensemble, views);
+        is_whole_cluster = !remaining(views).any(NodeView::is_deployed) && !goes_on_elsewhere(&job, views);
         Ok(Destroy { job: &job, data })
     });
     let outcome = outcome.await?;
@@ -43,6 +42,12 @@ pub async fn destroy(context: &Context, data: bool, dry_run: bool) -> Result<Out
         job.project.forget(&job.ensemble, &first_facts);
     }
     Ok(Outcome { status: None, ..outcome })
+}
+
+/// Whether a recovery has given these nodes up, or a move has given their votes to other servers.
+fn goes_on_elsewhere(job: &Job<'_>, views: &[NodeView]) -> bool {
+    job.project.knows_other_nodes(&job.ensemble, views)
+        || unknown_voters(&BTreeSet::new(), &job.ensemble.name, views).is_some()
 }
 
 struct Destroy<'a> {
@@ -66,11 +71,10 @@ impl Operation for Destroy<'_> {
 
     fn question(&self, plan: &Plan, views: &Vec<NodeView>) -> Option<Question> {
         let cluster = &self.job.ensemble.name;
-        let (subject, its) = match remaining(views).next() {
-            None => (format!("cluster {cluster}"), "its"),
-            Some(_) => {
-                (format!("{} of cluster {cluster}", Vec::from_iter(plan.touched()).join(", ")), "their")
-            }
+        let (subject, its) = if remaining(views).next().is_some() || goes_on_elsewhere(self.job, views) {
+            (format!("{} of cluster {cluster}", Vec::from_iter(plan.touched()).join(", ")), "their")
+        } else {
+            (format!("cluster {cluster}"), "its")
         };
         let kept =
             if self.data { format!(" and all {its} data") } else { format!("; the hosts keep {its} data") };

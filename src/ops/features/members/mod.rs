@@ -10,7 +10,7 @@ use crate::base::advice::{advice, zkctl};
 use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
 use crate::hosts::facts::{NodeView, acknowledges_writes};
-use crate::identity::known_elsewhere;
+use crate::identity::{MemberHistory, known_elsewhere};
 use crate::inventory::{
     Connection, Destination, EditError, Engine, Ensemble, Inventory, NewNode, Node, add_node, base_of,
     of_text, remove_node, set_host, set_joined, set_role,
@@ -150,18 +150,23 @@ async fn resume_removal(
     context: &Context,
     options: &ConvergeOptions,
     choices: &DatabaseChoices,
-    (path, inventory): (PathBuf, Inventory),
+    (path, mut inventory): (PathBuf, Inventory),
     name: &str,
     gone: bool,
 ) -> Result<Outcome, Failure> {
     let views = facts_of(context, &inventory.ensemble).await;
-    let left = views.iter().find(|view| !view.in_inventory && view.node.name == name);
-    let Some(left) = left else { return Err(no_such_node(&inventory.ensemble, name)) };
+    let ensemble = &mut inventory.ensemble;
+    let joining = MemberHistory::of(&ensemble.name, &views).joining_beyond(&views);
+    let is_left = |node: &Node| node.name == name && ensemble.node_of(node.sid).is_none();
+    let joining = joining.iter().filter_map(|server| server.node(ensemble)).find(is_left);
+    let member = views.iter().map(|view| view.node.clone()).find(is_left);
+    let Some(left) = member.or(joining.clone()) else { return Err(no_such_node(ensemble, name)) };
+    ensemble.removed.extend(joining);
     let text =
         format!("{name} is not in the inventory any more, but its server has not left the ensemble yet");
     context.note(text);
     let mut options = options.clone();
-    options.allowed.gone.extend(gone.then_some(left.node.sid));
+    options.allowed.gone.extend(gone.then_some(left.sid));
     let question = Some(format!("Go on removing {name} from cluster {}?", inventory.ensemble.name));
     let deployment = Deployment {
         question,
