@@ -287,6 +287,7 @@ fn unlisted(goal: Wanted<'_>, sid: Sid, member: &Member, views: &[NodeView]) -> 
                 zkctl!("remove", name, "--gone")
             ),
         ),
+        None if has_left_by_reconfig(sid, views) => return None,
         None => ("no host has a record of how to reach this server".into(), by_hand.into()),
     };
     let what = format!(
@@ -300,6 +301,12 @@ fn unlisted(goal: Wanted<'_>, sid: Sid, member: &Member, views: &[NodeView]) -> 
         deploy_without(goal, sid)
     );
     Some(Finding::error(what, fix))
+}
+
+/// Whether a reconfig has removed the server. Only outdated lists still have it then.
+fn has_left_by_reconfig(sid: Sid, views: &[NodeView]) -> bool {
+    let of_leader = views.iter().find(|view| view.says_it_leads()).and_then(NodeView::members);
+    of_leader.is_some_and(|list| list.is_from_reconfig() && list.get(sid).is_none())
 }
 
 /// The finding if a node would start with an id that the running servers keep for its successor. No file shows that while a

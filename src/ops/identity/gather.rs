@@ -87,6 +87,16 @@ impl Inquiry<'_> {
             return;
         }
         let mut others = self.survey(&others, session, timeout).await;
+        // The old inventory of a move may have an address that is newer than the cluster files.
+        for view in others.iter_mut().filter(|view| view.facts.is_err()) {
+            let has_new_host = |node: &&Node| node.sid == view.node.sid && node.host != view.node.host;
+            let listed = Vec::from_iter(ensemble.leaving.iter().find(has_new_host).cloned());
+            if let Some(found) =
+                self.survey(&listed, session, timeout).await.pop().filter(NodeView::is_deployed)
+            {
+                *view = found;
+            }
+        }
         let id = cluster_id(&ensemble.name, views);
         let known = id
             .clone()

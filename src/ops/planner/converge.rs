@@ -70,6 +70,12 @@ impl Recovery {
         flags.extend(self.allows_older.then(|| "--allow-older".to_owned()));
         databases::Attempt { flags, move_arguments: self.move_arguments.clone() }
     }
+
+    pub(crate) fn without_keep_old(&self) -> databases::Attempt {
+        let mut attempt = self.attempt();
+        attempt.move_arguments.iter_mut().for_each(|arguments| arguments.retain(|word| word != "--keep-old"));
+        attempt
+    }
 }
 
 /// Plans a deploy.
@@ -215,11 +221,9 @@ impl<'a> Draft<'a> {
         if !self.plan.may_lose_writes || self.seen.change.kept & self.seen.change.model.configured() == 0 {
             return;
         }
-        let mut attempt = recovery.attempt();
-        attempt.move_arguments.iter_mut().for_each(|arguments| arguments.retain(|word| word != "--keep-old"));
         let gone = databases::gone_flags(self.goal.allowed.gone.iter().copied());
         let survivor = recovery.choices.survivor.iter().flat_map(|name| ["--survivor", name]);
-        let command = attempt.command().args(gone).args(survivor);
+        let command = recovery.without_keep_old().command().args(gone).args(survivor);
         let what = "the old servers cannot keep serving after this recovery, because they would keep the old member list";
         let fix = advice!("leave out --keep-old, so that the move stops the old servers: `{}`", command);
         self.verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix)]);

@@ -192,9 +192,13 @@ impl Machine {
 
     /// The txns of a complete database.
     pub(super) fn history(&self, data: &str, txlog: &str) -> Option<Vec<Txn>> {
+        if self.directory(data)?.is_untrusted { None } else { self.txns(data, txlog) }
+    }
+
+    /// Like `history`, also if the database is marked as untrusted.
+    pub(super) fn txns(&self, data: &str, txlog: &str) -> Option<Vec<Txn>> {
         let (data, txlog) = (self.directory(data)?, self.directory(txlog)?);
-        let is_complete = data.database == txlog.database && !data.is_untrusted;
-        Some([data.snapshot.as_deref().filter(|_| is_complete)?, &txlog.log].concat())
+        Some([data.snapshot.as_deref().filter(|_| data.database == txlog.database)?, &txlog.log].concat())
     }
 
     pub(super) fn node_file(&self, dir: &str) -> Option<NodeSpec> {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::machine::{Machine, Server, State, StoredMembers, Txn, Writes, writes_in};
 use crate::hosts::agent::Mode;
+use crate::hosts::agent::protocol::NodeSpec;
 use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::{Epoch, Zxid};
@@ -104,8 +105,10 @@ impl Network {
         })
     }
 
+    /// A server that serves does not notice that its database is marked as untrusted.
     pub(super) fn history(&self, (at, server): Placed<'_>) -> Option<Vec<Txn>> {
-        self.machines[at].history(&server.spec.data, &server.spec.txlog)
+        let (machine, NodeSpec { data, txlog, .. }) = (&self.machines[at], &*server.spec);
+        if server.state == State::Looking { machine.history(data, txlog) } else { machine.txns(data, txlog) }
     }
 
     pub(super) fn writes_of(&self, server: Placed<'_>) -> Writes {

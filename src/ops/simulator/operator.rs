@@ -64,8 +64,8 @@ impl World {
                 tried.retain(|earlier| *earlier == line);
             }
             said += &ran.said;
-            let advised: Vec<Line> =
-                ran.advised.iter().filter_map(|words| self.fill_in(words, &line)).collect();
+            let advised = ran.advised.iter().filter_map(|words| self.fill_in(words, &line));
+            let advised: Vec<Line> = advised.chain(removal_in_status(&ran)).collect();
             alternatives.splice(0..0, advised.iter().cloned());
             if let Some(next) = alternatives.iter().find(|next| !tried.contains(next)) {
                 line = next.clone();
@@ -212,8 +212,8 @@ impl World {
             Ending::Choice(error) => return Err(self.violation(Rule::StoryEndsWell, error)),
         }
         let mut status = self.run(&Line::parse("status"))?;
-        if let Some((_, rest)) = status.said.split_once("give up each such server, as with `zkctl ") {
-            self.pursue(&Line::parse(rest.split('`').next().unwrap()))?;
+        if removal_in_status(&status).is_some() {
+            self.pursue(&Line::parse("deploy"))?;
             status = self.run(&Line::parse("status"))?;
         }
         match status.code {
@@ -221,6 +221,12 @@ impl World {
             _ => Err(self.violation(Rule::StoryEndsWell, "the ensemble is not healthy")),
         }
     }
+}
+
+/// The command that stops a server of an unfinished change. The rows of a status hold their advice only as text.
+fn removal_in_status(ran: &Ran) -> Option<Line> {
+    let (_, rest) = ran.said.split_once("give up each such server, as with `zkctl ")?;
+    Some(Line::parse(rest.split('`').next()?))
 }
 
 /// The beginning of the error, which tells one dead end from another.

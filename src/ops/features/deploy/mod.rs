@@ -444,7 +444,11 @@ impl Operation for Converge<'_> {
         }
         if self.goal.state.allowed.keep_old {
             for kept in views.iter().filter(|view| !view.in_inventory && view.is_running()) {
-                runner::serves(kept, views)?;
+                runner::serves(kept, views).map_err(|failure| {
+                    let without = self.goal.recovery.without_keep_old().command();
+                    let next = advice!("{}, or stop the old servers with `{}`", failure.advice(), without);
+                    failure.advise(next)
+                })?;
             }
         }
         Ok(())
