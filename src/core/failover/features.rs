@@ -6,19 +6,17 @@
 use bytes::Bytes;
 use std::ops::{BitAnd, BitOr};
 use zkctl_proto::jute::Reader;
+use zkctl_proto::wire::ping_key::PingKey;
 use zkctl_proto::wire::quorum::{LearnerInfo, PROTOCOL_VERSION};
 
-/// Stands for an announcement among the (session, number) pairs of a leader's PING. No session has this id.
-const ANNOUNCEMENT_KEY: i64 = i64::MIN + 16;
-
 /// The body of a leader's PING that has this key in place of a session.
-pub(crate) fn notice(key: i64, value: i32) -> Bytes {
-    [&key.to_be_bytes()[..], &value.to_be_bytes()].concat().into()
+pub(crate) fn notice(key: PingKey, value: i32) -> Bytes {
+    [&key.id().0.to_be_bytes()[..], &value.to_be_bytes()].concat().into()
 }
 
-pub(crate) fn read_notice(key: i64, body: &[u8]) -> Option<i32> {
+pub(crate) fn read_notice(key: PingKey, body: &[u8]) -> Option<i32> {
     let mut reader = Reader::new(body);
-    if reader.i64().ok()? != key {
+    if reader.i64().ok()? != key.id().0 {
         return None;
     }
     reader.i32().ok()
@@ -66,11 +64,11 @@ impl Features {
 
     /// The features that the body of a leader's PING announces, if it is an announcement.
     pub(crate) fn announced_in(body: &[u8]) -> Option<Features> {
-        read_notice(ANNOUNCEMENT_KEY, body).map(Features)
+        read_notice(PingKey::Announcement, body).map(Features)
     }
 
     pub(crate) fn announcement(self) -> Bytes {
-        notice(ANNOUNCEMENT_KEY, self.0)
+        notice(PingKey::Announcement, self.0)
     }
 }
 

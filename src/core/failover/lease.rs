@@ -9,13 +9,11 @@ use bytes::Bytes;
 use std::collections::VecDeque;
 use zkctl_proto::mutant;
 use zkctl_proto::time::Millis;
-
-/// Stands for a receipt among the (session, number) pairs of a leader's PING. No session has this id.
-const RECEIPT_KEY: i64 = i64::MIN + 18;
+use zkctl_proto::wire::ping_key::PingKey;
 
 /// The low 32 bits of the number of probes that the leader has received, if this body of a PING is a receipt.
 pub(crate) fn read_receipt(body: &[u8]) -> Option<u32> {
-    read_notice(RECEIPT_KEY, body).map(|count| count as u32)
+    read_notice(PingKey::Receipt, body).map(|count| count as u32)
 }
 
 /// The probes that a learner has sent on its present link.
@@ -169,7 +167,7 @@ impl LeaseGrant {
             (Some(first), Some(probe)) if !own.is_answered(probe) => first - 1,
             _ => self.answered,
         };
-        notice(RECEIPT_KEY, count as i32)
+        notice(PingKey::Receipt, count as i32)
     }
 }
 

@@ -10,12 +10,9 @@
 use super::message::Message;
 use super::shared::Shared;
 use crate::failover::{notice, read_notice};
+use zkctl_proto::wire::ping_key::PingKey;
 use zkctl_proto::zxid::Zxid;
 
-/// Stands for a fingerprint among the (session, number) pairs of a leader's PING. No session has this id.
-const KEY: i64 = i64::MIN + 17;
-/// The same for the PING whose zxid is the last one that both histories can have in common.
-const LAST_SHARED_KEY: i64 = i64::MIN + 24;
 /// In place of a fingerprint: the leader does not have that txn in memory, and has been the only voter at that zxid or later.
 const OF_SOLE_VOTER: i32 = 0;
 
@@ -46,11 +43,11 @@ impl CommonTxn {
     }
 
     pub(super) fn message(self) -> Message {
-        Message::Ping { zxid: self.0.wire(), touched: Some(notice(KEY, self.1)) }
+        Message::Ping { zxid: self.0.wire(), touched: Some(notice(PingKey::Fingerprint, self.1)) }
     }
 
     pub(super) fn of_ping(zxid: i64, body: &[u8]) -> Option<CommonTxn> {
-        Some(CommonTxn(Zxid(zxid as u64), read_notice(KEY, body)?))
+        Some(CommonTxn(Zxid(zxid as u64), read_notice(PingKey::Fingerprint, body)?))
     }
 
     /// On a learner. False if it does not have that txn in memory.
@@ -65,9 +62,9 @@ pub(super) fn last_shared_in_memory(shared: &Shared, last: Zxid) -> Option<Zxid>
 }
 
 pub(super) fn last_shared_message(zxid: Zxid) -> Message {
-    Message::Ping { zxid: zxid.wire(), touched: Some(notice(LAST_SHARED_KEY, 0)) }
+    Message::Ping { zxid: zxid.wire(), touched: Some(notice(PingKey::LastShared, 0)) }
 }
 
 pub(super) fn last_shared_of_ping(zxid: i64, body: &[u8]) -> Option<Zxid> {
-    read_notice(LAST_SHARED_KEY, body).and(Zxid::from_wire(zxid))
+    read_notice(PingKey::LastShared, body).and(Zxid::from_wire(zxid))
 }

@@ -12,11 +12,9 @@ use zkctl_proto::ids::{LinkId, Sid};
 use zkctl_proto::jute::Reader;
 use zkctl_proto::mutant;
 use zkctl_proto::time::Millis;
+use zkctl_proto::wire::ping_key::PingKey;
 use zkctl_proto::wire::vote::{Notification, PeerState};
 use zkctl_proto::zxid::{Epoch, Zxid};
-
-/// Marks the PING that asks for the epoch on a fresh connection, and the answer. No session has this id.
-const INQUIRY_KEY: i64 = i64::MIN + 19;
 
 /// A leader's answer on a fresh connection.
 struct Leadership {
@@ -27,14 +25,14 @@ struct Leadership {
 
 impl Leadership {
     fn message(&self) -> Message {
-        let body = [INQUIRY_KEY.to_be_bytes(), self.round.to_be_bytes()].concat();
+        let body = [PingKey::Inquiry.id().0.to_be_bytes(), self.round.to_be_bytes()].concat();
         Message::Ping { zxid: self.epoch.first_zxid().wire(), touched: Some(body.into()) }
     }
 
     fn of(message: &Message) -> Option<Leadership> {
         let Message::Ping { zxid, touched: Some(body) } = message else { return None };
         let mut reader = Reader::new(body);
-        if reader.i64().ok()? != INQUIRY_KEY {
+        if reader.i64().ok()? != PingKey::Inquiry.id().0 {
             return None;
         }
         Some(Leadership { epoch: Zxid::from_wire(*zxid)?.epoch(), round: reader.i64().ok()? })
@@ -42,7 +40,7 @@ impl Leadership {
 }
 
 pub(super) fn is_inquiry(message: &Message) -> bool {
-    matches!(message, Message::Ping { touched: Some(body), .. } if read_notice(INQUIRY_KEY, body).is_some())
+    matches!(message, Message::Ping { touched: Some(body), .. } if read_notice(PingKey::Inquiry, body).is_some())
 }
 
 fn close(link: LinkId, out: &mut Vec<Action>) {
@@ -179,7 +177,7 @@ impl Zab {
 
     /// A fresh connection to this server is open.
     pub(super) fn inquire(&mut self, server: Sid, link: LinkId, out: &mut Vec<Action>) {
-        let message = Message::Ping { zxid: 0, touched: Some(notice(INQUIRY_KEY, 0)) };
+        let message = Message::Ping { zxid: 0, touched: Some(notice(PingKey::Inquiry, 0)) };
         out.push(Action::Send { link, message });
         if let Some(oldest) = self.shared.failover.silence.add_fresh_link(link, server) {
             close(oldest, out);

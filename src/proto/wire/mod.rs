@@ -9,6 +9,7 @@ pub mod measure;
 pub mod opcode;
 pub mod order;
 pub mod peer_login;
+pub mod ping_key;
 pub mod quorum;
 pub mod quota;
 pub mod reply;

@@ -6,9 +6,8 @@
 use crate::server::common::session_pairs;
 use std::collections::{BTreeMap, BTreeSet};
 use zkctl_proto::ids::{SessionId, Sid};
+use zkctl_proto::wire::ping_key::PingKey;
 
-/// Stands in the place of a session id in each pair of a PING that belongs to the table.
-const VOTER_LIMITS_KEY: SessionId = SessionId(i64::MIN + 13);
 const NO_LIMIT: i32 = i32::MAX;
 
 #[derive(Debug, Default)]
@@ -22,7 +21,7 @@ pub(crate) struct VoterLimits {
 /// The table among the pairs of a PING. `None` if the sender knows no such tables.
 fn decode(ping: &[u8]) -> Option<BTreeMap<Sid, i32>> {
     let mut numbers =
-        session_pairs(ping).filter(|(key, _)| *key == VOTER_LIMITS_KEY).map(|(_, number)| number);
+        session_pairs(ping).filter(|(key, _)| *key == PingKey::VoterLimits.id()).map(|(_, number)| number);
     let count = numbers.next()?;
     let entry = |_| {
         let (high, low, kilobytes) =
@@ -36,7 +35,7 @@ impl VoterLimits {
     /// The table as pairs for a PING.
     pub(crate) fn pairs(&self) -> impl Iterator<Item = (SessionId, i32)> {
         let entries = self.table.iter().flat_map(|(sid, kb)| [(sid.0 >> 32) as i32, sid.0 as i32, *kb]);
-        [self.table.len() as i32].into_iter().chain(entries).map(|number| (VOTER_LIMITS_KEY, number))
+        [self.table.len() as i32].into_iter().chain(entries).map(|number| (PingKey::VoterLimits.id(), number))
     }
 
     /// On a follower: takes the table in a leader's PING. False if there is none.

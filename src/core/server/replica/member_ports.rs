@@ -8,9 +8,7 @@ use std::collections::BTreeMap;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::{SessionId, Sid};
 use zkctl_proto::vitals::ClientPorts;
-
-/// Stands in the place of a session id in each pair of a PING that belongs to the table.
-const MEMBER_PORTS_KEY: SessionId = SessionId(i64::MIN + 12);
+use zkctl_proto::wire::ping_key::PingKey;
 
 /// It is empty, and stays so, in a server that does not share its ports.
 #[derive(Debug, Default)]
@@ -23,7 +21,7 @@ pub(crate) fn own_ports(settings: &Settings) -> ClientPorts {
 
 fn decode(ping: &[u8]) -> BTreeMap<i64, ClientPorts> {
     let mut numbers =
-        session_pairs(ping).filter(|(key, _)| *key == MEMBER_PORTS_KEY).map(|(_, number)| number);
+        session_pairs(ping).filter(|(key, _)| *key == PingKey::MemberPorts.id()).map(|(_, number)| number);
     let entry = || {
         let (high, low, ports) = (numbers.next()?, numbers.next()?, numbers.next()?);
         let ports = ClientPorts { plain: ports as u16, secure: (ports >> 16) as u16 };
@@ -46,7 +44,7 @@ impl MemberPorts {
         let numbers = self.0.iter().flat_map(|(sid, ports)| {
             [(sid >> 32) as i32, *sid as i32, i32::from(ports.secure) << 16 | i32::from(ports.plain)]
         });
-        numbers.map(|number| (MEMBER_PORTS_KEY, number))
+        numbers.map(|number| (PingKey::MemberPorts.id(), number))
     }
 
     /// On a learner: takes the table in a leader's PING. False if there is none.

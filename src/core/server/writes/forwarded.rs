@@ -3,7 +3,7 @@
 //!
 //! A write is answered by its txn, unless it is refused because disks are full. zkctl servers use the (session, number)
 //! pairs in PINGs, which normally list touched sessions, for more: a learner reports its disk space, the limit of its tree
-//! and the times of its lease under session ids that cannot exist, and a leader lists the writes that it has refused.
+//! and the times of its lease under the keys of `PingKey`, and a leader lists the writes that it has refused.
 //! Both send the limits of all voters (`memory::voters`), and the client ports of all members (`replica::member_ports`).
 
 use super::{Answer, Ctx, Requester, WritePath};
@@ -20,17 +20,9 @@ use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::time::Millis;
 use zkctl_proto::wire::malformed_text;
 use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::ping_key::PingKey;
 use zkctl_proto::wire::quorum;
 
-/// Stands for the sender's disk space in place of a session id. No session has this id; a leader that does not know its
-/// meaning ignores it.
-const DISK_SPACE_KEY: SessionId = SessionId(i64::MIN);
-/// Likewise for the milliseconds since the sender last renewed a lease under an earlier leader.
-const EARLIER_RENEWAL_KEY: SessionId = SessionId(i64::MIN + 14);
-/// Likewise for the limit of a follower's tree, in kilobytes.
-const TREE_LIMIT_KEY: SessionId = SessionId(i64::MIN + 15);
-/// Likewise for the milliseconds for which the sender, and its observers, serve unheard.
-const SERVICE_KEY: SessionId = SessionId(i64::MIN + 16);
 /// Owns no session, so its writes fail with SESSIONMOVED.
 const NO_SERVER: Sid = Sid(i64::MIN);
 
@@ -43,14 +35,14 @@ impl WritePath {
         let capped = |number: u64| i32::try_from(number).unwrap_or(i32::MAX);
         let mut notices = Vec::new();
         if zab.leader_is_zkctl() && ctx.db.storage().watches_disk_space() {
-            notices.push((DISK_SPACE_KEY, zab.disk_space().wire()));
+            notices.push((PingKey::DiskSpace.id(), zab.disk_space().wire()));
         }
         // An observer master of an earlier release would pass an observer's limit on as its own. A follower reports its limit
         // while it joins too, or the leader would take it for one without a limit.
         let follows = zab.leader_is_zkctl() && matches!(ctx.replica.service(), Service::Following { .. });
         let votes = zab.leader_is_zkctl() && zab.members().quorum().voters().contains(&ctx.settings.me);
         if votes && let Some(bytes) = ctx.db.budget().tree_max() {
-            notices.push((TREE_LIMIT_KEY, capped(bytes >> 10)));
+            notices.push((PingKey::TreeLimit.id(), capped(bytes >> 10)));
         }
         if follows && ctx.db.budget().is_limited() {
             notices.extend(ctx.db.voter_limits().pairs());
@@ -60,10 +52,10 @@ impl WritePath {
         }
         if failover.agreed().has(Features::ANNOUNCES) {
             let service_ms = ctx.settings.zab.sync_ms() + ctx.sessions.expiry_delay().observers_service_ms();
-            notices.push((SERVICE_KEY, capped(service_ms)));
+            notices.push((PingKey::ServiceTime.id(), capped(service_ms)));
         }
         if failover.lease.has_receipts() {
-            notices.push((EARLIER_RENEWAL_KEY, capped(ctx.now.mono - failover.earlier_renewal())));
+            notices.push((PingKey::EarlierRenewal.id(), capped(ctx.now.mono - failover.earlier_renewal())));
         }
         let touched = Some(encode_session_pairs(notices.into_iter().chain(sessions)));
         ctx.peers.send(link, &Message::Ping { zxid, touched });
@@ -157,7 +149,7 @@ impl WritePath {
 
     /// Handles the disk space, the limit of the tree and the active sessions that the learner `sid` has reported.
     fn on_pong(&self, ctx: &mut Ctx<'_>, link: LinkId, sid: Sid, touched: &[u8]) {
-        let space = session_pairs(touched).find(|(session, _)| *session == DISK_SPACE_KEY);
+        let space = session_pairs(touched).find(|(session, _)| *session == PingKey::DiskSpace.id());
         if let Some(room) = space.and_then(|(_, value)| DiskSpace::from_wire(value)) {
             ctx.replica.input(ctx.now, Input::LearnerDiskSpace { link, room });
         }
@@ -203,7 +195,7 @@ fn note_tree_limits(ctx: &mut Ctx<'_>, link: LinkId, sid: Sid, ping: &[u8]) {
     let (own, voters) = (ctx.db.budget().tree_max(), ctx.replica.zab().members().quorum().voters());
     let is_outdated = ctx.db.change_voter_limits(|limits| {
         limits.on_report(ctx.settings.me, own);
-        limits.on_report(sid, reported(ping, TREE_LIMIT_KEY).map(|kb| kb << 10));
+        limits.on_report(sid, reported(ping, PingKey::TreeLimit).map(|kb| kb << 10));
         limits.on_follower_ping(ping, voters)
     });
     if is_outdated {
@@ -214,12 +206,12 @@ fn note_tree_limits(ctx: &mut Ctx<'_>, link: LinkId, sid: Sid, ping: &[u8]) {
 
 /// The sessions among the pairs of a PING or a REVALIDATE.
 fn sessions_in(body: &[u8]) -> impl Iterator<Item = (SessionId, i32)> {
-    session_pairs(body).filter(|(session, _)| !(DISK_SPACE_KEY..=SERVICE_KEY).contains(session))
+    session_pairs(body).filter(|(session, _)| !PingKey::is_reserved(*session))
 }
 
 /// The number that a learner has reported under this key.
-fn reported(body: &[u8], key: SessionId) -> Option<u64> {
-    let (_, number) = session_pairs(body).find(|(session, _)| *session == key)?;
+fn reported(body: &[u8], key: PingKey) -> Option<u64> {
+    let (_, number) = session_pairs(body).find(|(session, _)| *session == key.id())?;
     u64::try_from(number).ok()
 }
 
@@ -257,12 +249,12 @@ fn note_report(ctx: &mut Ctx<'_>, link: LinkId, learner: Sid, body: &[u8]) {
         }
         return;
     };
-    let since_renewal_ms = reported(body, EARLIER_RENEWAL_KEY).unwrap_or(0);
+    let since_renewal_ms = reported(body, PingKey::EarlierRenewal).unwrap_or(0);
     let report = Report {
         learner,
         asked_at: last.asked_at,
         has_lease: last.has_lease,
-        service_ms: reported(body, SERVICE_KEY),
+        service_ms: reported(body, PingKey::ServiceTime),
         earlier_renewal: Millis(now.0.saturating_sub(since_renewal_ms)),
     };
     let quorum = zab.members().quorum();
