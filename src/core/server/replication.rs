@@ -144,6 +144,7 @@ impl Server {
             }
         };
         let ctx = ctx!(self, now, out);
+        self.connections.before_apply(ctx, &mut self.writes, &record.header);
         let mut outcome = self.connections.apply_with_events(ctx, &record);
         ctx.metrics.on_applied(now, proposal, ctx.replica.leads(), ctx.replica.leader_link().is_some());
         if outcome.digest == DigestCheck::Mismatch {

@@ -1,6 +1,7 @@
 //! Requests and events whose cost is a product: identities times ACL entries, operations times watchers.
 
 use crate::client::{connect, create, exists, request, take};
+use harness::client::get_body;
 use harness::memory::cluster::MemoryCluster;
 use zkctl_core::server::{Event, Intake, Server, ServerParts, Settings};
 use zkctl_proto::ids::ConnId;
@@ -201,7 +202,7 @@ fn reads_between_two_writes_do_not_outgrow_the_budget() {
     let mut stage = with_identities(0);
     connect(&mut stage, 1, 2);
     ask(&mut stage, 1, &create(2, "/a", &[7; 1_000_000]));
-    let reads = multi(OpCode::MultiRead, [get("/a")].into_iter()).repeat(20);
+    let reads = request(2, OpCode::GetData, &get_body("/a")).repeat(20);
     let got = ask(&mut stage, 1, &[create(2, "/b", b""), reads, create(2, "/c", b"")].concat());
     assert!(got.len() <= 8 << 20 && stage.clients[&(1, 1)].closed, "{} bytes", got.len());
     assert!(stage.log.iter().any(|line| line.contains("zkctl.clientOutputMb")));

@@ -12,6 +12,7 @@ use harness::memory::{client, scripted_leader};
 mod certificates;
 mod client_log;
 mod costly_requests;
+mod deep_sessions;
 mod digests;
 mod far_behind;
 mod formats;

@@ -49,19 +49,20 @@ fn a_write_is_not_answered_by_that_of_an_earlier_connection() {
     assert_eq!((&answer[4..8], &answer[answer.len() - 2..]), (&[0, 0, 0, 1][..], &b"/b"[..]));
 }
 
-/// The closeSession is held back behind a sync. When its client left without waiting, it was forgotten, and ephemerals stayed for
+/// The closeSession is held back behind a sync and a read of many znodes. When its client left without waiting, it was forgotten, and ephemerals stayed for
 /// the session's timeout.
 #[test]
 fn a_session_ends_though_its_client_does_not_wait() {
     let (mut stage, mut leader) = Leader::of(Server::new);
     let session = connect_to_learner(&mut stage, &mut leader, 1);
     let mut bytes = request(1, OpCode::Sync, &[0, 0, 0, 1, b'/']);
-    bytes.extend(request(2, OpCode::CloseSession, &[]));
+    bytes.extend(request(2, OpCode::GetAllChildrenNumber, &[0, 0, 0, 1, b'/']));
+    bytes.extend(request(3, OpCode::CloseSession, &[]));
     stage.client_says(LEARNER, 1, &bytes);
     assert_eq!(leader.forwarded(&mut stage), [(session, 1)], "the sync");
     stage.give(LEARNER, Event::ClientClosed(ConnId(1)));
-    assert_eq!(leader.forwarded(&mut stage), [(session, 2)], "the end");
-    leader.decide(&mut stage, (session, 2), OpCode::CloseSession, Txn::CloseSession { paths: None }, None);
+    assert_eq!(leader.forwarded(&mut stage), [(session, 3)], "the end");
+    leader.decide(&mut stage, (session, 3), OpCode::CloseSession, Txn::CloseSession { paths: None }, None);
     assert!(!stage.server(LEARNER).sessions().contains(SessionId(session.0)));
     assert_eq!(leader.forwarded(&mut stage), [], "once is enough");
 }

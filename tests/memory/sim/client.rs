@@ -33,6 +33,8 @@ const QUOTAS: [&str; 6] = [
     "/zookeeper/quota/w/a/zookeeper_limits",
     "/zookeeper/quota/w/a/zookeeper_stats",
 ];
+/// The most requests that a deep session has in flight.
+const DEPTH_MAX: u64 = 300;
 /// Users and their passwords.
 const PROOFS: [&str; 2] = ["ann:a", "bob:b"];
 
@@ -60,6 +62,7 @@ pub(crate) struct SimClient {
     /// It asked for its session's end.
     closing: bool,
     big: bool,
+    is_deep: bool,
     /// It writes nothing, so that nothing but reads and syncs are ever under way.
     reads_only: bool,
     /// It asks for what is not for everybody, too.
@@ -108,6 +111,7 @@ impl SimClient {
             intrudes: options.intruders,
             closing: false,
             big: options.big,
+            is_deep: options.deep_session && id == 1,
             reads_only,
             auth: options.auth,
             expiring: options.expiring,
@@ -186,7 +190,7 @@ impl SimClient {
         self.connected && self.doing.is_empty()
     }
 
-    /// Up to a few requests in one piece.
+    /// Up to a few requests in one piece, or hundreds from a deep session.
     pub(crate) fn act(&mut self, history: &mut History, now: u64, quiet: bool) -> Vec<u8> {
         let mut out = Vec::new();
         if quiet {
@@ -197,7 +201,8 @@ impl SimClient {
             let op = self.draw_auth();
             out.extend(self.ask(op, history, now));
         }
-        for _ in 0..self.prng.between(1, 4) {
+        let most = if self.is_deep && self.prng.chance(1, 8) { DEPTH_MAX } else { 4 };
+        for _ in 0..self.prng.between(1, most) {
             let op = self.draw();
             let last = op == Op::CloseSession;
             out.extend(self.ask(op, history, now));

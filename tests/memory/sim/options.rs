@@ -18,6 +18,8 @@ pub(crate) struct Options {
     pub(crate) clients: u64,
     /// One client writes and all others read: a server that has no writer can only be wrong about what it shows.
     pub(crate) one_writer: bool,
+    /// The first client sometimes sends hundreds of requests at once.
+    pub(crate) deep_session: bool,
     /// Events before everything heals.
     pub(crate) steps: u64,
     /// Events between two faults of a kind, on average; 0 is none.
@@ -167,6 +169,7 @@ impl Options {
         let mut fronts = Prng::new(prng.clone().next_u64().rotate_left(59));
         let mut failovers = Prng::new(prng.clone().next_u64().rotate_left(11));
         let mut memory = Prng::new(prng.clone().next_u64().rotate_left(17));
+        let mut depths = Prng::new(prng.clone().next_u64().rotate_left(41));
         let hold_ms = one_of(&mut failovers, &[0, TICK_MS, 1000, 1000, 2000, 2000]);
         let silence_ms = [None, Some(300), Some(600)][failovers.below(3) as usize];
         Options {
@@ -174,6 +177,7 @@ impl Options {
             observers,
             clients: if one_writer { prng.between(2, 4) } else { prng.between(1, 4) },
             one_writer,
+            deep_session: !big && depths.chance(1, 4),
             steps: prng.between(2_000, if big { STEPS_MAX / 2 } else { STEPS_MAX }),
             crash_every: one_of(prng, &[0, 100, 300, 300, 1000, 1000]),
             cut_every: one_of(prng, &[0, 300, 1000]),

@@ -1,5 +1,6 @@
 //! One client connection: buffers, session, and unanswered requests in order.
 
+use super::read_window::ReadWindow;
 use crate::auth::AuthRules;
 use crate::auth::digest_md5::Login;
 use crate::pipeline::After;
@@ -30,10 +31,6 @@ use zkctl_proto::zxid::Zxid;
 /// A longer request is read only while there is memory for it, and its buffer is not kept.
 pub(super) const LARGE_FRAME_BYTES: usize = 128 << 10;
 
-/// When more reads than this wait for a write to be committed, further writes of the connection are held back.
-const WAITING_READS_MAX: usize = 64;
-/// A multiRead counts as one more of them for so many bytes, which its shortest operation about has.
-const MULTI_READ_PART: usize = 16;
 /// `zkctl top` shows so many identities of a client, and so many characters of each.
 const SHOWN_IDENTITIES: usize = 4;
 const SHOWN_CHARS: usize = 128;
@@ -56,7 +53,7 @@ pub(super) enum RequestState {
     Submitted,
     /// A read, with its body. It waits for the requests before it.
     WaitingRead(Vec<u8>),
-    /// A write, with its body, that must not be proposed yet: see `Client::must_hold_write`.
+    /// A write, with its body, that must not be proposed yet: see `read_window`.
     HeldWrite(Vec<u8>),
     /// The reply, which waits for the replies to the requests before it.
     Answered(Vec<u8>, After),
@@ -73,6 +70,8 @@ pub(super) struct PendingRequest {
     /// Its size, if it is a large one (`largeRequestThreshold`).
     pub(super) large: usize,
     pub(super) bytes: usize,
+    /// What it counts for while it is in the connection's `ReadWindow`.
+    pub(super) expected_bytes: usize,
     /// The request's body, kept for syncs, for multis, and for writes that may have to be submitted again.
     pub(super) body: Bytes,
 }
@@ -128,6 +127,7 @@ pub(crate) struct Client {
     /// The identities as they are sent in a REQUEST to the leader.
     pub(super) identities_wire: Bytes,
     pub(super) pending: VecDeque<PendingRequest>,
+    pub(super) window: ReadWindow,
     /// How many of `pending` count as requests in flight; 0 while the connection is paused.
     pub(super) counted: usize,
     /// When the session was created or resumed, by the wall clock.
@@ -179,6 +179,7 @@ impl Client {
             login: Login::default(),
             identities_wire: Bytes::new(),
             pending: VecDeque::new(),
+            window: ReadWindow::default(),
             counted: 0,
             established: WallMillis(0),
             traffic: Traffic::default(),
@@ -393,25 +394,6 @@ impl Client {
         self.identities_wire = quorum::encode_auth(&self.identities).into();
     }
 
-    /// Whether a new write must be held back. It must not be proposed while a sync is unanswered, or reads after the
-    /// sync could already show it. And reads must be answered before a write that follows them is applied, so not too
-    /// many may wait, and none that visits many znodes.
-    pub(super) fn must_hold_write(&self) -> bool {
-        let mut reads = 0;
-        self.pending.iter().any(|p| {
-            reads += match &p.state {
-                RequestState::WaitingRead(body) if p.op == OpCode::MultiRead => {
-                    1 + body.len() / MULTI_READ_PART
-                }
-                RequestState::WaitingRead(_) => 1,
-                _ => 0,
-            };
-            matches!(p.op, OpCode::Sync | OpCode::GetAllChildrenNumber | OpCode::GetEphemerals)
-                || matches!(p.state, RequestState::HeldWrite(_))
-                || reads > WAITING_READS_MAX
-        })
-    }
-
     /// Whether the first request can be answered: it does not wait for the leader or for a request before it.
     pub(super) fn is_reply_due(&self) -> bool {
         self.pending.front().is_some_and(|first| !first.is_undecided())
@@ -425,21 +407,6 @@ impl Client {
     /// Whether a write has been proposed and not yet applied. The reads before it must be answered until then.
     pub(super) fn has_submitted_write(&self) -> bool {
         self.pending.iter().any(|p| p.op.is_write() && p.is_submitted())
-    }
-
-    /// Takes the next held write, if no unanswered sync or read is before it, and marks it as submitted. Returns its
-    /// xid, operation and body.
-    pub(super) fn submit_next_held(&mut self) -> Option<(i32, OpCode, Vec<u8>)> {
-        let stops = |p: &PendingRequest| {
-            p.op == OpCode::Sync
-                || matches!(p.state, RequestState::HeldWrite(_) | RequestState::WaitingRead(_))
-        };
-        let at = self.pending.iter().position(stops)?;
-        let pending = &mut self.pending[at];
-        let RequestState::HeldWrite(body) = &mut pending.state else { return None };
-        let body = std::mem::take(body);
-        pending.state = RequestState::Submitted;
-        Some((pending.xid, pending.op, body))
     }
 
     /// Keeps the body of the latest request with this xid.

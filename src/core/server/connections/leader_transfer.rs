@@ -5,7 +5,7 @@
 //! applied them before it follows the next leader. So a request that is unanswered then was never proposed.
 
 use super::Connections;
-use super::client::{Client, ClientStage, RequestState};
+use super::client::ClientStage;
 use crate::server::common::AfterFrame;
 use crate::server::writes::{Ctx, WritePath};
 use zkctl_proto::ids::ConnId;
@@ -17,8 +17,10 @@ impl Connections {
     pub(crate) fn hold_handshakes(&mut self) {
         for client in self.clients.values_mut() {
             client.waits_for_leader = client.stage == ClientStage::OpeningSession;
-            if mutants::on(Mutant::WritesSubmittedAgain) {
-                client.hold_submitted_writes();
+        }
+        if mutants::on(Mutant::WritesSubmittedAgain) {
+            for conn in self.clients.keys().copied().collect::<Vec<_>>() {
+                self.hold_submitted_writes(conn);
             }
         }
     }
@@ -26,8 +28,8 @@ impl Connections {
     /// The next leader serves: it gets what the last one has not proposed.
     pub(super) fn resubmit(&mut self, ctx: &mut Ctx<'_>, writes: &mut WritePath) {
         for conn in self.clients.keys().copied().collect::<Vec<_>>() {
+            self.hold_submitted_writes(conn);
             let Some(client) = self.clients.get_mut(&conn) else { continue };
-            client.hold_submitted_writes();
             client.cancel_upgrade(ctx);
             let syncs = client.pending.iter().filter(|p| p.op == OpCode::Sync && p.is_submitted());
             let syncs: Vec<_> = syncs.map(|p| (p.xid, p.body.clone())).collect();
@@ -56,17 +58,6 @@ impl Connections {
             && let AfterFrame::Close(_) = self.open_global_session(ctx, writes, conn)
         {
             self.close(ctx, conn);
-        }
-    }
-}
-
-impl Client {
-    /// Takes back the writes that were sent to the last leader.
-    fn hold_submitted_writes(&mut self) {
-        for pending in &mut self.pending {
-            if pending.op.is_write() && pending.is_submitted() {
-                pending.state = RequestState::HeldWrite(pending.body.to_vec());
-            }
         }
     }
 }

@@ -11,6 +11,7 @@ mod handshake;
 mod hold;
 mod kerberos;
 mod leader_transfer;
+mod read_window;
 mod replies;
 mod requests;
 mod shared_events;
@@ -44,6 +45,7 @@ use zkctl_proto::ids::{ConnId, SessionId};
 use zkctl_proto::keyed_map::KeyedMap;
 use zkctl_proto::mutant;
 use zkctl_proto::time::Millis;
+use zkctl_proto::wire::opcode::OpCode;
 
 /// How often idle connections are looked for, in milliseconds.
 const IDLE_CHECK_MS: u64 = 1000;
@@ -66,6 +68,10 @@ pub(crate) struct Connections {
     outstanding_bytes: usize,
     /// Bytes of the large requests among them.
     large_bytes: usize,
+    /// The sum of all `ReadWindow::bytes`.
+    window_bytes: usize,
+    /// How many of the unanswered requests are syncs.
+    syncs: usize,
     /// The connections whose next request is large and has got room, and its length.
     large_senders: BTreeMap<ConnId, usize>,
     /// Holds the bodies of unanswered writes.
@@ -107,6 +113,8 @@ impl Connections {
             outstanding: 0,
             outstanding_bytes: 0,
             large_bytes: 0,
+            window_bytes: 0,
+            syncs: 0,
             large_senders: BTreeMap::new(),
             bodies: TxnBlocks::default(),
             watches: WatchTable::new(seed),
@@ -242,6 +250,8 @@ impl Connections {
         self.outstanding_bytes -= client.counted_bytes();
         self.large_senders.remove(&conn);
         self.large_bytes -= client.pending.iter().map(|p| p.large).sum::<usize>();
+        self.window_bytes -= client.window.bytes();
+        self.syncs -= client.pending.iter().filter(|p| p.op == OpCode::Sync).count();
         self.remove_watches(conn);
         self.streaming.on_closed(ctx.db, conn);
         self.kerberos.iter_mut().for_each(|kerberos| kerberos.on_closed(conn));
@@ -342,6 +352,7 @@ impl Connections {
         if self.clients.is_empty() {
             assert_eq!(self.outstanding, 0, "requests in flight belong to connections");
             assert_eq!(self.outstanding_bytes, 0, "so do their bytes");
+            assert_eq!((self.window_bytes, self.syncs), (0, 0), "so do windows and syncs");
         }
         self.flush_streams(ctx);
         let withholds = self.withholds_output(ctx);

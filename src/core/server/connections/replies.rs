@@ -18,12 +18,36 @@ use zkctl_proto::mutant;
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::reply::{ReplyHeader, put_header_only};
-use zkctl_proto::wire::txn::{Txn, TxnRecord};
+use zkctl_proto::wire::txn::{Txn, TxnHeader, TxnRecord};
 
 /// The number of a createSession. A client may have a write with this number, too.
 const CREATE_SESSION_CXID: i32 = 0;
 
 impl Connections {
+    /// A txn is about to be applied. If it is the write of a client here, completes that client's earlier syncs, so that the reads
+    /// between them are answered before the tree shows the write.
+    ///
+    /// The write was submitted after those syncs had arrived, so its txn follows every txn that was committed by then. The tree is
+    /// therefore as fresh as the syncs demand. The leader's answers to them find no request later.
+    pub(crate) fn before_apply(&mut self, ctx: &mut Ctx<'_>, writes: &mut WritePath, header: &TxnHeader) {
+        if self.syncs == 0 {
+            return;
+        }
+        let Some(conn) = self.by_session.get(&header.session).copied() else { return };
+        let Some(client) = self.clients.get_mut(&conn) else { return };
+        let Some(write_at) = client.submitted_position(client.xid_of(header.cxid)) else { return };
+        let op = client.pending[write_at].op;
+        if write_at == 0 || !op.is_write() || !is_txn_of(op, header.op) {
+            return;
+        }
+        for at in 0..write_at {
+            if client.pending[at].op == OpCode::Sync && client.pending[at].is_submitted() {
+                client.complete_sync(ctx, at);
+            }
+        }
+        self.write_due_replies(ctx, writes, conn);
+    }
+
     /// A txn is applied: answers the client that asked for it, if that is connected to this server.
     pub(crate) fn on_applied(
         &mut self,
@@ -113,10 +137,7 @@ impl Connections {
                 let Some(client) = self.clients.get_mut(&conn) else { return };
                 let is_it = |p: &PendingRequest| p.xid == xid && p.op == OpCode::Sync && p.is_submitted();
                 let Some(at) = client.pending.iter().position(is_it) else { return };
-                client.on_completed(ctx, OpCode::Sync, None, client.pending[at].since);
-                // The sync is answered like a read, when the requests before it are answered.
-                let body = std::mem::take(&mut client.pending[at].body);
-                client.pending[at].state = RequestState::WaitingRead(body.to_vec());
+                client.complete_sync(ctx, at);
                 self.write_due_replies(ctx, writes, conn);
             }
             Answer::Session(conn, valid) => {
@@ -182,6 +203,8 @@ impl Connections {
         let client = self.clients.get_mut(&conn)?;
         let pending = client.pending.pop_front()?;
         self.large_bytes -= pending.large;
+        self.window_bytes -= client.window.on_answered(&pending);
+        self.syncs -= usize::from(pending.op == OpCode::Sync);
         if client.counted > 0 {
             client.counted -= 1;
             self.outstanding -= 1;
@@ -204,10 +227,11 @@ impl Connections {
                     return self.close(ctx, conn);
                 }
             }
-            let Some(client) = self.clients.get_mut(&conn).filter(|_| !ctx.replica.holds_writes()) else {
+            if ctx.replica.holds_writes() {
                 break;
-            };
-            let Some((xid, op, body)) = client.submit_next_held() else { break };
+            }
+            let Some((xid, op, body)) = self.release_next_write(ctx.db.tree(), conn) else { break };
+            let Some(client) = self.clients.get_mut(&conn) else { break };
             // If the write is refused, its reply is due at once.
             if client.has_waited_too_long(ctx, xid) {
                 ctx.metrics.tally().count(Counter::Throttled, 1);
@@ -261,6 +285,13 @@ impl Connections {
 }
 
 impl Client {
+    /// The sync at this position is answered like a read, when the requests before it are answered.
+    fn complete_sync(&mut self, ctx: &mut Ctx<'_>, at: usize) {
+        self.on_completed(ctx, OpCode::Sync, None, self.pending[at].since);
+        let body = std::mem::take(&mut self.pending[at].body);
+        self.pending[at].state = RequestState::WaitingRead(body.to_vec());
+    }
+
     /// Whether a write was held for longer than `throttled_op_wait_time`. The end of a session never is.
     fn has_waited_too_long(&self, ctx: &Ctx<'_>, xid: i32) -> bool {
         let limit_ms = ctx.settings.throttles.write_wait_ms;

@@ -220,8 +220,16 @@ impl Connections {
         };
         let repaired = malformed_text::repaired(op, body, settings.frame_max - (payload.len() - body.len()));
         let body = repaired.as_deref().unwrap_or(body);
-        let pending =
-            |state, body| PendingRequest { xid, op, since, state, large, bytes: payload.len(), body };
+        let pending = |state, body| PendingRequest {
+            xid,
+            op,
+            since,
+            state,
+            large,
+            bytes: payload.len(),
+            expected_bytes: 0,
+            body,
+        };
         match op {
             OpCode::Auth => return client.on_auth(ctx, conn, xid, body),
             OpCode::Sasl => return self.on_sasl(ctx, conn, xid, body),
@@ -243,11 +251,12 @@ impl Connections {
             OpCode::Notification | OpCode::CreateSession | OpCode::Error | OpCode::DeleteContainer => {
                 return client.refuse(ctx, "the client requested an operation that is reserved for servers");
             }
-            _ if op.is_write() && (ctx.replica.holds_writes() || client.must_hold_write()) => {
-                self.push_request(conn, pending(RequestState::HeldWrite(body.to_vec()), Bytes::new()));
-                return AfterFrame::KeepOpen;
-            }
             _ if op.is_write() => {
+                let is_held = ctx.replica.holds_writes() || client.window.has_held_writes();
+                if is_held || !client.pending.is_empty() && !self.has_room_before_write(ctx.db.tree(), conn) {
+                    self.push_request(conn, pending(RequestState::HeldWrite(body.to_vec()), Bytes::new()));
+                    return AfterFrame::KeepOpen;
+                }
                 self.push_request(conn, pending(RequestState::Submitted, Bytes::new()));
                 return self.submit(ctx, writes, conn, (xid, op), body);
             }
@@ -279,6 +288,10 @@ impl Connections {
     fn push_request(&mut self, conn: ConnId, request: PendingRequest) {
         if let Some(client) = self.clients.get_mut(&conn) {
             self.large_bytes += request.large;
+            self.syncs += usize::from(request.op == OpCode::Sync);
+            if matches!(request.state, RequestState::HeldWrite(_)) {
+                client.window.on_write_held();
+            }
             if !client.paused {
                 client.counted += 1;
                 self.outstanding += 1;

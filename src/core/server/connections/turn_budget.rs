@@ -62,6 +62,12 @@ impl TurnBudget {
         self.client_share().min(limits::CLIENT_OUT_BYTES_MAX)
     }
 
+    /// The most bytes of answers that a client's `ReadWindow` may expect, if the windows of the other clients expect `of_others`.
+    pub(super) fn window_max(&self, of_others: usize) -> usize {
+        let share = |unsent| client_share(self.output_max, unsent + self.output + of_others);
+        self.unsent.map_or(usize::MAX, share).min(limits::CLIENT_OUT_BYTES_MAX)
+    }
+
     pub(super) fn add_output(&mut self, bytes: usize) {
         self.output += bytes;
     }

@@ -73,6 +73,14 @@ impl MemoryCluster {
         self.pump();
     }
 
+    /// What the backlogs for `to` hold at present arrives. What is sent in response waits in them again.
+    pub fn deliver_backlogs(&mut self, to: i64) {
+        for (_, backlog) in self.disturbances.backlogs.iter_mut().filter(|((sid, _), _)| *sid == to) {
+            self.due.extend(backlog.drain(..).map(|sent| (to, sent)));
+        }
+        self.pump();
+    }
+
     /// All links work again, and all backlogs arrive.
     pub fn heal(&mut self) {
         self.end_cuts();
