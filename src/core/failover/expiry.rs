@@ -26,6 +26,8 @@ pub(crate) struct Report {
 pub(crate) struct Inheritance {
     pub(crate) me: Sid,
     pub(crate) sessions: BTreeSet<SessionId>,
+    /// Those of them that own ephemeral znodes.
+    pub(crate) lock_holders: BTreeSet<SessionId>,
     pub(crate) other_members: BTreeSet<Sid>,
     /// As in `Report`.
     pub(crate) earlier_renewal: Millis,
@@ -74,6 +76,8 @@ impl LearnerSessions {
 struct Inherited {
     /// The sessions whose clients have not been heard of in this epoch.
     unclaimed: BTreeSet<SessionId>,
+    /// Those of them that own ephemeral znodes.
+    unclaimed_lock_holders: BTreeSet<SessionId>,
     /// The members that have not reported to this leader.
     missing: BTreeSet<Sid>,
     /// This server and the members that have reported, and the latest of their `Report::earlier_renewal`.
@@ -120,6 +124,7 @@ impl ExpiryDelay {
         assert!(self.learners.is_empty(), "a leader inherits its sessions before it hears a learner");
         let mut inherited = Inherited {
             unclaimed: inheritance.sessions,
+            unclaimed_lock_holders: inheritance.lock_holders,
             missing: inheritance.other_members,
             present: BTreeSet::from([inheritance.me]),
             earlier_renewal: inheritance.earlier_renewal,
@@ -147,7 +152,13 @@ impl ExpiryDelay {
     pub(crate) fn on_own_session(&mut self, session: SessionId) {
         if let Some(inherited) = &mut self.inherited {
             inherited.unclaimed.remove(&session);
+            inherited.unclaimed_lock_holders.remove(&session);
         }
+    }
+
+    /// Whether this leader has inherited ephemeral znodes whose clients have not been heard of since.
+    pub(crate) fn has_unclaimed_locks(&self) -> bool {
+        self.inherited.as_ref().is_some_and(|inherited| !inherited.unclaimed_lock_holders.is_empty())
     }
 
     /// The learner on this link has named a session as active. A name with a shorter timeout does not shorten the session.
@@ -307,6 +318,7 @@ mod tests {
         let inheritance = Inheritance {
             me: Sid(1),
             sessions: BTreeSet::from([SESSION]),
+            lock_holders: BTreeSet::new(),
             other_members: BTreeSet::from([Sid(2), Sid(3)]),
             earlier_renewal: Millis(100),
             is_fresh: false,

@@ -43,6 +43,8 @@ impl Features {
     pub(crate) const LEASES: Features = Features(64);
     /// It agrees with the other voters before it leaves a silent leader. As leader it answers fresh connections.
     pub(crate) const PRE_VOTES: Features = Features(128);
+    /// No feature, and in announcements only: this leader must not be replaced before `syncLimit`.
+    pub(crate) const LEADER_STAYS: Features = Features(256);
 
     pub(crate) fn of(info: &LearnerInfo) -> Features {
         Features(info.protocol & 0xffff).only_if(info.zkctl)

@@ -52,6 +52,10 @@ pub(crate) struct FailoverState {
     earlier_renewal: Millis,
     /// How often this server was elected since it last served, and no quorum connected to it.
     times_unreachable: u8,
+    /// This server's last term as leader or learner ended after a silence.
+    follows_silence: bool,
+    /// On a leader: see `ExpiryDelay::has_unclaimed_locks`.
+    has_unclaimed_locks: bool,
 }
 
 impl FailoverState {
@@ -71,6 +75,8 @@ impl FailoverState {
             last_renewal: Millis(0),
             earlier_renewal: Millis(0),
             times_unreachable: 0,
+            follows_silence: false,
+            has_unclaimed_locks: false,
         }
     }
 
@@ -116,7 +122,17 @@ impl FailoverState {
         if self.misses_moves() {
             shared = (shared & (Features::ANNOUNCES | Features::LEASES)) | Features::MISSES_MOVES;
         }
-        self.agreed = shared | Features::OUTSIDERS.only_if(self.expects_outsiders(now));
+        self.agreed = shared
+            | Features::OUTSIDERS.only_if(self.expects_outsiders(now))
+            | Features::LEADER_STAYS.only_if(self.follows_silence && self.has_unclaimed_locks);
+    }
+
+    /// Each election restarts the timeouts of sessions, and the wait for missing members. If every leader were replaced for a short
+    /// stall, which Apache's servers sit out, a client that has died with its server would keep its locks. So the successor of a
+    /// silent leader stays until the locks that it has inherited are claimed or freed
+    /// (`the_lock_of_a_client_that_dies_with_its_server_is_freed_although_each_leader_stalls`).
+    pub(crate) fn set_unclaimed_locks(&mut self, has_any: bool) {
+        self.has_unclaimed_locks = has_any;
     }
 
     /// On a learner. Should it lead next, it knows this much about the voters, also about those that are down.
@@ -227,7 +243,7 @@ impl FailoverState {
 
     fn hold_clients(&mut self, now: Millis, after_silence: bool) {
         match self.clients {
-            Clients::Served => {}
+            Clients::Served => self.follows_silence = after_silence,
             Clients::Held(_) if mutants::on(Mutant::HoldRestarts) => {}
             Clients::Held(_) | Clients::Closed => return,
         }

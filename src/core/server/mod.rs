@@ -367,6 +367,8 @@ impl Server {
         if self.db.has_too_much_backlog() {
             self.replica.drive(|zab, _| zab.on_links_unread(now.mono));
         }
+        let has_unclaimed_locks = self.sessions.expiry_delay().has_unclaimed_locks();
+        self.replica.drive(|zab, _| zab.set_unclaimed_locks(has_unclaimed_locks));
         self.replica.input(now, Input::Tick);
         self.drain(now, out);
         self.sessions.review(now, self.replica.zab());

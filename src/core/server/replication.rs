@@ -186,7 +186,7 @@ impl Server {
                     // Clients may have stayed connected through the change of the leader.
                     self.connections.close_all(ctx);
                 }
-                ctx.sessions.lead(now, ctx.settings, ctx.db.sessions(), ctx.replica);
+                ctx.sessions.lead(now, ctx.settings, ctx.db, ctx.replica);
                 self.writes.lead(now, ctx.settings, ctx.db);
             }
             Service::Following { .. } | Service::Observing { .. } => {}

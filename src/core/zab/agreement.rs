@@ -66,6 +66,11 @@ impl Zab {
         self.shared.failover.on_unrecorded_moves(epoch);
     }
 
+    /// See `FailoverState::set_unclaimed_locks`. A leader announces the consequence with its next tick.
+    pub(crate) fn set_unclaimed_locks(&mut self, has_any: bool) {
+        self.shared.failover.set_unclaimed_locks(has_any);
+    }
+
     fn own_learners(&self) -> Option<&Learners> {
         match &self.role {
             Role::Leading(leader) => Some(&leader.learners),

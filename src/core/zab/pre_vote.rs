@@ -7,7 +7,7 @@ use super::action::{Action, LearnerPort};
 use super::message::Message;
 use super::votes::Appointment;
 use super::{Role, Zab};
-use crate::failover::{notice, read_notice};
+use crate::failover::{Features, notice, read_notice};
 use zkctl_proto::ids::{LinkId, Sid};
 use zkctl_proto::jute::Reader;
 use zkctl_proto::mutant;
@@ -78,8 +78,11 @@ impl Zab {
         self.rounds_from().is_some_and(|from| now >= from)
     }
 
-    /// The leader that this server follows with a vote, in broadcast.
-    fn followed_leader(&self) -> Option<Sid> {
+    /// The leader that this server follows with a vote, in broadcast, unless that leader has announced that it must stay.
+    fn replaceable_leader(&self) -> Option<Sid> {
+        if self.shared.failover.agreed().has(Features::LEADER_STAYS) {
+            return None;
+        }
         match &self.role {
             Role::Learning(learner) if learner.is_active() && learner.votes() => Some(learner.leader()),
             _ => None,
@@ -103,7 +106,7 @@ impl Zab {
             return;
         }
         self.shared.failover.silence.on_round(now, timers);
-        if let Some(leader) = self.followed_leader() {
+        if let Some(leader) = self.replaceable_leader() {
             self.shared.failover.silence.on_doubt(now, self.shared.cfg.me, timers);
             self.send_doubts(now, leader, out);
             if self.leave_if_agreed(now, out) {
@@ -134,7 +137,7 @@ impl Zab {
     /// Leaves the leader if a quorum has doubted it for long enough, and returns whether that was so.
     fn leave_if_agreed(&mut self, now: Millis, out: &mut Vec<Action>) -> bool {
         let failover = &self.shared.failover;
-        let (Some(timers), Some(leader)) = (failover.silence_timers(), self.followed_leader()) else {
+        let (Some(timers), Some(leader)) = (failover.silence_timers(), self.replaceable_leader()) else {
             return false;
         };
         let is_agreed = self.is_own_quorum(&failover.silence.steady_doubters(now, timers));
@@ -156,7 +159,7 @@ impl Zab {
     /// Takes note of what a notification says about this server's leader.
     pub(super) fn on_opinion(&mut self, now: Millis, from: Sid, n: &Notification, out: &mut Vec<Action>) {
         let failover = &self.shared.failover;
-        let (Some(timers), Some(leader)) = (failover.silence_timers(), self.followed_leader()) else {
+        let (Some(timers), Some(leader)) = (failover.silence_timers(), self.replaceable_leader()) else {
             return;
         };
         if from == leader || !self.shared.members.quorum().is_voter(from) {

@@ -465,13 +465,60 @@ fn a_handshake_that_its_client_has_given_up_does_not_end_the_session() {
 #[test]
 pub(crate) fn a_dead_clients_lock_is_freed_although_leaders_keep_changing() {
     let replace_leader = |stage: &mut MemoryCluster| {
-        let paused = leader(stage);
-        stage.pause(paused);
-        stage.pass(1200);
-        stage.resume(paused);
+        let replaced = leader(stage);
+        stage.pause(replaced);
+        SERVERS.into_iter().for_each(|other| stage.reset(replaced, other));
+        stage.pass(500);
+        stage.resume(replaced);
+        assert_ne!(leader(stage), replaced);
     };
     let mut stage = ensemble(by_default::<20_000>);
     let stays_ms = lock_stays_ms(&mut stage, 1, replace_leader);
     assert!((20_000..=20_000 + SYNC_MS).contains(&stays_ms), "{stays_ms}");
     assert!(is_locked(&stage, 2) && is_locked(&stage, 3));
+}
+
+/// Pauses the leader for 2 s, and returns whether it was replaced.
+fn stall_leader(stage: &mut MemoryCluster) -> bool {
+    let paused = leader(stage);
+    let others: Vec<i64> = SERVERS.into_iter().filter(|sid| *sid != paused).collect();
+    stage.pause(paused);
+    live(stage, &others, 2000);
+    stage.resume(paused);
+    leader(stage) != paused
+}
+
+/// No server can report the session as abandoned. Apache's servers keep their leader, and free the lock after the timeout.
+#[test]
+fn the_lock_of_a_client_that_dies_with_its_server_is_freed_although_each_leader_stalls() {
+    const OBSERVER: i64 = 4;
+    let mut stage = MemoryCluster::ensemble_observed(&[OBSERVER], by_default::<20_000>);
+    stage.pass(3000);
+    for sid in [1, 2, 3, OBSERVER] {
+        connect(&mut stage, sid, CONN);
+        stage.client_says(sid, CONN, &request(2, OpCode::Create, &ephemeral_body(&lock_of(sid))));
+    }
+    stage.pause(OBSERVER);
+    for round in 0..3 {
+        assert!(is_locked(&stage, OBSERVER), "the observer may still serve, or its client rely on it");
+        assert_eq!(stall_leader(&mut stage), round == 0);
+        live(&mut stage, &SERVERS, 8000);
+    }
+    assert!(!is_locked(&stage, OBSERVER), "{:#?}", stage.log);
+    assert!(stall_leader(&mut stage), "a silent leader is replaced early again");
+    live(&mut stage, &SERVERS, 1000);
+    assert_all_connected(&stage);
+}
+
+#[test]
+fn each_stalling_leader_is_replaced_while_no_dead_client_has_a_lock() {
+    let mut stage = ensemble(by_default::<20_000>);
+    let without_lock = 2;
+    connect(&mut stage, 1, without_lock);
+    stage.give(1, Event::ClientClosed(ConnId(without_lock)));
+    for _ in 0..3 {
+        assert!(stall_leader(&mut stage));
+        live(&mut stage, &SERVERS, 1000);
+    }
+    assert_all_connected(&stage);
 }

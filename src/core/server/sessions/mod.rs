@@ -12,6 +12,7 @@ mod throttle;
 
 use crate::failover::{DepartedClients, ExpiryDelay};
 use crate::server::common::{Action, Level, SessionScope, Settings};
+use crate::server::database::Database;
 use crate::server::metrics::{Metrics, Sample, Stats};
 use crate::server::replica::Replica;
 use crate::session::password::SessionIds;
@@ -176,11 +177,11 @@ impl Sessions {
         self.pending_closes.values_mut().for_each(|close| close.is_submitted = false);
     }
 
-    /// Begins to track all sessions of `table`, each with a whole timeout.
-    pub(crate) fn lead(&mut self, now: Now, settings: &Settings, table: &SessionTable, replica: &Replica) {
+    /// Begins to track all sessions of the database, each with a whole timeout.
+    pub(crate) fn lead(&mut self, now: Now, settings: &Settings, db: &Database, replica: &Replica) {
         assert!(self.global.is_none(), "the last leader's deadlines are dropped before this server leads");
-        self.inherit(now, settings.me, table, replica.zab());
-        let tracker = SessionTracker::new(settings.tick_ms, settings.seed, table, now.mono);
+        self.inherit(now, settings.me, db, replica.zab());
+        let tracker = SessionTracker::new(settings.tick_ms, settings.seed, db.sessions(), now.mono);
         // Other servers may have local sessions although this one has none: the setting is changed server by server. A closed
         // session is remembered for longer than a learner may lag behind.
         self.global = Some(match replica.service() {

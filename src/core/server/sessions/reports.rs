@@ -4,7 +4,7 @@
 use super::Sessions;
 use crate::failover::{DepartedClients, ExpiryDelay, Features, Inheritance};
 use crate::server::common::SessionScope;
-use crate::session::SessionTable;
+use crate::server::database::Database;
 use crate::zab::Zab;
 use std::collections::BTreeMap;
 use zkctl_proto::ids::{SessionId, Sid};
@@ -24,16 +24,18 @@ impl Sessions {
     }
 
     /// On a new leader: any of the other members may still serve any session.
-    pub(super) fn inherit(&mut self, now: Now, me: Sid, table: &SessionTable, zab: &Zab) {
+    pub(super) fn inherit(&mut self, now: Now, me: Sid, db: &Database, zab: &Zab) {
         let failover = zab.failover();
         if !failover.is_enabled() {
             return;
         }
         let lists = [zab.members().list()].into_iter().chain(zab.members().proposed());
         let members = lists.flat_map(|list| &list.members).map(|member| member.sid);
+        let sessions = || db.sessions().iter().map(|(session, _)| session);
         let inheritance = Inheritance {
             me,
-            sessions: table.iter().map(|(session, _)| session).collect(),
+            sessions: sessions().collect(),
+            lock_holders: sessions().filter(|session| db.tree().ephemeral_count_of(*session) > 0).collect(),
             other_members: members.filter(|member| *member != me).collect(),
             earlier_renewal: failover.earlier_renewal(),
             is_fresh: failover.previous_epoch().is_none(),
