@@ -27,8 +27,8 @@ pub const ACL_BYTES_MAX: usize = JUTE_MAX_BUFFER;
 pub const COMMITTED_WINDOW_TXNS: usize = 25_000;
 /// How many bytes of delivered txns stay in memory for DIFFs. A txn may be as large as 1 MB.
 pub const COMMITTED_WINDOW_BYTES: usize = 16 << 20;
-/// How many bytes of txns a learner that is far behind gets from the log on disk at most. It keeps them in memory and applies
-/// them at once, which takes about a second. A longer DIFF would keep it from answering its leader.
+/// How many bytes of txns a learner gets from the log on disk at most, if it keeps them in memory and applies them at once. That
+/// takes about a second. A longer DIFF would keep it from answering its leader.
 pub const LOG_DIFF_BYTES_MAX: u64 = 128 << 20;
 /// The largest message on an election link, in bytes (`PACKETMAXSIZE` in Apache).
 pub const ELECTION_MESSAGE_MAX: usize = 1024 * 512;
@@ -93,7 +93,7 @@ pub const MULTI_READ_BYTES_MAX: usize = 64 << 20;
 pub const SNAPSHOT_SLICE: usize = 512 << 10;
 /// How many bytes of a SNAP may be on their way to a learner while the transfer is hurried. Usually it is one slice.
 pub const SNAP_AHEAD_BYTES: usize = 4 << 20;
-/// How many bytes may wait for a peer before its link is closed. A learner then joins again.
+/// How many bytes may wait for a peer before its link is closed, if the server has no memory budget. A learner then joins again.
 pub const PEER_OUT_BYTES_MAX: usize = 256 << 20;
 /// Default of `maxClientCnxns`: connections per client address.
 pub const CLIENT_CONNECTIONS_PER_IP: usize = 60;

@@ -45,6 +45,10 @@ impl Features {
     pub(crate) const PRE_VOTES: Features = Features(128);
     /// No feature, and in announcements only: this leader must not be replaced before `syncLimit`.
     pub(crate) const LEADER_STAYS: Features = Features(256);
+    /// In FOLLOWERINFO only: the learner applies a long DIFF of an established leader while it arrives.
+    pub(crate) const APPLIES_IN_SLICES: Features = Features(512);
+    /// No feature, and in FOLLOWERINFO only: the learner is holding its clients at present.
+    pub(crate) const HAS_HELD_CLIENTS: Features = Features(1024);
 
     pub(crate) fn of(info: &LearnerInfo) -> Features {
         Features(info.protocol & 0xffff).only_if(info.zkctl)

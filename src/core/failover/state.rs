@@ -104,7 +104,12 @@ impl FailoverState {
 
     /// The protocol version for FOLLOWERINFO and OBSERVERINFO.
     pub(crate) fn protocol(&self, now: Millis) -> i32 {
-        (self.own_features() | Features::OUTSIDERS.only_if(self.expects_outsiders(now))).protocol()
+        let is_holding = self.hold_limit().is_some_and(|limit| now < limit.until);
+        let features = self.own_features()
+            | Features::OUTSIDERS.only_if(self.expects_outsiders(now))
+            | Features::APPLIES_IN_SLICES.only_if(self.is_enabled())
+            | Features::HAS_HELD_CLIENTS.only_if(is_holding);
+        features.protocol()
     }
 
     pub(crate) fn agreed(&self) -> Features {

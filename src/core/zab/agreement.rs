@@ -71,7 +71,7 @@ impl Zab {
         self.shared.failover.set_unclaimed_locks(has_any);
     }
 
-    fn own_learners(&self) -> Option<&Learners> {
+    pub(super) fn own_learners(&self) -> Option<&Learners> {
         match &self.role {
             Role::Leading(leader) => Some(&leader.learners),
             Role::Learning(learner) => learner.observers.as_ref(),

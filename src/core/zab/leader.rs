@@ -186,7 +186,7 @@ impl Leader {
     }
 
     /// A learner is receiving a SNAP. The leader may need it for a quorum, so the deadlines of both move.
-    pub(super) fn on_snapshot_progress(&mut self, ctx: &Ctx<'_>, link: LinkId) {
+    pub(super) fn on_snapshot_progress(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         self.learners.on_snapshot_progress(ctx, link);
         let votes = |l: &LearnerProgress| l.votes(ctx.shared.members.quorum());
         if self.phase == Phase::Synchronization && self.learners.by_link.get(&link).is_some_and(votes) {

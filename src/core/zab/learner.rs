@@ -15,7 +15,7 @@ use super::history::{Gap, Proposal};
 use super::learners::Learners;
 use super::message::Message;
 use super::shared::{Ctx, DatabaseState, DiskWrite, FailedJoins, NextRole, Shared};
-use crate::failover::{Features, read_receipt};
+use crate::failover::{Features, read_notice, read_receipt};
 use bytes::Bytes;
 use observer_master::next_master;
 use std::collections::VecDeque;
@@ -23,6 +23,7 @@ use zkctl_proto::ids::{LinkId, Sid};
 use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::time::Millis;
+use zkctl_proto::wire::ping_key::PingKey;
 use zkctl_proto::wire::quorum::LearnerInfo;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
@@ -118,8 +119,10 @@ pub(super) struct Learner {
     common_txn: Option<CommonTxn>,
     /// The leader has said that it lacks our txns after this one.
     last_shared: Option<Zxid>,
-    /// The bytes of the txns that have followed a DIFF or TRUNC, before NEWLEADER.
+    /// The bytes of the txns that have arrived before UPTODATE.
     diff_bytes: u64,
+    /// The leader has said that it is established: what it commits before UPTODATE is final.
+    leader_is_established: bool,
 }
 
 impl Learner {
@@ -155,6 +158,7 @@ impl Learner {
             common_txn: None,
             last_shared: None,
             diff_bytes: 0,
+            leader_is_established: false,
         };
         if retry_at.is_none() {
             learner.dial(ctx);
@@ -282,6 +286,8 @@ impl Learner {
 
     fn on_ping(&mut self, ctx: &mut Ctx<'_>, link: LinkId, zxid: i64, body: Option<Bytes>) -> NextRole {
         if self.phase == Phase::Promised && self.leader_is_zkctl {
+            self.leader_is_established |=
+                body.as_deref().and_then(|body| read_notice(PingKey::Established, body)).is_some();
             self.common_txn = body.as_deref().and_then(|body| CommonTxn::of_ping(zxid, body));
             self.compare_txns(ctx.shared);
             self.last_shared =
@@ -439,9 +445,9 @@ impl Learner {
         if proposal.zxid <= self.snapshot_zxid {
             return NextRole::Same;
         }
-        if self.phase == Phase::Synchronizing && self.snapshot_zxid == Zxid::ZERO {
+        if !self.is_active() {
             self.diff_bytes += proposal.bytes.len() as u64;
-            if self.diff_bytes > ctx.shared.diff_bytes_max && ctx.shared.gap_in != Some(self.epoch) {
+            if self.lacks_room_for_diff(ctx.shared) {
                 return self.on_gap(ctx, "the leader's DIFF is too large for this server's memory");
             }
         }
@@ -553,6 +559,8 @@ impl Learner {
         }
         if self.phase == Phase::Active {
             self.deliver(ctx, link);
+        } else {
+            self.apply_slice(ctx, done);
         }
         NextRole::Same
     }

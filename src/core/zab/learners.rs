@@ -4,6 +4,9 @@
 //! quorums, and what a txn means.
 
 mod joining;
+mod log_diffs;
+
+pub(crate) use log_diffs::DiffReceiver;
 
 use super::action::Action;
 use super::divergence::{CommonTxn, last_shared_in_memory, last_shared_message};
@@ -15,6 +18,7 @@ use super::shared::{Ctx, Shared};
 use super::sync_plan::{SyncPlan, plan};
 use crate::failover::Features;
 use bytes::Bytes;
+use log_diffs::shares_history_upto;
 use std::collections::BTreeMap;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::{LinkId, Sid};
@@ -108,17 +112,11 @@ impl Learners {
     }
 
     /// A learner is receiving a SNAP. A large tree may take longer than the limits, so its deadline moves.
-    pub(super) fn on_snapshot_progress(&mut self, ctx: &Ctx<'_>, link: LinkId) {
+    pub(super) fn on_snapshot_progress(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        self.allow_slices(ctx, link);
         let cfg = &ctx.shared.cfg;
         if let Some(learner) = self.by_link.get_mut(&link) {
             learner.deadline = learner.deadline.max(ctx.now + cfg.init_ms() + cfg.sync_ms());
-        }
-    }
-
-    pub(super) fn on_log_searched(&mut self, ctx: &mut Ctx<'_>, link: LinkId, is_usable: bool) {
-        if let Some(learner) = self.by_link.get_mut(&link) {
-            learner.log_is_usable = Some(is_usable);
-            self.synchronize(ctx, link);
         }
     }
 
@@ -183,17 +181,16 @@ impl Learners {
 
     fn plan_for(&self, shared: &Shared, learner: &LearnerProgress) -> SyncPlan {
         let chosen = plan(learner.last, &shared.history, self.committed);
-        // This server has served in the epoch of the learner's last txn, and has none of its txns. So that epoch began with this
-        // server's history. A replaced leader whose first write was lost needs no SNAP then, which would disconnect its clients.
-        if chosen == SyncPlan::Snap
-            && let Some(last) = learner.last
-            && learner.has_lease
-            && shared.failover.previous_epoch() == Some(last.epoch())
-            && let Some(before) = shared.history.at_or_before(last)
-        {
-            return SyncPlan::Trunc(before);
+        match chosen {
+            SyncPlan::Snap => {
+                let before = learner.last.and_then(|last| shared.history.at_or_before(last));
+                before
+                    .filter(|before| shares_history_upto(shared, learner, *before))
+                    .map_or(chosen, SyncPlan::Trunc)
+            }
+            SyncPlan::Log(last) => SyncPlan::Log(learner.trunc_point.unwrap_or(last)),
+            SyncPlan::Diff(_) | SyncPlan::Trunc(_) => chosen,
         }
-        chosen
     }
 
     /// Chooses how a learner gets the history that it lacks. `None`: the log on disk is searched first.
@@ -272,9 +269,15 @@ impl Learners {
         if let Some(reason) = self.must_come_back(ctx, link, chosen == SyncPlan::Snap) {
             return self.drop(ctx, link, reason);
         }
-        if matches!(chosen, SyncPlan::Trunc(_) | SyncPlan::Snap) {
+        // What the learner is told. It cannot see whether the txns after a TRUNC come from memory or from the log.
+        let told = match (chosen, self.by_link.get(&link).and_then(|learner| learner.trunc_point)) {
+            (SyncPlan::Log(_), Some(to)) => SyncPlan::Trunc(to),
+            _ => chosen,
+        };
+        if matches!(told, SyncPlan::Trunc(_) | SyncPlan::Snap) {
             self.drop_earlier_attempts(ctx, link);
         }
+        self.allow_slices(ctx, link);
         // Without the end of our history, the snapshot could replace a longer database: until the rest has arrived, the
         // learner could not vote. The tree may be ahead of what is committed, as it is after a restart.
         if chosen == SyncPlan::Snap {
@@ -288,7 +291,7 @@ impl Learners {
             SyncPlan::Log(_) => history.base(),
             SyncPlan::Snap => tree_zxid,
         };
-        let first = match chosen {
+        let first = match told {
             SyncPlan::Diff(_) | SyncPlan::Log(_) => Message::Diff(self.committed),
             SyncPlan::Trunc(to) => Message::Trunc(to),
             SyncPlan::Snap => {
@@ -300,8 +303,8 @@ impl Learners {
         let last = learner
             .last
             .map_or("whose database is incomplete".into(), |last| format!("whose last txn is {last}"));
-        let note = format!("server {}, {last}, is sent {chosen}", learner.sid);
-        let common = txn_to_compare(ctx.shared, learner, chosen);
+        let note = format!("server {}, {last}, is sent {told}", learner.sid);
+        let common = txn_to_compare(ctx.shared, learner, told);
         let last_shared = last_shared(ctx.shared, learner, chosen);
         let observer = learner.kind == Kind::Observer;
         learner.stage = Stage::Synchronizing;

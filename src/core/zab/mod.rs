@@ -45,6 +45,7 @@ use disk_full::DiskFullBackoff;
 use election::{Election, ElectionAction, ElectionCtx, Setup};
 use leader::Leader;
 use learner::Learner;
+pub(crate) use learners::DiffReceiver;
 use learners::Learners;
 use progress::Stage;
 use shared::{Ctx, DiskWrite, NextRole, Shared};
@@ -144,12 +145,14 @@ impl Zab {
     /// What the search of the log for the learner on this link has found so far: a txn that it should have too, and the zxid after
     /// which its txns are not in this server's history.
     pub(crate) fn on_log_found(&mut self, link: LinkId, txn: Option<CommonTxn>, last_shared: Option<Zxid>) {
-        if let Some(learner) = self.role.learners().and_then(|learners| learners.by_link.get_mut(&link)) {
+        if let Some(learner) = self.role.learners().and_then(|learners| learners.by_link.get_mut(&link))
+            && learner.trunc_point.is_none()
+        {
             (learner.logged_txn, learner.last_shared) = (txn, last_shared);
         }
     }
 
-    /// A DIFF of more bytes than this is refused for a SNAP. Its txns would stay in memory until the synchronization ends.
+    /// A DIFF of more bytes than this is refused for a SNAP, if its txns would stay in memory until the synchronization ends.
     /// `window` replaces `Config::window`.
     pub(crate) fn limit_diffs(&mut self, bytes: usize, window: (usize, usize)) {
         self.shared.diff_bytes_max = bytes as u64;

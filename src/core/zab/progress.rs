@@ -88,6 +88,8 @@ pub(super) struct LearnerProgress {
     pub(super) logged_txn: Option<CommonTxn>,
     /// The search has proved that this server lacks the learner's txns after this one.
     pub(super) last_shared: Option<Zxid>,
+    /// The log is searched and sent from this zxid on, after a TRUNC to it.
+    pub(super) trunc_point: Option<Zxid>,
     pub(super) gets_snap: bool,
     pub(super) acked: Zxid,
     /// Its link is closed at this time, unless it answers before.
@@ -124,6 +126,7 @@ impl LearnerProgress {
             log_is_usable: None,
             logged_txn: None,
             last_shared: None,
+            trunc_point: None,
             gets_snap: false,
             acked: Zxid::ZERO,
             deadline,

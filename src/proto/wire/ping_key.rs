@@ -29,6 +29,8 @@ pub enum PingKey {
     Inquiry,
     /// From a leader: the PING's zxid is the last one that its history and the learner's can have in common.
     LastShared,
+    /// From a leader, before it sends its history: it is established, so whatever it commits during the synchronization is final.
+    Established,
 }
 
 impl PingKey {
@@ -45,6 +47,7 @@ impl PingKey {
             PingKey::Receipt => 18,
             PingKey::Inquiry => 19,
             PingKey::LastShared => 24,
+            PingKey::Established => 32,
         };
         SessionId(i64::MIN + offset as i64)
     }

@@ -1,10 +1,10 @@
 //! Short outages, pauses and slow links, with the default limits: a tick of 2 s, and a `syncLimit` of 10 s. Server 3 leads at first.
 
-use harness::client::ephemeral_body;
+use harness::client::{ephemeral_body, set_body};
 use harness::memory::client::{connect, connect_to_learner, create, exists, hello_of, request, take};
 use harness::memory::cluster::MemoryCluster;
 use harness::memory::scripted_leader::{LEARNER, Leader};
-use zkctl_core::server::{Event, Server, ServerParts, with_failover};
+use zkctl_core::server::{Event, MemoryLimit, Server, ServerParts, limit_memory, with_failover};
 use zkctl_core::session::password;
 use zkctl_core::zab::{Failover, Message, Service};
 use zkctl_proto::ids::{ConnId, SessionId};
@@ -233,6 +233,41 @@ fn a_paused_leader_is_replaced_and_keeps_its_clients() {
         pause_leader(&mut stage, pause_ms);
         live(&mut stage, &SERVERS, 3 * SYNC_MS);
         assert_all_connected(&stage);
+    }
+}
+
+/// The txns are more than the next leader has in memory, more than its tree, and more than a small server can hold unapplied.
+#[test]
+fn a_paused_leader_that_has_missed_many_writes_keeps_its_clients() {
+    let with_little_memory = |parts: ServerParts| {
+        let mut server = by_default::<10_000>(parts);
+        limit_memory(&mut server, MemoryLimit { capacity: Some(16 << 20), ..MemoryLimit::default() });
+        server
+    };
+    for make in [by_default::<10_000>, with_little_memory] {
+        for has_lost_write in [false, true] {
+            let mut stage = ensemble(make);
+            stage.client_says(3, CONN, &exists(4, "/last", true));
+            stage.pause(3);
+            stage.pass(1100);
+            for xid in 100..160 {
+                stage.client_says(1, CONN, &request(xid, OpCode::SetData, &set_body("/", &[7; 60_000])));
+            }
+            stage.client_says(1, CONN, &create(160, "/last", b""));
+            live(&mut stage, &[1, 2], 1700);
+            if has_lost_write {
+                write(&mut stage, 3);
+            }
+            stage.resume(3);
+            stage.pass(300);
+            assert_all_connected(&stage);
+            let received = &stage.clients[&(3, CONN)].bytes;
+            assert_eq!(memchr::memmem::find_iter(received, "/last").count(), 1, "the watch has fired");
+            if has_lost_write {
+                assert_written_once(&mut stage, 3);
+            }
+            assert_eq!(stage.server(3).tree().digest(), stage.server(1).tree().digest());
+        }
     }
 }
 

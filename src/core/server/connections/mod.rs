@@ -372,7 +372,7 @@ impl Connections {
             }
         }
         ctx.out.extend(self.closed.drain(..).map(Action::ClientClose));
-        self.budget.end_turn();
+        self.budget.end_turn(withholds);
         self.sharing.work = 0;
         self.audit.flush(ctx.out);
     }

@@ -48,8 +48,12 @@ impl TurnBudget {
         TurnBudget { most, output_max: usize::MAX, input_share: usize::MAX, ..TurnBudget::default() }
     }
 
-    pub(super) fn end_turn(&mut self) {
-        (self.done, self.output, self.unwatched) = (0, 0, 0);
+    /// Output that is withheld still counts in the next turn.
+    pub(super) fn end_turn(&mut self, withholds_output: bool) {
+        (self.done, self.unwatched) = (0, 0);
+        if !withholds_output {
+            self.output = 0;
+        }
     }
 
     /// A longer answer is sent in pieces.

@@ -180,7 +180,7 @@ impl Budget {
     /// The most bytes that are kept for a learner which now takes `own`. Beyond them it has to join again.
     pub(crate) fn learner_max(&self, own: usize) -> usize {
         let earlier = self.used.disk + self.used.learners.saturating_sub(own as u64);
-        size(self.capacity().map(|all| self.room(all, earlier))).min(limits::PEER_OUT_BYTES_MAX)
+        self.capacity().map_or(limits::PEER_OUT_BYTES_MAX, |all| size(Some(self.room(all, earlier))))
     }
 
     /// Likewise for the unsent bytes of a link, which must hold a DIFF or the slices of a SNAP.
@@ -244,6 +244,13 @@ mod tests {
         assert_eq!([100 << 20, 0].map(|own| budget.learner_max(own) >> 20), [100, 50]);
         budget.set_output(7);
         assert_eq!(budget.output_max(), 7);
+    }
+
+    #[test]
+    fn only_a_server_without_a_budget_has_a_fixed_limit_for_learners() {
+        let large = MemoryLimit { capacity: Some(8 << 30), ..LIMIT };
+        assert_eq!(budget(large, 1024).learner_max(0) >> 20, 4608);
+        assert_eq!(budget(MemoryLimit::default(), 1024).learner_max(0), limits::PEER_OUT_BYTES_MAX);
     }
 
     #[test]

@@ -203,7 +203,10 @@ impl Links {
     /// Queues a message on a quorum link. If a SNAP or the log is being sent there, the message follows it.
     pub(super) fn send(&mut self, link: LinkId, message: &Message) {
         let Some(link) = self.links.get_mut(&link) else { return };
-        message.encode(link.sending.as_mut().map_or(&mut link.outbound, |sending| &mut sending.queued));
+        match &mut link.sending {
+            Some(sending) => sending.queued.push(message),
+            None => message.encode(&mut link.outbound),
+        }
     }
 
     /// Closes a link after its queued bytes are sent. If a SNAP was being sent, returns its cursor, which must then be

@@ -5,6 +5,7 @@
 mod authentication;
 mod kerberos;
 mod links;
+mod queued_messages;
 mod transfers;
 
 use crate::server::common::{Action, Level, PeerPort, RareWarning, Settings, closed_text};

@@ -3,13 +3,14 @@
 //! Txns are first read once, to find out whether none is missing and whether they are fewer bytes than the tree. Then they are
 //! read again and sent. Each slice of the tree or the log is sent when the one before has left.
 
+use super::queued_messages::QueuedMessages;
 use super::{PeerCtx, Peers};
 use crate::server::common::{Action, Level};
 use crate::server::database::SAVED_BYTES_MAX;
 use crate::server::metrics::Sample;
 use crate::storage::{LogPart, LogPosition};
 use crate::tree::{CursorId, Tree};
-use crate::zab::{Input, Message};
+use crate::zab::{DiffReceiver, Input, Message};
 use zkctl_proto::ids::LinkId;
 use zkctl_proto::wire::quorum::SNAP_SIGNATURE;
 use zkctl_proto::zxid::Zxid;
@@ -40,7 +41,7 @@ pub(super) struct LogSearch {
 pub(super) struct OutgoingStream {
     source: Source,
     /// Messages that follow the stream.
-    pub(super) queued: Vec<u8>,
+    pub(super) queued: QueuedMessages,
     /// How many bytes of them were there at the start. A learner that joins again would get as many, so they are no backlog.
     queued_at_start: Option<usize>,
     /// Bytes of the stream that were passed to the runtime and may not be written to the socket yet.
@@ -49,7 +50,7 @@ pub(super) struct OutgoingStream {
 
 impl OutgoingStream {
     fn new(source: Source) -> OutgoingStream {
-        OutgoingStream { source, queued: Vec::new(), queued_at_start: None, unsent: 0 }
+        OutgoingStream { source, queued: QueuedMessages::default(), queued_at_start: None, unsent: 0 }
     }
 
     fn memory_bytes(&self, tree: &Tree) -> usize {
@@ -62,16 +63,17 @@ impl OutgoingStream {
 }
 
 /// The most bytes of txns that are read from the log for a learner; `None` if it always gets the tree.
-fn log_diff_max(ctx: &PeerCtx<'_>) -> Option<u64> {
-    let tree = ctx.db.snapshot_bytes();
+fn log_diff_max(ctx: &PeerCtx<'_>, link: LinkId) -> Option<u64> {
+    let (tree, receiver) = (ctx.db.snapshot_bytes(), ctx.replica.zab().diff_receiver(link));
     let max = match ctx.settings.snapshot_size_factor {
+        None if receiver == DiffReceiver::HoldsClients => u64::MAX,
         None => tree,
         Some(factor) if factor < 0.0 => return None,
         // In Apache ZooKeeper too, 0 means no limit.
         Some(0.0) => u64::MAX,
         Some(factor) => (tree as f64 * factor) as u64,
     };
-    Some(max.min(limits::LOG_DIFF_BYTES_MAX))
+    Some(if receiver == DiffReceiver::AppliesAtOnce { max.min(limits::LOG_DIFF_BYTES_MAX) } else { max })
 }
 
 impl Peers {
@@ -100,7 +102,7 @@ impl Peers {
         in_memory: u64,
     ) {
         // Even if nothing can be sent, the search finds the txn that the learner compares with its own.
-        let max = log_diff_max(ctx).map(|max| max.saturating_sub(in_memory));
+        let max = log_diff_max(ctx, link).map(|max| max.saturating_sub(in_memory));
         match self.links.get_mut(link).zip(max) {
             Some((entry, left)) => {
                 entry.log_search = Some(LogSearch { upto, left });
@@ -122,8 +124,7 @@ impl Peers {
         if let Some(search) = entry.log_search.take() {
             return self.continue_search(ctx, link, search, part);
         }
-        let Some(OutgoingStream { source: Source::Log { next, upto }, queued, unsent, .. }) =
-            &mut entry.sending
+        let Some(OutgoingStream { source: Source::Log { next, upto }, unsent, .. }) = &mut entry.sending
         else {
             return;
         };
@@ -141,11 +142,10 @@ impl Peers {
             Message::Commit(zxid).encode(&mut entry.outbound);
         }
         *unsent += entry.outbound.len() - from;
-        if part.next.has_reached(*upto) {
-            entry.outbound.append(queued);
-            entry.sending = None;
-        } else {
+        if !part.next.has_reached(*upto) {
             *next = Some(part.next);
+        } else if let Some(sending) = entry.sending.take() {
+            sending.queued.send(link, &mut entry.outbound, ctx.out);
         }
     }
 
@@ -174,6 +174,7 @@ impl Peers {
                 return ctx.input(Input::SnapshotProgress(link));
             }
             Ok(_) => true,
+            Err(_) if ctx.replica.zab().searches_log_again(link) => false,
             Err(why) => {
                 let text = format!(
                     "a learner that is far behind cannot be synchronized from the log on disk: {why}"
@@ -224,7 +225,7 @@ impl Peers {
                 jute::put_string(&mut link.outbound, SNAP_SIGNATURE);
                 if let Some(sending) = link.sending.take() {
                     ctx.db.close_cursor(cursor);
-                    link.outbound.extend_from_slice(&sending.queued);
+                    sending.queued.send(id, &mut link.outbound, ctx.out);
                 }
             }
         }

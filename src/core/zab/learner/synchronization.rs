@@ -77,6 +77,24 @@ impl Learner {
         }
     }
 
+    /// Whether more txns have followed a DIFF or TRUNC than this server can keep until UPTODATE.
+    pub(super) fn lacks_room_for_diff(&self, shared: &Shared) -> bool {
+        let is_diff = self.phase == Phase::Synchronizing && self.snapshot_zxid == Zxid::ZERO;
+        let has_asked = shared.gap_in == Some(self.epoch);
+        is_diff && !self.leader_is_established && self.diff_bytes > shared.diff_bytes_max && !has_asked
+    }
+
+    /// Applies the committed txns that have reached the disk, once more txns have arrived than the history keeps in memory. If all of
+    /// them waited for UPTODATE, they would fill the memory, and applying them would keep this server from answering its leader.
+    pub(super) fn apply_slice(&self, ctx: &mut Ctx<'_>, done: &[DiskWrite]) {
+        let (_, window_bytes) = ctx.shared.cfg.window;
+        // Until an append is complete, the durable zxid may be that of a log which a TRUNC or SNAP replaces.
+        let has_appended = done.iter().any(|write| matches!(write, DiskWrite::Append(_)));
+        if self.leader_is_established && self.diff_bytes > window_bytes as u64 && has_appended {
+            ctx.deliver(self.committed);
+        }
+    }
+
     pub(crate) fn on_reloaded(&mut self, ctx: &mut Ctx<'_>, reloaded: Reloaded) -> NextRole {
         ctx.reloaded(reloaded);
         if self.phase != Phase::Reloading {
