@@ -28,7 +28,7 @@ pub(super) struct Ctx {
     pub(super) server: Server,
     pub(super) streams: Streams<StreamOwner>,
     began: Instant,
-    /// What the server wants done; empty between turns.
+    /// What the server wants done, until the end of a turn executes it.
     actions: Vec<Action>,
     /// The server was told that a connection's output is sent. It may have more to send in this turn.
     drained: bool,

@@ -49,6 +49,9 @@ use zkctl_proto::time::Now;
 const WAKER: Token = Token(0);
 /// Connections accepted in one turn at each kind of port.
 const ACCEPTED_PER_TURN: usize = 128;
+/// For so many microseconds the end of a turn may go on making output that sockets take at once, such as the slices of a SNAP.
+/// The rest is made after the next poll.
+const TURN_END_MICROS_MAX: u64 = 5000;
 
 /// Makes the waker through which other threads call the loop.
 pub(crate) fn poll_and_waker() -> io::Result<(Poll, Arc<Waker>)> {
@@ -74,6 +77,8 @@ pub(crate) struct HotLoop {
     disk: DiskChannels,
     /// The log batch to execute when the turn ends.
     log_batch: Option<Batch>,
+    /// The server had more to do when the last turn was cut off.
+    has_work_left: bool,
     memory: Receiver<MemoryLimit>,
     /// The number of the connection that was accepted last.
     last_id: u64,
@@ -130,6 +135,7 @@ impl HotLoop {
             stop: Some(parts.stop),
             disk: parts.disk,
             log_batch: None,
+            has_work_left: false,
             memory: parts.memory,
             last_id: 1,
             buffer: vec![0; READ_BYTES],
@@ -175,6 +181,7 @@ impl HotLoop {
         if self.ctx.streams.ready() > 0
             || self.acceptor.has_marked()
             || self.log_batch.is_some()
+            || self.has_work_left
             || !self.clients.may_sleep(&self.ctx)
         {
             return Some(Duration::ZERO);
@@ -418,7 +425,8 @@ impl HotLoop {
         let now = self.ctx.now();
         loop {
             self.ctx.handle_at(now, Event::TurnEnd);
-            if !self.carry_out() || self.ctx.is_exiting() {
+            self.has_work_left = self.carry_out() && !self.ctx.is_exiting();
+            if !self.has_work_left || self.ctx.now().micros - now.micros > TURN_END_MICROS_MAX {
                 break;
             }
             self.report_unsent();

@@ -18,4 +18,5 @@ mod memory;
 mod multi_address;
 mod power;
 mod recovery_checks;
+mod slow_leader;
 mod slow_operations;
