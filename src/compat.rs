@@ -37,6 +37,7 @@ pub(crate) mod limits {
     use zkctl_proto::limits;
     old! {
         pub const ELECTION_SILENT_MAX: usize = limits::ELECTION_WITHOUT_HELLO_MAX;
+        pub const SNAPSHOT_LOG_MAX: u64 = 1 << 30;
         pub const PEER_OUT_BYTES_PAUSE: usize = limits::SNAP_AHEAD_BYTES;
         pub const ROOM_BYTES_MIN: u64 = limits::DISK_SPACE_BYTES_MIN;
         pub const ROOM_EVERY_MS: u64 = limits::DISK_SPACE_EVERY_MS;

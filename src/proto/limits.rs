@@ -111,8 +111,6 @@ pub const LOG_PREALLOC_BYTES: u64 = 64 << 20;
 pub const LOG_WRITE_LARGE: u64 = 64 << 10;
 /// The fewest bytes of log between two snapshots: each begins a new log file, which must be zero-filled first.
 pub const SNAPSHOT_LOG_MIN: u64 = 64 << 20;
-/// The most bytes of log between two snapshots, however large the tree. Replaying them takes a few seconds.
-pub const SNAPSHOT_LOG_MAX: u64 = 1 << 30;
 /// How often free disk space is measured; earlier if half the space above the hard reserve may have been used.
 pub const DISK_SPACE_EVERY_MS: u64 = 1000;
 /// At least this many bytes may be written between two such early measurements. Each one costs a system call.

@@ -333,7 +333,7 @@ impl Server {
         let has_work_left = self.admin.has_listings_due() || self.connections.has_postponed();
         let deadlines = [
             self.replica.next_deadline(),
-            self.db.storage().next_deadline(),
+            self.db.next_deadline(),
             self.peers.next_deadline(),
             self.sessions.next_deadline(&self.replica),
             self.writes.expiry_deadline(&self.replica, &self.db),
@@ -440,7 +440,13 @@ impl Server {
             self.drain(now, out);
         }
         self.db.review_needed_files(now.mono, self.replica.zab(), self.replica.is_stopping(), out);
-        self.db.continue_snapshot(self.replica.is_stopping(), self.settings.slice, &mut self.metrics, out);
+        self.db.continue_snapshot(
+            now.mono,
+            self.replica.is_stopping(),
+            self.settings.slice,
+            &mut self.metrics,
+            out,
+        );
         self.peers.flush(out);
         self.connections.limit_watches(ctx!(self, now, out));
         self.connections.flush(ctx!(self, now, out));

@@ -819,7 +819,7 @@ impl Storage {
             self.bulk_queue.retain(|(work, _)| *work != BulkWork::Snapshot);
             let removal = DiskOp::Remove(FileRef::data(snapshot_file::OUTGOING));
             self.bulk_queue.push_back((BulkWork::Snapshot, vec![removal]));
-            self.since_snapshot.bytes = self.since_snapshot.bytes.max(limits::SNAPSHOT_LOG_MAX);
+            self.is_snapshot_ordered = true;
         }
     }
 
@@ -835,7 +835,8 @@ impl Storage {
     pub fn wants_snapshot(&self, tree: u64) -> bool {
         let can_begin =
             self.snapshot.is_none() && self.gauge.as_ref().is_none_or(DiskSpaceGauge::fits_snapshot);
-        let log_max = (2 * tree).clamp(limits::SNAPSHOT_LOG_MIN, limits::SNAPSHOT_LOG_MAX);
+        // Unless the settings ask for more, snapshots take no more of the disk's bandwidth than the log does.
+        let log_max = (2 * tree).max(limits::SNAPSHOT_LOG_MIN);
         can_begin && (self.is_snapshot_demanded() || self.since_snapshot.bytes >= self.share_of(log_max))
     }
 

@@ -38,11 +38,14 @@ fn a_snapshot_is_due_when_the_log_has_outgrown_the_tree() {
         (MB, 64 * MB, true),
         (400 * MB, 400 * MB - 1, false),
         (400 * MB, 800 * MB, true),
-        (9000 * MB, 500 * MB, false),
-        (9000 * MB, 1024 * MB, true),
+        (2000 * MB, 2000 * MB - 1, false),
+        (2000 * MB, 4000 * MB, true),
+        // `snapSizeLimitInKb` ends the interval of a larger tree.
+        (9000 * MB, 2000 * MB, false),
+        (9000 * MB, 4096 * MB, true),
     ];
     for (tree, log, due) in cases {
-        let mut storage = storage(None);
+        let mut storage = begin(StorageOptions { snap_bytes: 4096 * MB, ..storage(None).options });
         storage.since_snapshot = LogAmount { txns: 10_000_000, bytes: log };
         assert_eq!(storage.wants_snapshot(tree), due, "tree of {tree}, log of {log} bytes");
     }

@@ -318,6 +318,10 @@ impl MemoryCluster {
         self.due.push_back((sid, Pending::Disk(done)));
     }
 
+    pub fn has_held_batches(&self) -> bool {
+        !self.held.is_empty()
+    }
+
     /// Executes the oldest batch that is held back. False if there is none.
     pub fn release_bulk(&mut self) -> bool {
         let Some((sid, batch)) = self.held.pop_front() else { return false };

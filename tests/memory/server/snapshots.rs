@@ -1,7 +1,8 @@
 //! Snapshots that a server writes, and what must not disturb them.
 
-use crate::client::{connect, create};
+use crate::client::{connect, create, request};
 use bytes::Bytes;
+use harness::client::set_body;
 use harness::memory::cluster::MemoryCluster;
 use zkctl_core::server::{PeerPort, Server, ServerParts};
 use zkctl_core::storage::{Dir, Disk};
@@ -28,6 +29,46 @@ pub(crate) fn begin_snapshot(stage: &mut MemoryCluster, sid: i64) {
         stage.client_says(sid, 1, &create(n, &format!("/{n}"), &[7; 1000]));
     }
     assert_eq!(stage.server(sid).stats().snapshots, 0, "the snapshot is still being written");
+}
+
+/// The share of the time, in percent, in which the disk writes a snapshot, if each part of it takes `batch_ms`.
+fn share_of_disk(batch_ms: u64, has_writer: bool) -> usize {
+    let mut stage = MemoryCluster::standalone_made(|mut parts| {
+        parts.settings.slice = 1000;
+        parts.settings.storage.snap_count = Some(400);
+        Server::new(parts)
+    });
+    connect(&mut stage, 1, 1);
+    stage.holds_bulk = true;
+    for number in 0..400 {
+        stage.client_says(1, 1, &create(2, &format!("/{number}"), &[7; 100]));
+        if stage.has_held_batches() {
+            break;
+        }
+    }
+    let (mut steps, mut busy_steps) = (0, 0);
+    while stage.server(1).stats().snapshots == 0 {
+        if has_writer {
+            stage.client_says(1, 1, &request(3, OpCode::SetData, &set_body("/0", b"")));
+        }
+        let is_busy = stage.has_held_batches();
+        stage.pass(batch_ms);
+        if is_busy {
+            stage.release_bulk();
+            busy_steps += 1;
+        }
+        steps += 1;
+        assert!(steps < 1000, "the snapshot is never complete");
+    }
+    100 * busy_steps / steps
+}
+
+#[test]
+fn a_snapshot_leaves_half_of_a_slow_disk_to_the_log() {
+    let share = share_of_disk(30, true);
+    assert!((45..=60).contains(&share), "{share}");
+    assert_eq!(share_of_disk(30, false), 100, "nothing else needs the disk");
+    assert_eq!(share_of_disk(2, true), 100, "the disk is fast");
 }
 
 /// A SNAP that a stranger sent to the quorum port once ended the snapshot that the leader was writing, and made room for

@@ -1,6 +1,7 @@
 //! The replicated state, which is the tree and the session table, and the storage that keeps it on disk.
 
 mod memory;
+mod snapshot_pace;
 mod snapshots;
 
 pub(crate) use snapshots::{IncomingSnapshot, SAVED_BYTES_MAX, SnapshotPiece};
@@ -16,6 +17,7 @@ use crate::tree::shared::Shared;
 use crate::tree::{CursorId, DigestCheck, Events, Outcome, Tree};
 use crate::zab::{DatabaseState, DiskSpace, Ticket, Zab};
 use memory::Memory;
+use snapshot_pace::SnapshotPace;
 use snapshots::Outline;
 use std::collections::VecDeque;
 use zkctl_proto::config::MemberList;
@@ -52,6 +54,7 @@ pub(crate) struct Database {
     spaces: Option<Spaces>,
     /// The cursor of the snapshot that is being written.
     snapshot_cursor: Option<CursorId>,
+    snapshot_pace: SnapshotPace,
     /// An admin command that waits for a snapshot of this zxid or a later one.
     requested_snapshot: Option<(OrderId, Zxid)>,
 }
@@ -72,6 +75,7 @@ impl Database {
             batches: Vec::new(),
             spaces: None,
             snapshot_cursor: None,
+            snapshot_pace: SnapshotPace::default(),
             requested_snapshot: None,
         }
     }
@@ -86,6 +90,11 @@ impl Database {
 
     pub(crate) fn storage(&self) -> &Storage {
         &self.storage
+    }
+
+    pub(crate) fn next_deadline(&self) -> Option<Millis> {
+        let rest_end = self.snapshot_cursor.and(self.snapshot_pace.next_deadline());
+        self.storage.next_deadline().into_iter().chain(rest_end).min()
     }
 
     pub(crate) fn digests(&self) -> impl Iterator<Item = (Zxid, u64)> {
@@ -199,7 +208,10 @@ impl Database {
         self.storage.read_log(link, from, upto, bytes);
     }
 
-    pub(crate) fn on_disk_done(&mut self, done: BatchDone) -> Vec<StorageEvent> {
+    pub(crate) fn on_disk_done(&mut self, now: Millis, done: BatchDone) -> Vec<StorageEvent> {
+        if done.lane == Lane::Bulk {
+            self.snapshot_pace.on_bulk_done(now);
+        }
         let mut events = Vec::new();
         self.storage.on_done(done, &mut events);
         events
@@ -215,6 +227,7 @@ impl Database {
     ) -> bool {
         self.warn_of_memory(now.mono, false, out);
         self.storage.flush(now.mono, &mut self.batches);
+        self.snapshot_pace.on_flushed(now.mono, !self.storage.bulk_is_idle(), !self.storage.is_idle());
         if stopping && self.storage.is_idle() && !self.storage.is_checking_files() {
             self.storage.stop(&mut self.batches);
             if self.batches.is_empty() {

@@ -9,6 +9,7 @@ use crate::zab::Zab;
 use std::collections::BTreeSet;
 use zkctl_proto::jute::{Error, Reader};
 use zkctl_proto::mutant;
+use zkctl_proto::time::Millis;
 use zkctl_proto::wire::quorum::SNAP_SIGNATURE;
 use zkctl_proto::zxid::Zxid;
 
@@ -17,6 +18,8 @@ use zkctl_proto::zxid::Zxid;
 const HURRY_SLICES: usize = 4;
 /// Bytes of before-images held for a cursor, above which the cursor is read faster.
 pub(crate) const SAVED_BYTES_MAX: usize = 64 << 20;
+/// A snapshot rests only while its before-images take less than this part of their room, so that rests do not get it postponed.
+const RESTING_SAVED_PART: usize = 8;
 /// Estimated bytes of a znode in a snapshot, beside path and data.
 const ZNODE_BYTES: u64 = 96;
 
@@ -176,6 +179,7 @@ impl Database {
     /// all its files.
     pub(crate) fn continue_snapshot(
         &mut self,
+        now: Millis,
         stopping: bool,
         slice_bytes: usize,
         metrics: &mut Metrics,
@@ -199,6 +203,10 @@ impl Database {
             out.push(Action::Log(Level::Warn, text.into()));
             return self.abandon_snapshot();
         }
+        let may_rest = !stopping && !self.is_snapshot_urgent(cursor);
+        if self.snapshot_pace.rests(now, may_rest) {
+            return;
+        }
         for slice in 0.. {
             let hurry = slice < HURRY_SLICES && self.tree.saved_bytes(cursor) > SAVED_BYTES_MAX;
             if !hurry && !self.storage.can_take_snapshot_bytes() {
@@ -215,6 +223,12 @@ impl Database {
                 return;
             }
         }
+    }
+
+    /// Whether the snapshot that is being written must not rest: its old values take much memory, or it replaces a deleted file.
+    fn is_snapshot_urgent(&self, cursor: CursorId) -> bool {
+        let saved_max = SAVED_BYTES_MAX.min(self.budget().snapshot_max() / RESTING_SAVED_PART);
+        self.tree.saved_bytes(cursor) > saved_max || self.storage.lacks_file()
     }
 
     /// Stops writing this server's own snapshot: the tree is about to be replaced, the disk is full, or the server stops.
