@@ -6,10 +6,12 @@
 //! later run removes what a killed one left.
 
 use harness::server::enter;
+use std::io::{BufRead, BufReader};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
 const PREFIX: &str = "zkl";
 
@@ -19,6 +21,17 @@ pub(crate) struct Lan {
     /// Of which process, and which of its lans: the beginning of its namespaces' names.
     name: String,
     places: usize,
+}
+
+/// A running `delay_lines.py`.
+#[derive(Debug)]
+pub(crate) struct DelayLines(Child);
+
+impl Drop for DelayLines {
+    fn drop(&mut self) {
+        // This closes its input first.
+        let _ = self.0.wait();
+    }
 }
 
 #[track_caller]
@@ -110,17 +123,46 @@ impl Lan {
 
     /// Gives each pair of servers a link of its own, whose rate can be limited. Clients stay on the bridge.
     pub(crate) fn link_servers_directly(&self) {
-        for one in 1..self.places {
-            for other in one + 1..self.places {
-                let (here, there) = (self.host(one), self.host(other));
-                ip(&format!("-n {here} link add to{other} type veth peer name to{one} netns {there}"));
-                for (from, to) in [(one, other), (other, one)] {
-                    let host = self.host(from);
-                    ip(&format!("-n {host} link set to{to} up"));
-                    ip(&format!("-n {host} route add {} dev to{to} src {}", address(to), address(from)));
-                }
-            }
+        for (one, other) in self.server_pairs() {
+            let (here, there) = (self.host(one), self.host(other));
+            ip(&format!("-n {here} link add to{other} type veth peer name to{one} netns {there}"));
+            self.route_directly(one, other);
+            self.route_directly(other, one);
         }
+    }
+
+    /// Like `link_servers_directly`, but packets take half of `round_trip` each way. The links last as long as the result.
+    pub(crate) fn link_servers_with_delay(&self, round_trip: Duration) -> DelayLines {
+        let device = |from: usize, to: usize| format!("line{from}-{to}");
+        let mut command = Command::new("python3");
+        command.arg(harness::paths::root().join("tests/system/rigs/delay_lines.py"));
+        command.arg((round_trip / 2).as_millis().to_string());
+        command.args(
+            self.server_pairs().map(|(one, other)| format!("{}:{}", device(one, other), device(other, one))),
+        );
+        let mut lines = DelayLines(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap());
+        let said = BufReader::new(lines.0.stdout.take().unwrap()).lines().next();
+        assert!(said.is_some(), "delay_lines.py has failed; it needs /dev/net/tun");
+        for (from, to) in self.server_pairs().flat_map(|(one, other)| [(one, other), (other, one)]) {
+            ip(&format!(
+                "-n {} link set {} netns {} name to{to}",
+                self.host(0),
+                device(from, to),
+                self.host(from)
+            ));
+            self.route_directly(from, to);
+        }
+        lines
+    }
+
+    fn server_pairs(&self) -> impl Iterator<Item = (usize, usize)> {
+        (1..self.places).flat_map(|one| (one + 1..self.places).map(move |other| (one, other)))
+    }
+
+    fn route_directly(&self, from: usize, to: usize) {
+        let host = self.host(from);
+        ip(&format!("-n {host} link set to{to} up"));
+        ip(&format!("-n {host} route add {} dev to{to} src {}", address(to), address(from)));
     }
 
     /// Drops this share of the packets on each of these links, which are pairs of sender and receiver.
@@ -150,7 +192,7 @@ impl Lan {
         }
     }
 
-    /// Needs `link_servers_directly`. `rate` is as tc writes it.
+    /// Needs direct links. `rate` is as tc writes it.
     pub(crate) fn limit_rate(&self, links: &[(usize, usize)], rate: &str) {
         for (from, to) in links {
             let host = self.host(*from);

@@ -8,7 +8,7 @@ mod cells;
 mod clients;
 mod trial;
 
-use cells::{Cell, Kind, Memory, Victim};
+use cells::{Cell, Condition, Kind, Memory, Victim};
 use clients::{Noticed, TIMEOUT, Work};
 use harness::engine::Engine;
 use harness::wait::setting;
@@ -19,7 +19,6 @@ use std::time::Duration;
 use trial::{Outcome, Role};
 
 const TICK: Duration = Duration::from_secs(2);
-const SYNC_LIMIT: Duration = Duration::from_secs(10);
 /// A disturbance up to this length must cost no client more than with Apache's servers.
 const HICCUP: Duration = Duration::from_secs(3);
 /// The interval of reports and of the onlookers' questions, and the time to begin a disturbance.
@@ -63,13 +62,16 @@ impl Outcome {
 
 /// How long the lock of a client may stay that has died at a server with this role.
 fn dead_lock_limit(cell: Cell, outcome: &Outcome, role: Role) -> Duration {
-    let usual = TIMEOUT + TICK + IMPRECISION;
-    if matches!(cell.victim, Victim::Leader | Victim::OneDirection | Victim::All) {
+    let (usual, sync_limit) = (TIMEOUT + TICK + IMPRECISION, TICK * cell.sync_limit_ticks());
+    if cell.has_dead_observer() {
+        // Only the first pause may cause an election. Another one may delay the expiry.
+        2 * cell.length + usual + sync_limit
+    } else if matches!(cell.victim, Victim::Leader | Victim::OneDirection | Victim::All) {
         // Nothing may be committed during the disturbance, and a new leader begins all timeouts again.
-        outcome.disturbed_for + usual + SYNC_LIMIT
+        outcome.disturbed_for + usual + sync_limit
     } else if role != Role::Leader && cell.victim.includes_link(role, Role::Leader) {
         // The timeout counts from when the leader hears of the client's last ping, which the disturbance delays.
-        cell.length.min(SYNC_LIMIT) + usual + SYNC_LIMIT
+        cell.length.min(sync_limit) + usual + sync_limit
     } else {
         usual
     }
@@ -83,7 +85,8 @@ fn violations(cell: Cell, own: &Outcome, harmed_by_apache: &[(Role, Work)]) -> V
     }
     for client @ (role, _) in own.harmed() {
         let is_replaced_leader = role == Role::Leader && own.is_leader_replaced;
-        let is_promised = cell.length <= HICCUP || (cell.length <= SYNC_LIMIT && !is_replaced_leader);
+        let is_promised =
+            cell.length <= HICCUP || (cell.length <= TICK * cell.sync_limit_ticks() && !is_replaced_leader);
         if is_promised && !harmed_by_apache.contains(&client) {
             found.push(format!("{cell}: {client:?} has noticed what it does not notice with Apache"));
         }
@@ -100,7 +103,13 @@ fn violations(cell: Cell, own: &Outcome, harmed_by_apache: &[(Role, Work)]) -> V
 
 /// Apache's clients notice nothing of these.
 fn assert_unnoticed(victim: Victim, kind: Kind) -> Outcome {
-    let cell = Cell { victim, kind, length: Duration::from_secs(2), memory: Memory::Small };
+    let cell = Cell {
+        victim,
+        kind,
+        length: Duration::from_secs(2),
+        memory: Memory::Small,
+        condition: Condition::Usual,
+    };
     let outcome = trial::run(cell, own_engine());
     assert_eq!(violations(cell, &outcome, &[]), [""; 0], "{outcome:#?}");
     outcome

@@ -1,6 +1,6 @@
-//! One disturbance of one ensemble: three voters and an observer with default settings, each in a network namespace.
+//! One disturbance of one ensemble: three voters and an observer, each in a network namespace.
 
-use super::cells::{Cell, Kind, Memory, Victim};
+use super::cells::{Cell, Condition, Kind, Memory, Victim};
 use super::clients::{FreedLocks, JavaClients, Noticed, TIMEOUT, wall_ms};
 use crate::rigs::lan::{self, Lan};
 use harness::client::{Client, ephemeral_body, set_body};
@@ -15,10 +15,14 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 use zkctl::wire::opcode::OpCode;
+use zkctl::wire::words::Mode;
 
 const SERVERS: usize = 4;
 const OBSERVER: usize = 3;
 const BETWEEN_FLAPS: Duration = Duration::from_millis(3500);
+const BETWEEN_PAUSES: Duration = Duration::from_secs(8);
+const LONG_ROUND_TRIP: Duration = Duration::from_millis(100);
+const BURST_MEGABYTES: usize = 22;
 
 /// What a server was when the disturbance began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,21 +49,22 @@ pub(super) struct Outcome {
     pub(super) disturbed_for: Duration,
 }
 
-fn start(engine: Engine, memory: Memory, lan: &Lan) -> Ensemble {
+fn start(engine: Engine, cell: Cell, lan: &Lan) -> Ensemble {
     static STARTED: AtomicU32 = AtomicU32::new(0);
     let member = |place: usize| {
         let role = if place == OBSERVER + 1 { ":observer" } else { "" };
         format!("server.{place}={}:2888:3888{role}\n", lan::address(place))
     };
     let members: String = (1..=SERVERS).map(member).collect();
+    let common = COMMON.replace("syncLimit=5", &format!("syncLimit={}", cell.sync_limit_ticks()));
     Ensemble::start(&format!("disturbed-{}", STARTED.fetch_add(1, Ordering::Relaxed)), |dir| {
         let make = |place: usize| {
-            let mut server = Server::new(dir.join(place.to_string()), 2181, &format!("{COMMON}{members}"));
+            let mut server = Server::new(dir.join(place.to_string()), 2181, &format!("{common}{members}"));
             server.identify(place);
             server.move_to(lan.namespace(place), lan::address(place));
             server.engine = engine;
             // A JVM of the tests has a heap of 256 MB.
-            match (engine, memory) {
+            match (engine, cell.memory) {
                 (Engine::Apache39, Memory::Ample) => {
                     server.environment.push(("_JAVA_OPTIONS", "-Xmx2g".into()))
                 }
@@ -106,6 +111,25 @@ impl Victim {
     }
 }
 
+fn pause(servers: &[&Server], meanwhile: impl FnOnce()) {
+    servers.iter().for_each(|server| freeze(server.pid()));
+    meanwhile();
+    servers.iter().for_each(|server| signal(server.pid(), Signal::CONT));
+}
+
+fn pause_repeatedly<'a>(victims: impl Fn() -> Vec<&'a Server>, length: Duration) {
+    for between in [Duration::ZERO, BETWEEN_PAUSES, BETWEEN_PAUSES, BETWEEN_PAUSES] {
+        sleep(between);
+        pause(&victims(), || sleep(length));
+    }
+}
+
+/// The writes may fail, as the disturbance has it.
+fn write_burst(mut writer: Client) {
+    let write = (OpCode::SetData, set_body("/", &vec![7; 1_000_000]));
+    _ = writer.pipeline(&vec![write; BURST_MEGABYTES]);
+}
+
 fn disturb(cell: Cell, ensemble: &Ensemble, roles: [Role; SERVERS], lan: &Lan) {
     let pairs = (0..SERVERS).flat_map(|from| (0..SERVERS).map(move |to| (from, to)));
     let links: Vec<(usize, usize)> = pairs
@@ -123,8 +147,8 @@ fn disturb(cell: Cell, ensemble: &Ensemble, roles: [Role; SERVERS], lan: &Lan) {
         Kind::Outage => drop_packets(100, cell.length),
         Kind::Loss => drop_packets(15, cell.length),
         Kind::Flapping => {
-            for pause in [Duration::ZERO, BETWEEN_FLAPS, BETWEEN_FLAPS] {
-                sleep(pause);
+            for between in [Duration::ZERO, BETWEEN_FLAPS, BETWEEN_FLAPS] {
+                sleep(between);
                 drop_packets(100, cell.length / 3);
             }
         }
@@ -137,11 +161,14 @@ fn disturb(cell: Cell, ensemble: &Ensemble, roles: [Role; SERVERS], lan: &Lan) {
                 lan.lift_rate_limit(&links);
             });
         }
-        Kind::Pause => {
-            victims.iter().for_each(|server| freeze(server.pid()));
-            sleep(cell.length);
-            victims.iter().for_each(|server| signal(server.pid(), Signal::CONT));
+        Kind::Pause => pause(&victims, || sleep(cell.length)),
+        Kind::RepeatedPauses if cell.has_dead_observer() => {
+            let voters = &ensemble.servers[..OBSERVER];
+            let leader =
+                || until("a voter leads", || voters.iter().find(|it| it.mode() == Some(Mode::Leader)));
+            pause(&[&ensemble.servers[OBSERVER]], || pause_repeatedly(|| vec![leader()], cell.length));
         }
+        Kind::RepeatedPauses => pause_repeatedly(|| victims.clone(), cell.length),
         Kind::StalledDisk => {
             let delay = format!("delay_enter={}", cell.length.as_micros());
             let stall = |server: &&Server| {
@@ -171,8 +198,12 @@ pub(super) fn run(cell: Cell, engine: Engine) -> Outcome {
 
 fn run_here(cell: Cell, engine: Engine) -> Outcome {
     let lan = Lan::begin(SERVERS);
-    lan.link_servers_directly();
-    let ensemble = start(engine, cell.memory, &lan);
+    let delay_lines =
+        (cell.condition == Condition::LongRoundTrip).then(|| lan.link_servers_with_delay(LONG_ROUND_TRIP));
+    if delay_lines.is_none() {
+        lan.link_servers_directly();
+    }
+    let ensemble = start(engine, cell, &lan);
     let addresses = ensemble.addresses();
     let mut java = JavaClients::start(&addresses);
     let (roles, first_epoch) = (roles(&ensemble), epoch(&ensemble));
@@ -194,10 +225,15 @@ fn run_here(cell: Cell, engine: Engine) -> Outcome {
         for onlooker in onlookers {
             scope.spawn(|| freed.watch(onlooker, &locks, &is_over));
         }
+        let other_follower = roles.iter().position(|role| *role == Role::OtherFollower).unwrap();
+        let writer = (cell.condition == Condition::Burst).then(|| Client::of(addresses[other_follower]));
         for mut client in dying {
             client.get("/");
         }
         let (began_ms, began) = (wall_ms(), Instant::now());
+        if let Some(writer) = writer {
+            scope.spawn(|| write_burst(writer));
+        }
         disturb(cell, &ensemble, roles, &lan);
         let disturbed_for = began.elapsed();
         until("the dead clients' locks are free", || dead_locks.iter().all(|lock| freed.at(lock).is_some()));

@@ -33,7 +33,9 @@ impl Clients {
     /// `Ok`, `Illegal`, or `Unknown` if the search took too long.
     fn verdict(self) -> String {
         let line = self.0.finish();
-        eprintln!("Porcupine's verdict, answered operations, writes with an unknown outcome: {line}");
+        eprintln!(
+            "Porcupine's verdict, answered operations of shallow and of deep sessions, writes with an unknown outcome: {line}"
+        );
         line.split(' ').next().unwrap().to_owned()
     }
 }

@@ -1,7 +1,9 @@
 // Records writes, compare-and-sets and reads after sync with go-zookeeper, and lets Porcupine judge whether they are linearizable.
 //
-// For each line of input it prints how many operations were answered. At the end of the input it prints the verdict, the
-// answered operations, and the writes with an unknown outcome. With "stale" the reads leave out their sync.
+// Most sessions have one request in flight. Two deep sessions have many, each for another znode.
+//
+// For each line of input it prints how many operations of the other sessions were answered. At the end of the input it prints the verdict,
+// that number, the same for the deep sessions, and the writes with an unknown outcome. With "stale" the reads leave out their sync.
 //
 // Usage: linearizable HOST:PORT,... PATH sync|stale
 package main
@@ -26,6 +28,12 @@ import (
 
 // The search is exponential in the writes with an unknown outcome, so the clients move on to another znode after so many calls.
 const callsPerZnode = 200
+
+// A deep session has so many lanes. All lanes make a call at the same time, once in each period.
+const (
+	lanes  = 128
+	period = 100 * time.Millisecond
+)
 
 type quiet struct{}
 
@@ -62,6 +70,7 @@ func step(state, input, output interface{}) (bool, interface{}) {
 var (
 	began               = time.Now()
 	calls, answered     int64
+	answeredInDepth     int64
 	unknown, isFinished int64
 	lock                sync.Mutex
 	histories           = map[string][]porcupine.Operation{}
@@ -97,18 +106,57 @@ func call(conn *zk.Conn, asked request, syncs bool) (reply, bool) {
 	return reply{register: register{string(data), stat.Version}}, true
 }
 
-func work(client int, servers []string, prefix string, syncs bool) {
+func connect(servers []string) *zk.Conn {
 	conn, _, err := zk.Connect(servers, 6*time.Second, zk.WithLogger(quiet{}))
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer conn.Close()
+	return conn
+}
+
+// A caller makes one call at a time.
+type caller struct {
+	conn *zk.Conn
+	// The callers with the same prefix and counter of calls use the same znodes.
+	prefix          string
+	calls, answered *int64
+	wait            func()
+}
+
+func waitBriefly() {
+	time.Sleep(2 * time.Millisecond)
+}
+
+func waitForPeriod() {
+	time.Sleep(period - time.Since(began)%period)
+}
+
+// callers returns a caller for each server that stays with it, two that can move, and the lanes of two deep sessions.
+func callers(servers []string, prefix string) []caller {
+	var all []caller
+	for _, server := range servers {
+		all = append(all, caller{connect([]string{server}), prefix, &calls, &answered, waitBriefly})
+	}
+	for i := 0; i < 2; i++ {
+		all = append(all, caller{connect(servers), prefix, &calls, &answered, waitBriefly})
+	}
+	deep := []*zk.Conn{connect(servers[:1]), connect(servers[1:])}
+	for lane := 0; lane < lanes; lane++ {
+		laneCalls := new(int64)
+		for _, conn := range deep {
+			all = append(all, caller{conn, fmt.Sprint(prefix, "-lane", lane), laneCalls, &answeredInDepth, waitForPeriod})
+		}
+	}
+	return all
+}
+
+func (c caller) work(client int, syncs bool) {
 	created, version := "", int32(0)
-	for ; atomic.LoadInt64(&isFinished) == 0; time.Sleep(2 * time.Millisecond) {
-		number := atomic.AddInt64(&calls, 1)
-		asked := request{path: fmt.Sprint(prefix, "-", number/callsPerZnode)}
+	for ; atomic.LoadInt64(&isFinished) == 0; c.wait() {
+		number := atomic.AddInt64(c.calls, 1)
+		asked := request{path: fmt.Sprint(c.prefix, "-", number/callsPerZnode)}
 		if asked.path != created {
-			if _, err := conn.Create(asked.path, nil, 0, zk.WorldACL(zk.PermAll)); err != nil && !errors.Is(err, zk.ErrNodeExists) {
+			if _, err := c.conn.Create(asked.path, nil, 0, zk.WorldACL(zk.PermAll)); err != nil && !errors.Is(err, zk.ErrNodeExists) {
 				continue
 			}
 			created = asked.path
@@ -117,7 +165,7 @@ func work(client int, servers []string, prefix string, syncs bool) {
 			asked.register = register{strconv.FormatInt(number, 10), []int32{-1, version}[kind]}
 		}
 		operation := porcupine.Operation{ClientId: client, Input: asked, Call: int64(time.Since(began))}
-		got, counts := call(conn, asked, syncs)
+		got, counts := call(c.conn, asked, syncs)
 		operation.Output, operation.Return = got, int64(time.Since(began))
 		if !counts {
 			continue
@@ -129,7 +177,7 @@ func work(client int, servers []string, prefix string, syncs bool) {
 			// The client would fail many more while it has no connection.
 			created = ""
 		} else {
-			atomic.AddInt64(&answered, 1)
+			atomic.AddInt64(c.answered, 1)
 			version = got.version
 		}
 		lock.Lock()
@@ -152,24 +200,22 @@ func judge(explains bool) porcupine.CheckResult {
 }
 
 func main() {
-	servers := strings.Split(os.Args[1], ",")
+	all := callers(strings.Split(os.Args[1], ","), os.Args[2])
 	var clients sync.WaitGroup
-	// Each server has a client that stays with it. Two more can move.
-	for client := 0; client < len(servers)+2; client++ {
-		own := servers
-		if client < len(servers) {
-			own = servers[client : client+1]
-		}
+	for client, one := range all {
 		clients.Add(1)
-		go func(client int) {
+		go func(client int, one caller) {
 			defer clients.Done()
-			work(client, own, os.Args[2], os.Args[3] == "sync")
-		}(client)
+			one.work(client, os.Args[3] == "sync")
+		}(client, one)
 	}
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
 		fmt.Println(atomic.LoadInt64(&answered))
 	}
 	atomic.StoreInt64(&isFinished, 1)
 	clients.Wait()
-	fmt.Println(judge(os.Args[3] == "sync"), answered, unknown)
+	for _, one := range all {
+		one.conn.Close()
+	}
+	fmt.Println(judge(os.Args[3] == "sync"), answered, answeredInDepth, unknown)
 }
