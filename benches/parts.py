@@ -221,7 +221,7 @@ class Parts:
             self.interleave("second deploy", self.scale.many, projects, lambda project: {"ms": 1000 * project.seconds("deploy", "--yes")})
 
 
-PARTS: dict[str, Callable[[Parts], None]] = {
+USUAL_PARTS: dict[str, Callable[[Parts], None]] = {
     "start": Parts.start, "operator": Parts.operator, "tmpfs": Parts.tmpfs, "disk": Parts.disk, "clients": Parts.clients,
     "million": Parts.million, "ten-million": Parts.ten_million,
 }

@@ -24,10 +24,13 @@ import traceback
 from pathlib import Path
 
 import page
+from conditions import CONDITION_PARTS
 from failover import maven_jars
-from parts import FULL, PARTS, SMOKE, Parts
+from parts import FULL, SMOKE, USUAL_PARTS, Parts
 from results import Results, Setup, save
 from versus import ROOT
+
+PARTS = USUAL_PARTS | CONDITION_PARTS
 
 
 def build() -> str:
