@@ -238,7 +238,10 @@ impl Leader {
                 NextRole::Same
             }
             (Stage::Synchronized, Message::Ping { .. }) => {
-                learner.on_pong(ctx);
+                let asked_at = learner.on_pong(ctx);
+                if self.is_established() {
+                    self.admit(ctx, link, asked_at);
+                }
                 NextRole::Same
             }
             (Stage::Active, message @ Message::Ping { .. }) => {
@@ -271,16 +274,22 @@ impl Leader {
     }
 
     fn on_new_leader_ack(&mut self, ctx: &mut Ctx<'_>, link: LinkId) -> NextRole {
-        self.learners.on_synchronized(ctx, link);
+        let asked_at = self.learners.on_synchronized(ctx, link);
         if self.phase == Phase::Broadcast {
-            self.learners.activate(ctx, link);
-            self.learners.agree(ctx);
+            self.admit(ctx, link, asked_at);
             // It may have acknowledged more than NEWLEADER already.
             self.commit(ctx);
         } else {
             self.establish(ctx);
         }
         NextRole::Same
+    }
+
+    /// Lets a synchronized learner into the broadcast, if its answer to what was queued at `asked_at` shows that it has caught up.
+    fn admit(&mut self, ctx: &mut Ctx<'_>, link: LinkId, asked_at: Option<Millis>) {
+        if self.learners.activate_if_caught_up(ctx, link, asked_at) {
+            self.learners.agree(ctx);
+        }
     }
 
     /// Begins broadcast if a quorum, including this server, has the whole history and the new epoch on disk.
@@ -410,8 +419,10 @@ impl Leader {
             return NextRole::Same;
         }
         self.next_quorum_check = ctx.now + ctx.shared.cfg.tick_ms;
-        let active = self.us_and_followers(ctx, |s| s == Stage::Active);
-        let is_quorum = ctx.shared.members.quorum().is_quorum(active);
+        // A follower that is still catching up renews no lease, but has the rest of the lease to become active.
+        let counts: fn(Stage) -> bool =
+            if is_lease_over { |s| s == Stage::Active } else { |s| s >= Stage::Synchronized };
+        let is_quorum = ctx.shared.members.quorum().is_quorum(self.us_and_followers(ctx, counts));
         if !mutant!(is_quorum, LeaderWithoutQuorumStays => true) {
             return NextRole::looking(NO_QUORUM);
         }

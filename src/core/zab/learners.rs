@@ -120,12 +120,36 @@ impl Learners {
         }
     }
 
-    pub(super) fn on_synchronized(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
-        if let Some(learner) = self.by_link.get_mut(&link) {
-            learner.stage = Stage::Synchronized;
-            let sid = learner.sid;
-            self.drop_other_links(ctx, link, sid);
+    /// The learner has acknowledged NEWLEADER. Returns when that was queued.
+    pub(super) fn on_synchronized(&mut self, ctx: &mut Ctx<'_>, link: LinkId) -> Option<Millis> {
+        let learner = self.by_link.get_mut(&link)?;
+        learner.stage = Stage::Synchronized;
+        let (sid, asked_at) = (learner.sid, learner.new_leader_at);
+        self.drop_other_links(ctx, link, sid);
+        Some(asked_at)
+    }
+
+    /// A synchronized learner has answered the NEWLEADER or PING that was queued at `asked_at`. Sends it UPTODATE if it has caught up,
+    /// and returns whether it has.
+    ///
+    /// The writes that have queued up behind a long transfer can delay each PING by more than `syncLimit`. In broadcast, the learner
+    /// would be dropped for that, and begin the next transfer (`a_follower_on_a_slow_link_catches_up_in_one_attempt`).
+    pub(super) fn activate_if_caught_up(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        asked_at: Option<Millis>,
+    ) -> bool {
+        let (Some(learner), Some(asked_at)) = (self.by_link.get_mut(&link), asked_at) else { return false };
+        let (cfg, lag_ms) = (&ctx.shared.cfg, ctx.now - asked_at);
+        let can_wait = learner.has_lease && learner.features.has(Features::APPLIES_IN_SLICES);
+        if can_wait && lag_ms > cfg.sync_ms() / 4 * 3 {
+            // On a link that is faster than the writes, the next answer lags less.
+            learner.deadline = ctx.now + lag_ms + cfg.init_ms();
+            return false;
         }
+        self.activate(ctx, link);
+        true
     }
 
     pub(super) fn on_tick(&mut self, ctx: &mut Ctx<'_>) {
@@ -311,6 +335,7 @@ impl Learners {
         learner.gets_snap = chosen == SyncPlan::Snap;
         learner.acked = Zxid::ZERO;
         learner.new_leader_covers = self.committed;
+        learner.new_leader_at = ctx.now;
         let mut missing = history.behind(from);
         if mutants::on(Mutant::DiffWithHole) {
             missing.next();
@@ -387,7 +412,7 @@ impl Learners {
     pub(super) fn ping(&mut self, ctx: &mut Ctx<'_>) {
         // A learner that waits for UPTODATE would leave if it heard nothing while another one receives a SNAP.
         for (link, learner) in self.by_link.iter_mut().filter(|(_, l)| l.stage >= Stage::Synchronized) {
-            if learner.stage == Stage::Synchronized {
+            if learner.stage == Stage::Synchronized && !self.is_established {
                 learner.deadline = ctx.now + ctx.shared.cfg.sync_ms();
             }
             learner.ping(ctx, *link);

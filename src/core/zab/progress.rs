@@ -29,7 +29,7 @@ pub(super) enum Stage {
     Promised,
     /// The missing txns or a snapshot, and NEWLEADER, are sent.
     Synchronizing,
-    /// NEWLEADER acknowledged. UPTODATE follows when a quorum has acknowledged it.
+    /// NEWLEADER acknowledged. UPTODATE follows when a quorum has acknowledged it, and this learner has caught up.
     Synchronized,
     /// UPTODATE sent: in broadcast.
     Active,
@@ -102,6 +102,8 @@ pub(super) struct LearnerProgress {
     pub(super) disk_space: Option<DiskSpace>,
     /// The last committed zxid when NEWLEADER was sent. The ACK of NEWLEADER covers everything up to here.
     pub(super) new_leader_covers: Zxid,
+    /// When NEWLEADER was queued, behind the history that the learner lacks.
+    pub(super) new_leader_at: Millis,
     /// The SYNCs that it waits for: for each, the last txn that was proposed before its request. An observer master knows that
     /// only when the leader answers; until then it is `Zxid::ZERO`.
     pub(super) syncs: VecDeque<Zxid>,
@@ -135,6 +137,7 @@ impl LearnerProgress {
             roll_call: 0,
             disk_space: None,
             new_leader_covers: Zxid::ZERO,
+            new_leader_at: Millis(0),
             syncs: VecDeque::new(),
             held_commits: VecDeque::new(),
         }
@@ -171,11 +174,11 @@ impl LearnerProgress {
         ctx.send(link, Message::Ping { zxid, touched: body });
     }
 
-    /// It has answered its oldest unanswered PING.
-    pub(super) fn on_pong(&mut self, ctx: &Ctx<'_>) {
-        if let Some(sent_at) = self.grant.on_pong(&ctx.shared.failover.lease) {
-            self.deadline = self.deadline.max(sent_at + ctx.shared.cfg.sync_ms());
-        }
+    /// It has answered its oldest unanswered PING. Returns when that was sent.
+    pub(super) fn on_pong(&mut self, ctx: &Ctx<'_>) -> Option<Millis> {
+        let sent_at = self.grant.on_pong(&ctx.shared.failover.lease)?;
+        self.deadline = self.deadline.max(sent_at + ctx.shared.cfg.sync_ms());
+        Some(sent_at)
     }
 
     pub(super) fn votes(&self, quorum: &Majority) -> bool {

@@ -1,11 +1,15 @@
 //! A learner that lacks more txns than the leader has in memory.
 
-use crate::client::{connect, create};
+use crate::client::{connect, create, request};
+use harness::client::set_body;
 use harness::memory::cluster::MemoryCluster;
-use zkctl_core::server::{PeerPort, Server, ServerParts};
+use harness::memory::settings::TICK_MS;
+use zkctl_core::server::{MemoryLimit, PeerPort, Server, ServerParts, limit_memory, with_failover};
 use zkctl_core::storage::{Dir, Disk, FileRef};
-use zkctl_core::zab::{Message, Service};
+use zkctl_core::zab::{Failover, Message, Service};
 use zkctl_proto::ids::{LinkId, Sid};
+use zkctl_proto::limits;
+use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::quorum::LearnerInfo;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
@@ -69,4 +73,79 @@ fn a_log_that_is_purged_while_it_is_sent_is_replaced_by_a_snapshot() {
     let link = join(&mut stage);
     while stage.release_bulk() {}
     assert_eq!(told(&stage, link), ["LEADERINFO", "SNAP"]);
+}
+
+/// The client on connection 1 of server `sid` writes more than `bytes`. Returns the number of its writes.
+fn write_more_than(stage: &mut MemoryCluster, sid: i64, bytes: usize) -> usize {
+    let value = [7; 60_000];
+    let (set, count) = (request(2, OpCode::SetData, &set_body("/", &value)), bytes / value.len() + 1);
+    (0..count).for_each(|_| stage.client_says(sid, 1, &set));
+    count
+}
+
+fn writes_follow_the_transfer_in_order(bytes: usize) {
+    let mut stage = MemoryCluster::ensemble_made(&[1, LEADER], None, |parts| {
+        let mut server = with_a_short_memory(parts);
+        limit_memory(&mut server, MemoryLimit { capacity: Some(8 << 30), ..MemoryLimit::default() });
+        server
+    });
+    stage.pass(3000);
+    connect(&mut stage, LEADER, 1);
+    (0..20).for_each(|n| stage.client_says(LEADER, 1, &create(n, &format!("/{n}"), b"")));
+    stage.holds_bulk = true;
+    let link = join(&mut stage);
+    while !told(&stage, link).contains(&"DIFF") {
+        assert!(stage.release_bulk());
+    }
+    let writes = write_more_than(&mut stage, LEADER, bytes) as u32;
+    while stage.release_bulk() {}
+
+    let received = &stage.outside[&(LEADER, link)];
+    assert!(!received.closed, "{:#?}", stage.log);
+    let (mut rest, mut counters) = (&received.bytes[..], Vec::new());
+    while !rest.is_empty() {
+        let (message, len) = Message::decode(rest, 1 << 20).unwrap();
+        if let Message::Propose(proposal) = message {
+            counters.push(proposal.zxid.counter());
+        }
+        rest = &rest[len..];
+    }
+    assert_eq!(counters, (3..=21 + writes).collect::<Vec<_>>());
+}
+
+#[test]
+fn megabytes_of_writes_follow_a_transfer_in_order() {
+    writes_follow_the_transfer_in_order(3 << 20);
+}
+
+#[test]
+#[ignore = "needs a gigabyte of memory: make gate-slow"]
+fn the_memory_budget_decides_how_many_writes_may_wait_behind_a_transfer() {
+    writes_follow_the_transfer_in_order(limits::PEER_OUT_BYTES_MAX + (1 << 20));
+}
+
+#[test]
+#[ignore = "needs a gigabyte of memory: make gate-slow"]
+fn only_a_learner_that_applies_in_slices_gets_a_very_long_diff() {
+    fn at_once(mut parts: ServerParts) -> Server {
+        parts.settings.snapshot_size_factor = Some(0.0);
+        Server::new(parts)
+    }
+    let in_slices = |parts| with_failover(at_once(parts), Failover::by_default(TICK_MS));
+    for (make, plan) in
+        [(at_once as fn(ServerParts) -> Server, "is sent a SNAP"), (in_slices, "is sent a DIFF")]
+    {
+        let mut stage = MemoryCluster::ensemble_made(&[1, 2, 3], None, make);
+        stage.pass(3000);
+        connect(&mut stage, 3, 1);
+        stage.pause(1);
+        stage.pass(3000);
+        write_more_than(&mut stage, 3, limits::LOG_DIFF_BYTES_MAX as usize);
+        stage.log.clear();
+        stage.resume(1);
+        stage.pass(1000);
+        assert!(stage.log.iter().any(|line| line.contains(plan)), "{:#?}", stage.log);
+        assert!(matches!(stage.server(1).service(), Service::Following { .. }));
+        assert_eq!(stage.server(1).tree().digest(), stage.server(3).tree().digest());
+    }
 }

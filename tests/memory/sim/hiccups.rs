@@ -9,6 +9,7 @@ use zkctl_core::session::password;
 use zkctl_core::zab::{Failover, Message, Service};
 use zkctl_proto::ids::{ConnId, SessionId};
 use zkctl_proto::wire::opcode::{OpCode, xid};
+use zkctl_proto::wire::request::PathIntRequest;
 use zkctl_proto::wire::txn::Txn;
 use zkctl_proto::zxid::Epoch;
 
@@ -236,14 +237,33 @@ fn a_paused_leader_is_replaced_and_keeps_its_clients() {
     }
 }
 
+fn with_little_memory(parts: ServerParts) -> Server {
+    let mut server = by_default::<10_000>(parts);
+    limit_memory(&mut server, MemoryLimit { capacity: Some(16 << 20), ..MemoryLimit::default() });
+    server
+}
+
+/// The events are withheld over all the turns in which the DIFF is applied.
+#[test]
+fn the_events_of_a_long_diff_do_not_outgrow_the_budget() {
+    let mut stage = ensemble(with_little_memory);
+    let (path, mut watch) = (format!("/{:050000}", 0), Vec::new());
+    PathIntRequest { path: &path, value: 0 }.encode(&mut watch);
+    stage.client_says(3, CONN, &[create(3, &path, b""), request(4, OpCode::AddWatch, &watch)].concat());
+    stage.pause(3);
+    stage.pass(1100);
+    for xid in 100..400 {
+        stage.client_says(1, CONN, &request(xid, OpCode::SetData, &set_body(&path, b"")));
+    }
+    stage.resume(3);
+    stage.pass(300);
+    assert!(!is_connected(&stage, 3));
+    assert!(stage.log.iter().any(|line| line.contains("zkctl.clientOutputMb")), "{:#?}", stage.log);
+}
+
 /// The txns are more than the next leader has in memory, more than its tree, and more than a small server can hold unapplied.
 #[test]
 fn a_paused_leader_that_has_missed_many_writes_keeps_its_clients() {
-    let with_little_memory = |parts: ServerParts| {
-        let mut server = by_default::<10_000>(parts);
-        limit_memory(&mut server, MemoryLimit { capacity: Some(16 << 20), ..MemoryLimit::default() });
-        server
-    };
     for make in [by_default::<10_000>, with_little_memory] {
         for has_lost_write in [false, true] {
             let mut stage = ensemble(make);
@@ -268,6 +288,61 @@ fn a_paused_leader_that_has_missed_many_writes_keeps_its_clients() {
             }
             assert_eq!(stage.server(3).tree().digest(), stage.server(1).tree().digest());
         }
+    }
+}
+
+/// Half a second passes, in which the link to server 1 carries up to 20 KB.
+fn use_slow_link(stage: &mut MemoryCluster) {
+    (0..20).for_each(|_| stage.trickle(1, 1000));
+    live(stage, &[2, 3], 500);
+}
+
+/// Server 1 has got its history over a slow link, which writes have filled to 70 %. They wait for longer than `syncLimit`.
+fn follower_with_long_backlog() -> MemoryCluster {
+    let mut stage = ensemble(by_default::<30_000>);
+    stage.pause(1);
+    live(&mut stage, &[2, 3], 2 * SYNC_MS);
+    (100..220).for_each(|xid| stage.client_says(3, CONN, &create(xid, &format!("/{xid}"), &[7; 6000])));
+    // The search of the leader's log waits until the new link is slow.
+    stage.holds_bulk = true;
+    stage.resume(1);
+    stage.pass(1000);
+    stage.stall(3, 1);
+    stage.holds_bulk = false;
+    while stage.release_bulk() {}
+    stage.log.clear();
+    let missed = stage.server(3).zab().durable();
+    while stage.server(1).zab().durable() <= missed {
+        stage.client_says(3, CONN, &request(3, OpCode::SetData, &set_body("/", &[7; 10_000])));
+        use_slow_link(&mut stage);
+        assert_no_election(&stage);
+    }
+    stage
+}
+
+#[test]
+fn a_follower_on_a_slow_link_catches_up_in_one_attempt() {
+    let mut stage = follower_with_long_backlog();
+    for _ in 0..120 {
+        stage.client_says(3, CONN, &request(3, OpCode::SetData, &set_body("/", &[7; 10_000])));
+        use_slow_link(&mut stage);
+    }
+    assert!(!stage.log.iter().any(|line| line.contains("has left")), "{:#?}", stage.log);
+    assert!(matches!(stage.server(1).service(), Service::Following { .. }), "{:#?}", stage.log);
+}
+
+#[test]
+fn a_follower_that_is_catching_up_keeps_its_leader_until_the_lease_ends() {
+    for catches_up in [true, false] {
+        let mut stage = follower_with_long_backlog();
+        stage.pause(2);
+        stage.reset(2, 3);
+        live(&mut stage, &[3], SYNC_MS / 2);
+        if catches_up {
+            stage.heal();
+        }
+        live(&mut stage, &[3], SYNC_MS / 2 + 500);
+        assert_eq!(is_connected(&stage, 3), catches_up, "{:#?}", stage.log);
     }
 }
 

@@ -13,6 +13,7 @@ use crate::zab::shared::{Ctx, Shared};
 use crate::zab::votes::Appointment;
 use zkctl_proto::ids::{LinkId, Sid};
 use zkctl_proto::mutant;
+use zkctl_proto::time::Millis;
 use zkctl_proto::zxid::Zxid;
 
 /// For so many milliseconds an observer whose clients wait does not try its last leader, which may be cut off.
@@ -43,6 +44,14 @@ impl Learners {
         let is_ahead =
             |last: Zxid| last.epoch() == self.epoch && last.counter() != 0 && last > self.committed;
         learner.stage == Stage::Promised && learner.last.is_some_and(is_ahead)
+    }
+
+    /// Lets a synchronized observer into the broadcast, if its answer to what was queued at `asked_at` shows that it has caught up.
+    fn admit_observer(&mut self, ctx: &mut Ctx<'_>, link: LinkId, asked_at: Option<Millis>) {
+        if self.activate_if_caught_up(ctx, link, asked_at) {
+            self.look_for_outsiders(ctx);
+            self.announce(ctx);
+        }
     }
 }
 
@@ -94,10 +103,12 @@ impl Learner {
                 }
             }
             (Stage::Synchronizing, Message::Ack(zxid)) if zxid == epoch.first_zxid() => {
-                observers.on_synchronized(ctx, link);
-                observers.activate(ctx, link);
-                observers.look_for_outsiders(ctx);
-                observers.announce(ctx);
+                let asked_at = observers.on_synchronized(ctx, link);
+                observers.admit_observer(ctx, link, asked_at);
+            }
+            (Stage::Synchronized, Message::Ping { .. }) => {
+                let asked_at = observer.on_pong(ctx);
+                observers.admit_observer(ctx, link, asked_at);
             }
             // An Apache observer acknowledges NEWLEADER a second time, after UPTODATE.
             (Stage::Active, Message::Ack(_)) => {}
