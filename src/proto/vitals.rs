@@ -4,6 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::fmt;
 
 pub const REQUEST: &str = "srvr+zkctl";
 /// Each list has at most this many entries, the worst first.
@@ -35,6 +36,7 @@ pub struct Vitals {
     pub doubtful_mismatches: u64,
     /// The newest digests of its tree, by zxid.
     pub digests: BTreeMap<u64, String>,
+    pub undersized: Option<Undersized>,
     pub max_buffer: Option<u64>,
     pub large: Vec<LargeItem>,
     pub crowded: Vec<CrowdedAddress>,
@@ -47,6 +49,20 @@ pub struct Vitals {
 pub struct ClientPorts {
     pub plain: u16,
     pub secure: u16,
+}
+
+/// The tree of a member that was started with a limit below the tree's size.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Undersized {
+    pub tree_bytes: u64,
+    pub limit_bytes: u64,
+}
+
+impl fmt::Display for Undersized {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (tree, limit) = (self.tree_bytes.div_ceil(1 << 20), self.limit_bytes >> 20);
+        write!(f, "the tree takes {tree} MB, and this server's limit is {limit} MB")
+    }
 }
 
 /// Something whose size is near `jute.maxbuffer`, or above it.

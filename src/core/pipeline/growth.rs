@@ -5,7 +5,7 @@ use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
 
 /// Locks and elections go on in a full tree: their small znodes can take this part of the limit beyond it.
-const RESERVE_PART: u64 = 32;
+pub(crate) const RESERVE_PART: u64 = 32;
 /// The most bytes by which a request can grow the tree and count as small.
 const SMALL_BYTES: i64 = 4 << 10;
 

@@ -12,6 +12,7 @@ pub mod read;
 mod released_reads;
 pub mod reply;
 
+pub(crate) use growth::RESERVE_PART;
 pub use prepare::{Prepare, WriteRequest};
 pub(crate) use read::Reading;
 pub use read::{AddWatch, ReadRequest, is_plain_read};

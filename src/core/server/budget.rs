@@ -1,10 +1,13 @@
 //! What the caller tells a server about memory, and what it asks. `Server` is a released type, so these are no methods.
 
-use super::memory::{CutOff, MemoryLimit};
+use super::memory::{CutOff, Fit, MemoryLimit};
 use super::{Action, Server};
 use zkctl_proto::ids::{ConnId, LinkId};
 use zkctl_proto::mutant;
 use zkctl_proto::time::Now;
+
+/// Apache ZooKeeper's exit code for an unexpected error.
+const EXIT_MEMORY: u8 = 1;
 
 /// The bytes that the caller holds because sockets have not taken them.
 #[derive(Clone, Copy, Debug, Default)]
@@ -58,6 +61,18 @@ pub fn on_cut_off(server: &mut Server, now: Now, conn: ConnId, why: &CutOff, out
 }
 
 impl Server {
+    /// Finds out whether this member is undersized, and exits if the tree is about to use up its memory.
+    pub(super) fn review_fit(&mut self, out: &mut Vec<Action>) {
+        if self.db.fit() == Fit::Fits || self.settings.zab.standalone {
+            return;
+        }
+        self.db.judge_fit(self.replica.has_leader(), out);
+        self.replica.drive(|zab, _| zab.set_undersized(self.db.is_undersized()));
+        if let Some(reason) = self.db.outgrown().filter(|_| self.db.fit() != Fit::Fits) {
+            self.exit(EXIT_MEMORY, reason, out);
+        }
+    }
+
     /// Brings the budget up to date with what the parts use.
     pub(super) fn count_memory(&mut self) {
         let learners = self.unsent.peers + self.peers.transfer_bytes(self.db.tree());

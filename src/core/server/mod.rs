@@ -244,6 +244,7 @@ impl Server {
     /// Starts the election, or standalone service. Must be called once, before `handle`.
     pub fn start(&mut self, now: Now, out: &mut Vec<Action>) {
         self.metrics.on_start(now);
+        self.review_fit(out);
         self.replica.drive(|zab, actions| zab.start(now.mono, actions));
         self.replica.save_members(&self.settings, out);
         self.end_turn(now, out);
@@ -451,6 +452,7 @@ impl Server {
         self.connections.limit_watches(ctx!(self, now, out));
         self.connections.flush(ctx!(self, now, out));
         self.admin.forget_closed(&self.connections);
+        self.review_fit(out);
         if self.db.flush(now, self.replica.is_stopping(), &mut self.metrics, out) {
             self.exit(0, String::new(), out);
         }

@@ -159,7 +159,8 @@ impl Server {
         out.push(Action::Log(Level::Info, service.to_string()));
         self.metrics.on_service(now, service, self.replica.zab().committed());
         self.db.review_voters(self.replica.zab(), &self.settings);
-        self.db.on_leader_changed(matches!(service, Service::Leading(_)).then_some(self.settings.me));
+        self.db
+            .on_leader_changed(now.mono, matches!(service, Service::Leading(_)).then_some(self.settings.me));
         let before = self.service();
         if !self.replica.change_service(service) {
             return;
@@ -188,6 +189,7 @@ impl Server {
                 }
                 ctx.sessions.lead(now, ctx.settings, ctx.db, ctx.replica);
                 self.writes.lead(now, ctx.settings, ctx.db);
+                ctx.review_tree_limits();
             }
             Service::Following { .. } | Service::Observing { .. } => {}
         }

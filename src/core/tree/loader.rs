@@ -140,6 +140,11 @@ impl Loader {
         }
     }
 
+    /// The memory of the znodes that have been read.
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        self.tree.memory_bytes()
+    }
+
     /// Reads all complete records of a chunk. If there is none, nothing is consumed, and the caller must come back with
     /// a longer chunk. A znode's data takes at most `limits::RECORD_BYTES_MAX` bytes.
     pub fn push(&mut self, bytes: &[u8]) -> Result<Progress, LoadError> {

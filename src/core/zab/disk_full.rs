@@ -136,6 +136,15 @@ impl Zab {
         self.shared.disk_space
     }
 
+    /// See `Shared::space_to_lead`.
+    pub(crate) fn space_to_lead(&self) -> DiskSpace {
+        self.shared.space_to_lead()
+    }
+
+    pub(crate) fn set_undersized(&mut self, is_undersized: bool) {
+        self.shared.is_undersized = is_undersized;
+    }
+
     pub fn leader_is_zkctl(&self) -> bool {
         matches!(&self.role, Role::Learning(learner) if learner.leader_is_zkctl())
     }

@@ -192,6 +192,8 @@ pub(super) struct Shared {
     pub(super) last_leader: Option<Sid>,
     pub(super) pending_writes: VecDeque<PendingWrite>,
     pub(super) disk_space: DiskSpace,
+    /// This server has too little memory for the tree.
+    pub(super) is_undersized: bool,
     pub(super) failover: FailoverState,
     /// When the disk last completed a write.
     last_completion: Millis,
@@ -226,6 +228,7 @@ impl Shared {
             last_leader: None,
             pending_writes: VecDeque::new(),
             disk_space: DiskSpace::Ample,
+            is_undersized: false,
             last_completion: Millis(0),
             forgiven_write: None,
             next_ticket: 1,
@@ -243,6 +246,12 @@ impl Shared {
 
     pub(super) fn may_lead(&self) -> bool {
         self.members.quorum().may_lead(self.cfg.me)
+    }
+
+    /// The space by which this server is compared with other candidates for the leadership. Too little memory counts like a
+    /// disk that is nearly full, so leaders of earlier releases pass such a server over too.
+    pub(super) fn space_to_lead(&self) -> DiskSpace {
+        if self.is_undersized { self.disk_space.min(DiskSpace::Low) } else { self.disk_space }
     }
 
     /// Whether this server joins leaders as a follower: as a voter, or because no list names it and its zoo.cfg does not make it
@@ -275,7 +284,7 @@ impl Shared {
             DatabaseState::Trusted => holds_nothing,
             DatabaseState::Lost => false,
         };
-        let yields_ms = match self.disk_space {
+        let yields_ms = match self.space_to_lead() {
             DiskSpace::Ample => 0,
             DiskSpace::Low => limits::DISK_SPACE_YIELD_MS,
             DiskSpace::Full => 2 * limits::DISK_SPACE_YIELD_MS,

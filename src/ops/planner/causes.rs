@@ -37,6 +37,11 @@ pub(crate) fn explain(
         if let Some(finding) = divergence_of(server, &divergences) {
             add_fault(status, &server.name, &finding);
         }
+        if let Some(undersized) = server.vitals.undersized {
+            let what = format!("it was started with too little memory: {undersized}");
+            let fix = "give it as much memory as the other servers, and raise zkctl.treeLimitMb if it is set";
+            add_fault(status, &server.name, &Finding::warning(what, fix));
+        }
         notes.extend(
             notes_of(server, !divergences.is_empty()).iter().map(|note| format!("{}: {note}", server.name)),
         );

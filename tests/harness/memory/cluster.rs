@@ -50,6 +50,8 @@ enum Pending {
 
 pub struct MemoryCluster {
     servers: BTreeMap<i64, (Server, SimDisk)>,
+    /// The disks of the servers that were killed.
+    stopped: BTreeMap<i64, SimDisk>,
     observers: Vec<i64>,
     now: u64,
     next: u64,
@@ -83,6 +85,7 @@ impl MemoryCluster {
     fn empty(played: Option<i64>) -> MemoryCluster {
         MemoryCluster {
             servers: BTreeMap::new(),
+            stopped: BTreeMap::new(),
             observers: Vec::new(),
             now: 1000,
             next: 1000,
@@ -155,7 +158,7 @@ impl MemoryCluster {
     }
 
     fn begin(&mut self, sid: i64, voters: &[i64], standalone: bool, make: fn(ServerParts) -> Server) {
-        let mut disk = SimDisk::new();
+        let mut disk = self.stopped.remove(&sid).unwrap_or_else(SimDisk::new);
         let recovered = storage::recover(&mut disk, &recovery_options()).unwrap();
         let listed: BTreeSet<i64> = voters.iter().copied().chain(self.observers.iter().copied()).collect();
         let server = make(ServerParts {
@@ -174,6 +177,26 @@ impl MemoryCluster {
             self.servers.get_mut(&sid).unwrap().0.start(now, &mut actions);
             self.carry_out(sid, actions);
         }
+        self.pump();
+    }
+
+    /// Ends a server's process. Its disk keeps all that was written.
+    pub fn kill(&mut self, sid: i64) {
+        let disk = self.take_disk(sid);
+        self.stopped.insert(sid, disk);
+        self.listening.remove(&sid);
+        self.exits.remove(&sid);
+        for other in self.servers.keys().copied().collect::<Vec<_>>() {
+            self.reset(sid, other);
+        }
+    }
+
+    /// Starts one of three voters after `kill`.
+    pub fn start_again(&mut self, sid: i64, make: fn(ServerParts) -> Server) {
+        self.begin(sid, &[1, 2, 3], false, make);
+        let (now, mut actions) = (self.clock(), Vec::new());
+        self.server_mut(sid).start(now, &mut actions);
+        self.carry_out(sid, actions);
         self.pump();
     }
 

@@ -30,5 +30,6 @@ mod repair;
 mod scale;
 mod snapshots;
 mod streamed_answers;
+mod undersized_voter;
 mod unread_answers;
 mod work_per_turn;

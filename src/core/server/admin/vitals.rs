@@ -30,6 +30,7 @@ impl View<'_> {
             is_empty: zab.trust() == DatabaseState::New,
             is_incomplete: zab.trust() == DatabaseState::Lost,
             has_diverged: self.metrics.stats().digest_mismatches > 0,
+            undersized: self.db.undersized(),
             max_buffer: Some(self.settings.frame_max as u64),
             large: self.large_items(asker),
             crowded: self.crowded_addresses(asker),

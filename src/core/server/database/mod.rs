@@ -62,6 +62,7 @@ pub(crate) struct Database {
 impl Database {
     pub(crate) fn new(tree: Tree, sessions: SessionTable, storage: Storage) -> Database {
         Database {
+            memory: Memory::new(tree.memory_bytes()),
             tree: Shared::new(tree),
             sessions,
             is_tree_exact: true,
@@ -69,7 +70,6 @@ impl Database {
             multi_limits: MultiReadLimits::default(),
             mismatch_warning: RareWarning::new(MISMATCH_REPORT_MS),
             digests: VecDeque::new(),
-            memory: Memory::new(),
             dropped: None,
             storage,
             batches: Vec::new(),

@@ -68,6 +68,7 @@ impl IncomingSnapshot {
             };
         };
         let progress = loader.push(bytes).map_err(|e| e.to_string())?;
+        database.memory.incoming_tree = if progress.done { 0 } else { loader.memory_bytes() };
         let used = progress.consumed;
         match self.loader.take_if(|_| progress.done) {
             None if used == 0 => Ok(SnapshotPiece::Nothing),

@@ -65,6 +65,10 @@ fn size(bytes: Option<u64>) -> usize {
     bytes.and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(usize::MAX)
 }
 
+fn margin(capacity: u64) -> u64 {
+    capacity / HEADROOM_PART + HEADROOM_BYTES
+}
+
 /// How many bytes of answers one client may have unsent, if all clients have `unsent` of their `room`. Beyond it, its
 /// requests wait, and a long answer is sent in pieces. The shares add up to half of the room. The other half is for watch
 /// events, which cannot wait.
@@ -83,9 +87,12 @@ impl Budget {
 
     fn has_less_headroom_than(&self, margins: u64) -> bool {
         let MemoryLimit { headroom, capacity, .. } = self.limit;
-        headroom
-            .zip(capacity)
-            .is_some_and(|(left, all)| left < margins * (all / HEADROOM_PART + HEADROOM_BYTES))
+        headroom.zip(capacity).is_some_and(|(left, all)| left < margins * margin(all))
+    }
+
+    /// How many bytes the process could take, when it was measured, before it would be out of memory.
+    pub(crate) fn spare_bytes(&self) -> Option<u64> {
+        Some(self.limit.headroom?.saturating_sub(margin(self.limit.capacity?)))
     }
 
     pub(crate) fn set_output(&mut self, bytes: usize) {

@@ -10,6 +10,7 @@ use super::{Answer, Ctx, Requester, WritePath};
 use crate::failover::{Features, Report};
 use crate::pipeline::WriteRequest;
 use crate::server::common::{Action, Level, SessionScope, encode_session_pairs, session_pairs};
+use crate::server::memory::Fit;
 use crate::server::metrics::Counter;
 use crate::server::sessions::ABANDONED;
 use crate::zab::{DiskSpace, Input, Message, Service};
@@ -35,7 +36,7 @@ impl WritePath {
         let capped = |number: u64| i32::try_from(number).unwrap_or(i32::MAX);
         let mut notices = Vec::new();
         if zab.leader_is_zkctl() && ctx.db.storage().watches_disk_space() {
-            notices.push((PingKey::DiskSpace.id(), zab.disk_space().wire()));
+            notices.push((PingKey::DiskSpace.id(), zab.space_to_lead().wire()));
         }
         // An observer master of an earlier release would pass an observer's limit on as its own. A follower reports its limit
         // while it joins too, or the leader would take it for one without a limit.
@@ -43,6 +44,7 @@ impl WritePath {
         let votes = zab.leader_is_zkctl() && zab.members().quorum().voters().contains(&ctx.settings.me);
         if votes && let Some(bytes) = ctx.db.budget().tree_max() {
             notices.push((PingKey::TreeLimit.id(), capped(bytes >> 10)));
+            notices.extend(ctx.db.fit().wire().map(|fit| (PingKey::TreeLimit.id(), fit)));
         }
         if follows && ctx.db.budget().is_limited() {
             notices.extend(ctx.db.voter_limits().pairs());
@@ -192,12 +194,17 @@ impl WritePath {
 
 /// On a leader: takes the limits in a learner's PING, and sends it those of all voters if it has others.
 fn note_tree_limits(ctx: &mut Ctx<'_>, link: LinkId, sid: Sid, ping: &[u8]) {
-    let (own, voters) = (ctx.db.budget().tree_max(), ctx.replica.zab().members().quorum().voters());
+    let limit = reported(ping, PingKey::TreeLimit).map(|kb| kb << 10);
+    let fit =
+        session_pairs(ping).filter(|(key, _)| *key == PingKey::TreeLimit.id()).nth(1).map(|(_, fit)| fit);
+    // A follower that is still joining does not know the tree's size, and may run out of memory before it does.
+    let fit = Fit::from_wire(fit).judged(ctx.db.tree().memory_bytes(), limit, false);
+    let voters = ctx.replica.zab().members().quorum().voters();
     let is_outdated = ctx.db.change_voter_limits(|limits| {
-        limits.on_report(ctx.settings.me, own);
-        limits.on_report(sid, reported(ping, PingKey::TreeLimit).map(|kb| kb << 10));
+        limits.on_report(ctx.now.mono, sid, limit, fit);
         limits.on_follower_ping(ping, voters)
     });
+    ctx.review_tree_limits();
     if is_outdated {
         let table = encode_session_pairs(ctx.db.voter_limits().pairs());
         ctx.replica.drive(|zab, out| zab.ping_with(ctx.now.mono, link, table, out));

@@ -63,6 +63,17 @@ impl Ctx<'_> {
         }
     }
 
+    /// On a leader: finds out which voter's limit applies to the tree.
+    pub(crate) fn review_tree_limits(&mut self) {
+        let (now, quorum) = (self.now.mono, self.replica.zab().members().quorum());
+        let (limit, fit) = (self.db.budget().tree_max(), self.db.fit());
+        self.db.change_voter_limits(|limits| {
+            limits.on_report(now, self.settings.me, limit, fit);
+            limits.retain(quorum.voters());
+        });
+        self.db.review_undersized(now, quorum, self.settings.zab.sync_ms());
+    }
+
     fn report_refused_growth(&mut self, request: &WriteRequest<'_>) {
         self.db.warn_of_memory(self.now.mono, true, self.out);
         let WriteRequest { session, op, body, identities, .. } = *request;

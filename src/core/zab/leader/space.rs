@@ -36,7 +36,8 @@ impl Leader {
         }
         let shared = &*ctx.shared;
         let voters = self.voters_with_space(shared);
-        let decision = disk_space::decide(shared.cfg.me, shared.disk_space, &voters, shared.members.quorum());
+        let decision =
+            disk_space::decide(shared.cfg.me, shared.space_to_lead(), &voters, shared.members.quorum());
 
         // When all disks fill up or empty at once, their reports arrive one by one. Wait for all before a transfer.
         let reports_ms = limits::DISK_SPACE_EVERY_MS + shared.cfg.tick_ms;
@@ -54,10 +55,17 @@ impl Leader {
             && is_caught_up
             && is_all_committed
         {
-            return NextRole::looking(format!(
-                "disk space on this server is {}; server {candidate} has more free space and can become leader",
-                shared.disk_space.text()
-            ));
+            return NextRole::looking(match shared.disk_space {
+                DiskSpace::Ample => {
+                    format!(
+                        "this server has too little memory for the tree; server {candidate} can become leader"
+                    )
+                }
+                space => format!(
+                    "disk space on this server is {}; server {candidate} has more free space and can become leader",
+                    space.text()
+                ),
+            });
         }
         self.set_refuses_writes(ctx, decision.refuses_writes || self.handing_over);
         for link in decision.not_needed {
@@ -94,6 +102,8 @@ impl Leader {
         self.refuses_writes = refuses_writes;
         let text = if !refuses_writes {
             "writes are accepted again"
+        } else if self.handing_over && ctx.shared.disk_space == DiskSpace::Ample {
+            "this server has too little memory for the tree: writes wait until another server leads"
         } else if self.handing_over {
             "disk space is low: writes wait until another server leads"
         } else {

@@ -20,9 +20,9 @@ pub(super) struct Successor {
     until: Millis,
 }
 
-/// The learner that could lead, if it may: a zkctl voter in broadcast with enough space on its disk.
+/// The learner that could lead, if it may: a zkctl voter in broadcast with enough disk space and memory.
 fn candidate(shared: &Shared, learner: &LearnerProgress) -> Result<(), &'static str> {
-    let has_room = learner.disk_space.is_none_or(|space| space >= shared.disk_space);
+    let has_room = learner.disk_space.is_none_or(|space| space >= shared.space_to_lead());
     if learner.stage != Stage::Active {
         Err("it has not joined the leader yet")
     } else if !learner.votes(shared.members.quorum()) {
@@ -32,7 +32,7 @@ fn candidate(shared: &Shared, learner: &LearnerProgress) -> Result<(), &'static 
     } else if !learner.zkctl {
         Err("it does not run zkctl")
     } else if !has_room {
-        Err("its disk has less space than the leader's")
+        Err("its disk has less space than the leader's, or it has too little memory for the tree")
     } else {
         Ok(())
     }

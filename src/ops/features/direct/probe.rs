@@ -64,7 +64,8 @@ pub(super) async fn probe(address: &HostPort, login: &Login, writes: bool) -> Pr
             let metric = |name: &str| {
                 mntr.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('\t')?.parse().ok())
             };
-            probe.findings.extend(FullTree::reported(metric).map(FullTree::finding));
+            let full_tree = FullTree::reported(metric).filter(|_| probe.vitals.undersized.is_none());
+            probe.findings.extend(full_tree.map(FullTree::finding));
             probe.uptime_ms = metric("zk_uptime");
             probe.write = session(&mut probe, server, login, writes).await.transpose();
         }

@@ -62,8 +62,9 @@ impl ExtraFacts {
                 fix,
             )
         };
-        let tree = self.full_tree.filter(|tree| tree.is_enforced).map(FullTree::finding);
-        self.truncated.iter().map(copy).chain(tree).collect()
+        // The limit of an undersized server need not stop the tree, and has a finding of its own.
+        let tree = self.full_tree.filter(|tree| tree.is_enforced && self.vitals.undersized.is_none());
+        self.truncated.iter().map(copy).chain(tree.map(FullTree::finding)).collect()
     }
 }
 
