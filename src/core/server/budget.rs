@@ -80,6 +80,7 @@ impl Server {
             self.connections.watches().memory_bytes(),
             self.sessions.local().len(),
             learners,
+            self.connections.arriving_bytes(),
         );
         self.connections.set_room(self.db.budget(), self.unsent.clients + self.db.tree().excerpt_bytes());
     }

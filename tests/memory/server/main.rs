@@ -29,6 +29,7 @@ mod refused_writes;
 mod repair;
 mod scale;
 mod snapshots;
+mod stalled_senders;
 mod streamed_answers;
 mod undersized_voter;
 mod unread_answers;

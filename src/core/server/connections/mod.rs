@@ -10,6 +10,7 @@ mod cut_off;
 mod handshake;
 mod hold;
 mod kerberos;
+mod large_requests;
 mod leader_transfer;
 mod read_window;
 mod replies;
@@ -32,7 +33,7 @@ use crate::server::writes::Ctx;
 use crate::tree::WatchTable;
 use crate::zab::TxnBlocks;
 use audit::Audit;
-use client::{ClientStage, LARGE_FRAME_BYTES};
+use client::ClientStage;
 use hold::Hold;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -74,6 +75,8 @@ pub(crate) struct Connections {
     syncs: usize,
     /// The connections whose next request is large and has got room, and its length.
     large_senders: BTreeMap<ConnId, usize>,
+    /// Whether large requests were being read at the last search for stalled senders.
+    read_large_requests: bool,
     /// Holds the bodies of unanswered writes.
     bodies: TxnBlocks,
     watches: WatchTable,
@@ -116,6 +119,7 @@ impl Connections {
             window_bytes: 0,
             syncs: 0,
             large_senders: BTreeMap::new(),
+            read_large_requests: true,
             bodies: TxnBlocks::default(),
             watches: WatchTable::new(seed),
             has_all_watches: true,
@@ -308,8 +312,10 @@ impl Connections {
         self.next_idle_check = now.mono + IDLE_CHECK_MS;
         // After a pause much of what clients have sent is still unread, so they only seem idle.
         if ctx.sessions.is_expiry_postponed(now) || self.hold.is_some() {
+            self.read_large_requests = false;
             return;
         }
+        self.close_stalled_senders(ctx);
         let silent = self.range(..).filter(|(_, c)| match c.stage {
             ClientStage::AwaitingHandshake => now.mono - c.opened > limit,
             // The client may have sent something that is not read at the moment.
@@ -397,18 +403,6 @@ impl Connections {
         } else {
             Intake::Open
         }
-    }
-
-    /// Whether a client has begun a large request, which must wait for those that are arriving or unanswered.
-    fn lacks_room_for_frame(&self, conn: ConnId, client: &Client, budget: &Budget) -> bool {
-        let Some(len) = client.large_frame(self.budget.input_share) else { return false };
-        // Senders that stall in requests of a megabyte must not block those of a few kilobytes.
-        let rivals = self
-            .large_senders
-            .values()
-            .filter(|other| len > LARGE_FRAME_BYTES || **other <= LARGE_FRAME_BYTES);
-        self.outstanding_bytes >= budget.long_requests_max()
-            || !self.large_senders.contains_key(&conn) && rivals.sum::<usize>() >= budget.arriving_max()
     }
 
     /// How many bytes may be read at once from a connection, or with `None` from any.

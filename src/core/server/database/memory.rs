@@ -94,14 +94,21 @@ impl Database {
         self.memory.budget.set_output(bytes);
     }
 
-    /// Tells the budget what is used. `watches` and `learners` are bytes.
-    pub(crate) fn count_memory(&mut self, watches: u64, local_sessions: usize, learners: usize) {
+    /// Tells the budget what is used. `watches`, `learners` and `arriving` are bytes.
+    pub(crate) fn count_memory(
+        &mut self,
+        watches: u64,
+        local_sessions: usize,
+        learners: usize,
+        arriving: usize,
+    ) {
         self.memory.budget.used = Used {
             tree: self.tree.memory_bytes(),
             unused_in_tree: self.tree.unused_bytes(),
             watches_and_sessions: watches + self.session_bytes(local_sessions),
             disk: self.storage.backlog() as u64,
             learners: learners as u64,
+            arriving: arriving as u64,
             snapshot: self.snapshot_cursor.map_or(0, |cursor| self.tree.saved_bytes(cursor) as u64),
         };
     }

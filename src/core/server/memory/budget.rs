@@ -1,8 +1,8 @@
 //! Divides a server's memory among its users.
 //!
 //! The tree, watches and sessions share the capacity. What they leave of it, and a reserve, is for passing needs, in this
-//! order: the disk's backlog, learners that lag, the old values that a snapshot needs, and answers. Each may take half of
-//! what those before it leave. So all of them fit together, and none is left without.
+//! order: the disk's backlog, learners that lag, the old values that a snapshot needs, arriving requests, and answers. Each
+//! may take half of what those before it leave. So all of them fit together, and none is left without.
 
 use zkctl_proto::limits;
 
@@ -18,8 +18,9 @@ const REQUEST_BYTES_MAX: u64 = 64 << 20;
 const INPUT_PART: u64 = 32;
 const INPUT_FREE_PART: u64 = 4;
 const INPUT_SHARE_MIN: usize = 4 << 10;
-/// Longer requests that are still arriving can take this part of the free capacity.
-const ARRIVING_PART: u64 = 8;
+/// Longer requests that are still arriving can take this part of the free capacity. That is half of it, like the other passing
+/// needs, if their growing buffers have twice their length.
+const ARRIVING_PART: u64 = 4;
 /// The process is out of memory when less than this part of the capacity, plus these bytes, is left below the kernel's limit.
 const HEADROOM_PART: u64 = 16;
 const HEADROOM_BYTES: u64 = 4 << 20;
@@ -49,6 +50,7 @@ pub(crate) struct Used {
     pub(crate) disk: u64,
     pub(crate) learners: u64,
     pub(crate) snapshot: u64,
+    pub(crate) arriving: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -202,7 +204,7 @@ impl Budget {
 
     /// The room for the unsent answers and watch events of all clients.
     pub(crate) fn output_max(&self) -> usize {
-        let earlier = self.used.disk + self.used.learners + self.used.snapshot;
+        let earlier = self.used.disk + self.used.learners + self.used.snapshot + self.used.arriving;
         let room = size(self.limit.capacity.map(|all| self.room(all, earlier)));
         self.output_setting.unwrap_or(room.min(limits::CLIENT_OUTPUT_BYTES))
     }
