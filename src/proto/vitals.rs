@@ -9,6 +9,8 @@ use std::fmt;
 pub const REQUEST: &str = "srvr+zkctl";
 /// Each list has at most this many entries, the worst first.
 pub const LISTED_MAX: usize = 3;
+/// A sequence counter is reported from 80 % of its range on.
+pub const HIGH_COUNTER_FROM: i32 = i32::MAX / 5 * 4;
 
 /// Whether a size is at least three quarters of `jute.maxbuffer`.
 pub fn is_near_buffer(bytes: u64, max_buffer: u64) -> bool {
@@ -39,6 +41,7 @@ pub struct Vitals {
     pub undersized: Option<Undersized>,
     pub max_buffer: Option<u64>,
     pub large: Vec<LargeItem>,
+    pub high_counters: Vec<HighCounter>,
     pub crowded: Vec<CrowdedAddress>,
     pub election: Option<Election>,
     pub failing: Vec<FailingClient>,
@@ -83,6 +86,15 @@ pub enum LargeKind {
     Write,
     /// The largest answer that an Apache server has sent.
     Answer,
+}
+
+/// A znode whose sequence counter is near 2³¹.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HighCounter {
+    /// The number of its next sequential child.
+    pub next: i32,
+    /// As in `LargeItem`.
+    pub path: Option<String>,
 }
 
 /// An address that has as many connections as `maxClientCnxns` allows.

@@ -247,8 +247,9 @@ impl Arena {
     #[inline]
     pub(super) fn set_stat(&mut self, index: u32, stat: &StoredStat) {
         let details = self.details_mut(index);
-        let Details { first_child, children, acl, .. } = *details;
+        let Details { first_child, children, acl, cversion, .. } = *details;
         *details = Details { first_child, children, ..Details::of_leaf(stat, acl) };
+        self.large.on_counter(index, cversion, stat.cversion);
         self.slots[index].czxid = stat.czxid;
     }
 
@@ -351,6 +352,7 @@ impl Arena {
             self.slots[next].prev = index;
         }
         self.index.insert(new.hash, index);
+        self.large.on_counter(index, 0, stat.cversion);
         self.large.on_value(index, 0, new.data.unwrap_or_default().len());
         if self.large.on_child_added(parent, children, new.name) {
             let bytes = self.children(parent).map(|child| listed_len(self.node(child).name())).sum();
@@ -383,6 +385,7 @@ impl Arena {
             self.slots[next].prev = prev;
         }
         if packed & HAS_DETAILS != 0 {
+            self.large.on_counter(index, self.details[packed as u32].cversion, 0);
             self.details.release(packed as u32);
         }
         let (name, data) = self.payloads.get(payload);

@@ -1,23 +1,28 @@
-//! The sizes of large values and long child lists, kept with each change, so that finding the largest needs no walk of the tree.
+//! The large values, long child lists and high sequence counters, kept with each change, so that finding the largest needs no
+//! walk of the tree.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use zkctl_proto::vitals::LargeKind;
 
 /// Shorter values are not recorded.
 const VALUE_FROM: usize = 16 << 10;
 /// A list is measured when it reaches this many children, and forgotten below half as many.
 const LIST_FROM: u32 = 128;
+/// Lower sequence counters are not recorded.
+const COUNTER_FROM: i32 = 1_000_000;
 
 /// The bytes that a name takes in an answer.
 pub(super) fn listed_len(name: &[u8]) -> u64 {
     4 + name.len() as u64
 }
 
-/// Bytes by slot.
 #[derive(Default)]
 pub(super) struct LargeZnodes {
+    /// Bytes by slot.
     values: BTreeMap<u32, u64>,
     lists: BTreeMap<u32, u64>,
+    /// The slots of the znodes with high sequence counters.
+    counters: BTreeSet<u32>,
 }
 
 impl LargeZnodes {
@@ -29,6 +34,20 @@ impl LargeZnodes {
         } else if old_len >= VALUE_FROM {
             self.values.remove(&index);
         }
+    }
+
+    /// A znode that does not exist has the counter 0.
+    #[inline]
+    pub(super) fn on_counter(&mut self, index: u32, old: i32, new: i32) {
+        match (old >= COUNTER_FROM, new >= COUNTER_FROM) {
+            (false, true) => drop(self.counters.insert(index)),
+            (true, false) => drop(self.counters.remove(&index)),
+            _ => {}
+        }
+    }
+
+    pub(super) fn counters(&self) -> impl Iterator<Item = u32> {
+        self.counters.iter().copied()
     }
 
     /// `children` includes the new child. Returns whether the caller must measure the list for `add_list`.

@@ -179,6 +179,11 @@ impl Tree {
         self.arena.large.iter()
     }
 
+    /// The next sequence number and the slot of each znode that has had very many children.
+    pub(crate) fn high_counters(&self) -> impl Iterator<Item = (i32, u32)> {
+        self.arena.large.counters().map(|index| (self.arena.node(index).stat().cversion, index))
+    }
+
     pub(crate) fn path_of_slot(&self, index: u32) -> String {
         let mut path = Vec::new();
         self.arena.push_path(index, &mut path);

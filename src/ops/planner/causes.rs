@@ -10,7 +10,9 @@ use crate::base::advice::{advice, zkctl};
 use crate::base::finding::{Finding, Severity};
 use crate::hosts::agent::{Mode, Srvr};
 use zkctl_proto::limits::JUTE_MAX_BUFFER;
-use zkctl_proto::vitals::{CrowdedAddress, FailingClient, LargeItem, LargeKind, Vitals, is_near_buffer};
+use zkctl_proto::vitals::{
+    CrowdedAddress, FailingClient, HighCounter, LargeItem, LargeKind, Vitals, is_near_buffer,
+};
 
 /// An older election is not mentioned.
 const RECENT_MS: u64 = 10 * 60 * 1000;
@@ -46,7 +48,11 @@ pub(crate) fn explain(
             notes_of(server, !divergences.is_empty()).iter().map(|note| format!("{}: {note}", server.name)),
         );
     }
-    let of_all = large_items(servers).into_iter().chain(unequal_buffers(servers)).chain(election(servers));
+    let of_all = large_items(servers)
+        .into_iter()
+        .chain(high_counters(servers))
+        .chain(unequal_buffers(servers))
+        .chain(election(servers));
     notes.extend(of_all.map(|note| note.to_string()));
     notes
 }
@@ -187,6 +193,28 @@ fn large_items(servers: &[ExaminedServer]) -> Vec<Finding> {
     largest.into_iter().filter(|(_, bytes)| is_near_buffer(*bytes, limit)).map(note).collect()
 }
 
+/// Each znode is named once, with the highest counter that a server has reported.
+fn high_counters(servers: &[ExaminedServer]) -> Vec<Finding> {
+    let mut highest = BTreeMap::<_, i32>::new();
+    for HighCounter { next, path } in servers.iter().flat_map(|server| &server.vitals.high_counters) {
+        let known = highest.entry(path.as_deref()).or_default();
+        *known = (*known).max(*next);
+    }
+    let note = |(path, next): (Option<&str>, i32)| {
+        let what = format!(
+            "the sequence counter of {} is at {next}, {:.0} % of its range; at the end of that range, sequential \
+             creates repeat a number or fail",
+            path.unwrap_or("a protected znode"),
+            f64::from(next) * 100.0 / f64::from(i32::MAX)
+        );
+        Finding::warning(
+            what,
+            "stop the application that uses the znode, and delete and create the znode again",
+        )
+    };
+    highest.into_iter().map(note).collect()
+}
+
 fn unequal_buffers(servers: &[ExaminedServer]) -> Option<Finding> {
     let known = || servers.iter().filter_map(|server| Some((&server.name, server.vitals.max_buffer?)));
     let values: Vec<String> = known().map(|(name, bytes)| format!("{name} has {bytes}")).collect();
@@ -238,4 +266,19 @@ fn election(servers: &[ExaminedServer]) -> Option<Finding> {
         }
         None => Some(Finding::warning(what, SEE_LOGS)),
     }
+}
+
+#[test]
+fn a_high_sequence_counter_is_named_once() {
+    let server = |next| {
+        let high_counters = vec![HighCounter { next, path: Some("/queue".into()) }];
+        ExaminedServer {
+            name: "zk".into(),
+            srvr: None,
+            vitals: Vitals { high_counters, ..Vitals::default() },
+        }
+    };
+    let notes = high_counters(&[server(1_800_000_001), server(1_800_000_000)]);
+    assert_eq!(notes.len(), 1);
+    assert!(notes[0].what.starts_with("the sequence counter of /queue is at 1800000001, 84 % of its range"));
 }

@@ -28,6 +28,7 @@ mod reconnects;
 mod refused_writes;
 mod repair;
 mod scale;
+mod sequence_counters;
 mod snapshots;
 mod stalled_senders;
 mod streamed_answers;

@@ -27,6 +27,7 @@ const ALERTS: &[(&str, &[Series])] = &[
         "ZooKeeperChildListNearLimit",
         &[("largest_child_list_bytes", "700x20", "800x20"), ("jute_maxbuffer_bytes", "1000x20", "1000x20")],
     ),
+    ("ZooKeeperSequenceNearLimit", &[("highest_sequence_number", "1700000000x20", "1720000000x20")]),
     ("ZooKeeperMaxBufferDiffers", &[("jute_maxbuffer_bytes", "2000x20", "1000x20")]),
     (
         "ZooKeeperAddressAtLimit",

@@ -54,6 +54,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A list of children has over 75 % of the jute.maxbuffer of {{ $labels.instance }}; beyond that limit, Java clients cannot read it. `zkctl status` names the znode."
+      - alert: ZooKeeperSequenceNearLimit
+        expr: highest_sequence_number{job="zookeeper-@CLUSTER@"} > 0.8 * 2147483647
+        labels: { severity: warning }
+        annotations:
+          summary: "A znode at {{ $labels.instance }} has used over 80 % of its sequence numbers; at the end, sequential creates repeat a number or fail. `zkctl status` names the znode."
       - alert: ZooKeeperMaxBufferDiffers
         expr: jute_maxbuffer_bytes{job="zookeeper-@CLUSTER@"} < scalar(max(jute_maxbuffer_bytes{job="zookeeper-@CLUSTER@"}))
         for: 15m

@@ -125,10 +125,12 @@ impl View<'_> {
             let of_kind = self.db.tree().large_znodes().filter(|(_, kind, _)| *kind == wanted);
             of_kind.map(|(bytes, ..)| bytes).max().unwrap_or(0)
         };
+        let highest_counter = self.db.tree().high_counters().map(|(next, _)| next).max().unwrap_or(0);
         let most_connections = self.connections.per_address().map(|(_, count)| count).max().unwrap_or(0);
         all.extend([
             gauge("largest_value_bytes", largest(LargeKind::Value)),
             gauge("largest_child_list_bytes", largest(LargeKind::ChildList)),
+            gauge("highest_sequence_number", highest_counter as u64),
             gauge("jute_maxbuffer_bytes", self.settings.frame_max as u64),
             gauge("address_connections_highest", most_connections as u64),
             gauge("address_connections_limit", self.settings.connections_per_ip as u64),

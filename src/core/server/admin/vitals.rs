@@ -7,7 +7,8 @@ use crate::zab::{DatabaseState, DiskSpace};
 use std::cmp::Reverse;
 use zkctl_proto::time::Now;
 use zkctl_proto::vitals::{
-    CrowdedAddress, Election, FailingClient, LISTED_MAX, LargeItem, Vitals, is_near_buffer,
+    CrowdedAddress, Election, FailingClient, HIGH_COUNTER_FROM, HighCounter, LISTED_MAX, LargeItem, Vitals,
+    is_near_buffer,
 };
 use zkctl_proto::wire::acl::perms;
 use zkctl_proto::wire::words::Word;
@@ -33,6 +34,7 @@ impl View<'_> {
             undersized: self.db.undersized(),
             max_buffer: Some(self.settings.frame_max as u64),
             large: self.large_items(asker),
+            high_counters: self.high_counters(asker),
             crowded: self.crowded_addresses(asker),
             election: self.replica.role_since().map(election),
             failing: self.failing_clients(),
@@ -50,6 +52,17 @@ impl View<'_> {
             LargeItem { kind, bytes, path }
         };
         large.into_iter().rev().take(LISTED_MAX).map(item).collect()
+    }
+
+    fn high_counters(&self, asker: &Client) -> Vec<HighCounter> {
+        let tree = self.db.tree();
+        let mut high: Vec<_> = tree.high_counters().filter(|(next, _)| *next >= HIGH_COUNTER_FROM).collect();
+        high.sort_unstable();
+        let counter = |(next, slot)| {
+            let path = Some(tree.path_of_slot(slot)).filter(|path| self.may_list(asker, path));
+            HighCounter { next, path }
+        };
+        high.into_iter().rev().take(LISTED_MAX).map(counter).collect()
     }
 
     /// Whether a client could find this path with getChildren.
