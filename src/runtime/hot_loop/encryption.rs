@@ -4,6 +4,7 @@ use super::acceptor::{CLIENTS, QUORUM, SECURE};
 use super::ctx::{Ctx, StreamOwner};
 use crate::failure::{ServeFailure, fail};
 use crate::logging;
+use crate::threading::usable_cores;
 use crate::tls::{
     CertificateReporter, HandshakeFailure, HandshakeRole, Handshakes, Keys, Outcome, ReadyConnection,
     RevocationWatch,
@@ -13,7 +14,6 @@ use mio::{Token, Waker};
 use std::collections::{BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::thread;
 use zkctl_core::server::{RareWarning, closed_text, not_logged};
 use zkctl_proto::config::{MemberList, ServerConfig, Tls, TlsUse};
 use zkctl_proto::ids::LinkId;
@@ -76,7 +76,7 @@ impl Encryption {
         let (clients, servers) = (keys(TlsUse::FromClients)?, keys(TlsUse::FromServers)?);
         let to_servers = keys(TlsUse::ToServers)?.or(servers.clone());
         let (for_clients, for_servers) = (clients.is_some(), servers.is_some());
-        let cores = thread::available_parallelism().map_or(1, |cores| cores.get());
+        let cores = usable_cores();
         let failure = |e| fail(format!("TLS: {e}"));
         let start =
             |name, count: usize, nice| Handshakes::start(name, count.max(1), nice, waker).map_err(failure);

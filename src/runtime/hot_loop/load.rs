@@ -1,15 +1,13 @@
 //! Decides from the load of the main loop whether I/O threads take its clients.
 
+use crate::threading::usable_cores;
 use std::fmt;
-use std::thread;
 use std::time::{Duration, Instant};
 
 /// How long the main loop is watched before it counts as busy or not.
 const SPAN: Duration = Duration::from_millis(100);
 /// With fewer cores, fronts would only take turns with the main loop.
 const CORES_MIN: usize = 4;
-/// More are used only if zoo.cfg says so.
-const SUGGESTED_MAX: usize = 16;
 
 /// How much the main loop has to do, and whether fronts help.
 #[derive(Debug)]
@@ -25,8 +23,8 @@ pub(super) struct Load {
 
 impl Load {
     pub(super) fn new(fronts: Option<usize>) -> Load {
-        let cores = thread::available_parallelism().map_or(1, |cores| cores.get());
-        let suggested = if cores < CORES_MIN { 0 } else { (cores / 2).min(SUGGESTED_MAX) };
+        let cores = usable_cores();
+        let suggested = if cores < CORES_MIN { 0 } else { cores / 2 };
         Load {
             fronts: fronts.unwrap_or(suggested),
             is_fixed: fronts.is_some(),

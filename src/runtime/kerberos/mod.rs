@@ -9,13 +9,12 @@ mod tickets;
 pub(super) use setup::{KerberosSetup, Sections};
 
 use crate::failure::{ServeFailure, fail};
-use crate::threading::{WakingSender, spawn, waking_channel};
+use crate::threading::{WakingSender, spawn, usable_cores, waking_channel};
 use mio::Waker;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::thread;
 use tickets::{Targets, Tickets};
 use zkctl_core::server::{GssAction, GssEvent, GssOutcome, Party};
 use zkctl_gssapi::{Acceptor, ClientExchange, Error, Initiator, ServerStep};
@@ -62,8 +61,7 @@ impl Kerberos {
             spawn(name, Box::new(move || accept(&acceptor, &actions, &results))).map(|()| send)
         };
         if let Some(acceptor) = for_clients {
-            let cores = thread::available_parallelism().map_or(1, usize::from);
-            for _ in 0..(cores / 2).clamp(1, CLIENT_THREADS_MAX) {
+            for _ in 0..(usable_cores() / 2).clamp(1, CLIENT_THREADS_MAX) {
                 kerberos.clients.push(start_acceptor("gss-clients", acceptor.clone())?);
             }
         }

@@ -1,14 +1,16 @@
 //! I/O threads (`zkctl.fronts`) serve the connections and reads of clients, who must notice no difference.
 
 use crate::server_processes::resource_limits::{attach, read_frame};
+use harness::certificates;
 use harness::client::{Client, create_body, get_body, set_body};
+use harness::command::must;
 use harness::ensemble::{COMMON, Ensemble};
 use harness::ports::free_port;
 use harness::server::Server;
 use harness::wait::until;
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
-use std::process::Command;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use zkctl::tools::bench::thread_seconds;
@@ -119,22 +121,38 @@ fn busy_clients_of_one_front_are_spread() {
     while_clients_work(&mut busy, write_and_read, || until("both fronts work", both_work));
 }
 
+fn pretend_cores(server: &mut Server, dir: &Path, cores: usize) {
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/eight_cores.c");
+    let library = dir.join("cores.so");
+    must("gcc", &["-shared", "-fPIC", &format!("-DCORES={cores}"), source, "-o", library.to_str().unwrap()]);
+    server.environment.push(("LD_PRELOAD", library));
+}
+
+#[test]
+#[ignore = "makes certificates: make gate-slow"]
+fn with_192_cores_and_tls_a_server_has_few_threads_and_starts_under_an_rlimit() {
+    for (data_limit, threads_max) in [("unlimited", 50), ("134217728", 20)] {
+        let ensemble = Ensemble::start("many-cores", |dir| {
+            let tls = certificates::lines(&certificates::make(dir), "ssl.", "server", "pem");
+            let lines = format!("{COMMON}# zkctl.fronts=\nsecureClientPort={}\n{tls}", free_port());
+            let mut server = Server::new(dir.join("1"), free_port(), &lines);
+            pretend_cores(&mut server, dir, 192);
+            server.run_under(&["prlimit", &format!("--data={data_limit}")]);
+            vec![server]
+        });
+        let server = &ensemble.servers[0];
+        Client::of(server.address()).create("/a", b"");
+        let threads = std::fs::read_dir(format!("/proc/{}/task", server.pid())).unwrap().count();
+        assert!(threads <= threads_max, "{threads} threads with the limit {data_limit}");
+    }
+}
+
 /// Without `zkctl.fronts`, as most servers run.
 #[test]
 fn with_eight_cores_fronts_take_clients_over_and_give_them_back() {
     let ensemble = Ensemble::start("fronts-default", |dir| {
         let mut server = Server::new(dir.join("1"), free_port(), &format!("{COMMON}# zkctl.fronts=\n"));
-        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/eight_cores.c");
-        let library = dir.join("eight_cores.so");
-        assert!(
-            Command::new("gcc")
-                .args(["-shared", "-fPIC", source, "-o"])
-                .arg(&library)
-                .status()
-                .unwrap()
-                .success()
-        );
-        server.environment.push(("LD_PRELOAD", library));
+        pretend_cores(&mut server, dir, 8);
         vec![server]
     });
     let server = &ensemble.servers[0];
