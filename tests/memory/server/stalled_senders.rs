@@ -70,7 +70,7 @@ fn thirty_stalled_senders_neither_delay_a_write_nor_are_closed() {
 #[test]
 fn stalled_senders_that_fill_the_room_give_way_to_those_that_wait() {
     let (waited_ms, closed) = write_beside_stalled(70);
-    assert!(waited_ms <= 3000 && (1..30).contains(&closed), "{waited_ms} ms, {closed} closed");
+    assert!(waited_ms <= 3000 && (1..40).contains(&closed), "{waited_ms} ms, {closed} closed");
 }
 
 #[test]

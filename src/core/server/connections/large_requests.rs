@@ -12,6 +12,9 @@ use zkctl_proto::ids::ConnId;
 
 /// A sender has stalled if the server could read from it, and has received nothing for so many milliseconds.
 const STALLED_MS: u64 = 1000;
+/// Stalled senders are closed until this part of the room is free. The room shrinks as the tree grows, so otherwise the next
+/// request would wait again.
+const MARGIN_PART: usize = 4;
 
 impl Connections {
     /// The room that arriving requests have been given, in bytes.
@@ -48,7 +51,7 @@ impl Connections {
         match waiting.sum::<usize>() {
             // The request that was admitted last may reach beyond the room.
             0 => (arriving - room).saturating_sub(frame_max),
-            waiting => arriving + waiting - room,
+            waiting => arriving + waiting - (room - room / MARGIN_PART),
         }
     }
 
