@@ -77,9 +77,19 @@ pub fn cgroup_headroom(process: &str, read: impl Fn(&Path) -> Option<String>) ->
         let stat = read(&cgroup.dir.join("memory.stat"));
         let bytes = |v1: &str, v2: &str| number(stat.as_deref(), v1).or_else(|| number(stat.as_deref(), v2));
         let used = bytes("total_rss ", "anon ")? + bytes("total_shmem ", "shmem ").unwrap_or(0);
-        Some(cgroup.limit.saturating_sub(used))
+        Some(cgroup.limit.saturating_sub(used + bytes_in_sockets(stat.as_deref()).unwrap_or(0)))
     };
     cgroups(process, &read).iter().filter_map(headroom).min()
+}
+
+/// The socket buffers that count towards the lowest limit, in bytes. `None` unless that is a limit of cgroup v2.
+pub fn cgroup_socket_bytes(process: &str, read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
+    let lowest = cgroups(process, &read).into_iter().min_by_key(|cgroup| cgroup.limit)?;
+    bytes_in_sockets(read(&lowest.dir.join("memory.stat")).as_deref())
+}
+
+fn bytes_in_sockets(stat: Option<&str>) -> Option<u64> {
+    number(stat, "sock ")
 }
 
 /// The number that follows `key` at the start of a line.
@@ -172,11 +182,12 @@ mod tests {
             ("/proc/2/cgroup", "0::/\n"),
             ("/sys/fs/cgroup/memory.max", "900\n"),
             ("/sys/fs/cgroup/memory.high", "800\n"),
-            ("/sys/fs/cgroup/memory.stat", "anon 300\nfile 400\nshmem 50\nanon_thp 7\n"),
+            ("/sys/fs/cgroup/memory.stat", "anon 300\nfile 400\nsock 20\nshmem 50\nanon_thp 7\n"),
         ];
         let read = |file: &Path| Some(files.iter().find(|(name, _)| Path::new(name) == file)?.1.to_owned());
         assert_eq!(["1", "2"].map(|pid| cgroup_limit(pid, read)), [Some(700), Some(800)]);
-        assert_eq!(["1", "2"].map(|pid| cgroup_headroom(pid, read)), [Some(600), Some(450)]);
+        assert_eq!(["1", "2"].map(|pid| cgroup_headroom(pid, read)), [Some(600), Some(430)]);
+        assert_eq!(["1", "2"].map(|pid| cgroup_socket_bytes(pid, read)), [None, Some(20)]);
     }
 
     #[test]

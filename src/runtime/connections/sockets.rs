@@ -16,6 +16,9 @@ pub(crate) fn prepare(tcp: &TcpStream) {
     let _ = rustix::net::sockopt::set_socket_keepalive(tcp, true);
 }
 
+/// The kernel fills up a segment of at most 64 KB, although the limit for unsent bytes is reached. This is the average excess.
+const UNSENT_EXCESS: usize = 32 << 10;
+
 /// How many connections this process has, wherever they are, and until their sockets are closed.
 static OPEN: AtomicUsize = AtomicUsize::new(0);
 
@@ -47,6 +50,8 @@ pub(crate) struct Stream {
     pub(crate) outbox: Outbox,
     /// With more bytes of unsent answers the socket is not read.
     pub(crate) unread_max: usize,
+    /// The memory that the socket takes while it is full, if that counts towards the process's limit.
+    pub(crate) full_socket_bytes: usize,
     /// No byte was sent or received yet.
     pub(crate) unused: bool,
     /// The server has closed this connection. It ends when all bytes are sent and the peer has closed it as well.
@@ -79,6 +84,7 @@ impl Stream {
             tls,
             outbox: Outbox::default(),
             unread_max: limits::CLIENT_OUT_BYTES_MAX,
+            full_socket_bytes: 0,
             unused: true,
             closing: false,
             ended: false,
@@ -92,6 +98,14 @@ impl Stream {
             last_sign_of_life: None,
             _counted: OpenCount::new(),
         }
+    }
+
+    /// Makes the socket refuse output while it has so many `bytes` that the peer's window does not take. Bytes in flight do not
+    /// count, so a distant reader is not slowed down.
+    pub(crate) fn limit_unsent(&mut self, bytes: u32) {
+        #[cfg(target_os = "linux")]
+        let _ = socket2::SockRef::from(&self.tcp).set_tcp_notsent_lowat(bytes);
+        self.full_socket_bytes = bytes as usize + UNSENT_EXCESS;
     }
 
     pub(crate) fn backlog(&self) -> usize {

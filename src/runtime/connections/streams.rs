@@ -432,6 +432,7 @@ impl<W: Copy> Streams<W> {
     ) -> Option<StreamChange<W>> {
         let (_, stream) = self.all.get_mut(&token)?;
         stream.unread_max = self.ledger.client_share().min(limits::CLIENT_OUT_BYTES_MAX);
+        let in_socket = if stream.blocked { stream.full_socket_bytes } else { 0 };
         if stream.outbox.was_taken && stream.waits_for_reader() {
             self.note_sign_of_life(token);
         }
@@ -452,7 +453,8 @@ impl<W: Copy> Streams<W> {
             (false, false) => {}
         }
         let (stalled, events) = (behind.stalled, outbox.events());
-        let usage = Usage { own: outbox.memory(), new_shared, shared: outbox.shared(), events, stalled };
+        let usage =
+            Usage { own: outbox.memory() + in_socket, new_shared, shared: outbox.shared(), events, stalled };
         let cause = behind.account.update(usage)?;
         let (owner, stream) = self.remove(token)?;
         // A reset frees the socket's buffers, too. The client sets its watches again when it reconnects.

@@ -6,6 +6,7 @@ use crate::connections::shared_ledger::SharedLedger;
 use crate::connections::streams::READ_BYTES;
 use crate::failure::exit_code;
 use crate::io_threads::{Arrival, ClientEvent, IoThreads, MovedClient, Order, Report};
+use crate::startup::memory::socket_unsent_max;
 use crate::tls::ReadyConnection;
 use foldhash::fast::FixedState;
 use mio::Waker;
@@ -42,6 +43,8 @@ pub(super) struct Clients {
     /// Clients paused while too many requests are in flight, or peers while the disk lags, and whether each was read in its last turn.
     waiting: Vec<(usize, bool)>,
     load: Load,
+    /// See `socket_unsent_max`.
+    unsent_max: Option<u32>,
     io_threads: IoThreads,
     /// What the I/O threads have reported.
     reports: VecDeque<Report>,
@@ -76,6 +79,7 @@ impl Clients {
             sockets: HashMap::default(),
             waiting: Vec::new(),
             load,
+            unsent_max: socket_unsent_max(),
             io_threads: IoThreads::start(fronts, began, waker, ledger)?,
             reports: VecDeque::new(),
             held: HashMap::default(),
@@ -91,6 +95,9 @@ impl Clients {
     pub(super) fn add(&mut self, ctx: &mut Ctx, conn: ConnId, ready: ReadyConnection, from: SocketAddr) {
         let is_secure = ready.session.is_some();
         let Some(token) = ctx.add_stream(StreamOwner::Client(conn), ready.tcp, ready.session) else { return };
+        if let Some((bytes, (_, stream))) = self.unsent_max.zip(ctx.streams.get_mut(token)) {
+            stream.limit_unsent(bytes);
+        }
         self.sockets.insert(conn, Socket::Here(token));
         ctx.handle(Event::ClientOpened { conn, ip: from.ip(), port: from.port(), is_secure });
         if let Some(subject) = ready.subject {

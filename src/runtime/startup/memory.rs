@@ -15,12 +15,15 @@ use crate::threading::{spawn, waking_channel};
 use zkctl_core::server::MemoryLimit;
 use zkctl_proto::config::{ExtraSettings, ServerConfig};
 use zkctl_proto::limits::SNAPSHOT_SLICE;
-use zkctl_proto::memory::{Limits, capacity, number};
+use zkctl_proto::memory::{Limits, capacity, cgroup_socket_bytes, number};
 
 /// How often the limits are read again. Nothing announces a change.
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
 /// They are read ten times as often while fewer bytes than this are left, which writes can use up in less than a second.
 const LITTLE_HEADROOM: u64 = 96 << 20;
+/// A client's socket keeps this part of the capacity unsent, and at least these bytes.
+const SOCKET_PART: u64 = 8192;
+const SOCKET_BYTES_MIN: u64 = 16 << 10;
 
 fn read(file: &Path) -> Option<String> {
     fs::read_to_string(file).ok()
@@ -31,7 +34,9 @@ fn measure(tree_setting: Option<u64>, read: impl Fn(&Path) -> Option<String>) ->
     let status = read(Path::new("/proc/self/status"));
     let left = |limit: Option<u64>, key| Some(limit?.saturating_sub(number(status.as_deref(), key)? << 10));
     let mapped = left(limits.mapped.filter(|_| has_no_arenas()), "VmData:");
-    let headroom = left(limits.resident, "RssAnon:").into_iter().chain(mapped).min();
+    let sockets = cgroup_socket_bytes("self", &read).unwrap_or(0);
+    let resident = left(limits.resident, "RssAnon:").map(|bytes| bytes.saturating_sub(sockets));
+    let headroom = resident.into_iter().chain(mapped).min();
     MemoryLimit { capacity: limits.capacity(), tree_setting, headroom }
 }
 
@@ -70,6 +75,13 @@ pub(crate) fn watch(config: &ServerConfig, waker: &Arc<Waker>) -> io::Result<Rec
         }
     })?;
     Ok(receiver)
+}
+
+/// How many unsent bytes the kernel may keep for each client. `None` unless socket buffers count towards this process's limit:
+/// by default they grow to megabytes, which saves system calls.
+pub(crate) fn socket_unsent_max() -> Option<u32> {
+    cgroup_socket_bytes("self", read)?;
+    u32::try_from((capacity("self", read)? / SOCKET_PART).max(SOCKET_BYTES_MIN)).ok()
 }
 
 /// Where transparent huge pages are set to `always`, an idle server occupies whole huge pages that it hardly uses.
