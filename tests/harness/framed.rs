@@ -48,6 +48,10 @@ impl Framed {
         self.stream.write_all(bytes)
     }
 
+    pub fn into_socket(self) -> TcpStream {
+        self.stream
+    }
+
     /// Waits until the server has begun to answer, and reads nothing.
     pub fn wait_for_bytes(&self) -> io::Result<()> {
         uninterrupted(|| self.stream.peek(&mut [0])).map(drop)

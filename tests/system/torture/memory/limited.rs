@@ -8,6 +8,7 @@ use harness::server::Server;
 use harness::wait::until;
 use std::fs;
 use std::path::{Path, PathBuf};
+use zkctl_proto::memory::Limits;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Limit {
@@ -50,7 +51,7 @@ impl Limited {
             let cgroup = if limit == Limit::Cgroup { Cgroup::with_limit(mb) } else { None };
             match &cgroup {
                 Some(cgroup) => server.run_under(&cgroup.wrapper()),
-                None => server.run_under(&["prlimit", &format!("--data={}", mb << 20)]),
+                None => limit_data(server, mb),
             }
             cgroups.extend(cgroup);
             server.start();
@@ -59,6 +60,25 @@ impl Limited {
         limited.ensemble.wait_serving();
         limited
     }
+
+    /// Gives a stopped server `mb` of memory for its next start.
+    pub(super) fn resize(&mut self, index: usize, mb: u64) {
+        match self.cgroups.get(index) {
+            Some(cgroup) => cgroup.set_limit(mb),
+            None => limit_data(&mut self.ensemble.servers[index], mb),
+        }
+    }
+
+    /// The limit of the tree in a server with `mb` of memory.
+    pub(super) fn capacity(&self, mb: u64) -> u64 {
+        let bytes = Some(mb << 20);
+        let (resident, mapped) = if self.cgroups.is_empty() { (None, bytes) } else { (bytes, None) };
+        Limits { resident, mapped }.capacity().unwrap()
+    }
+}
+
+fn limit_data(server: &mut Server, mb: u64) {
+    server.run_under(&["prlimit", &format!("--data={}", mb << 20)]);
 }
 
 pub(super) fn metric(server: &Server, name: &str) -> u64 {

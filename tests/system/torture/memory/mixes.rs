@@ -4,12 +4,14 @@
 //! `MEMORY_ROUNDS` and `MEMORY_ZNODES_LEFT` are the other arguments of `mix`.
 
 use super::limited::{Limit, Limited, metric, status_mb};
+use super::undersized::outgrow_a_follower;
 use super::workload::Workload;
 use harness::client::Client;
 use harness::run_dir::{freeze, signal};
 use harness::wait::setting;
 use rustix::process::Signal;
 use std::time::Instant;
+use zkctl_proto::prng::Prng;
 
 /// Clients that do not read keep their sessions, and a paused follower its link.
 pub(super) const PATIENT: &str =
@@ -26,17 +28,26 @@ fn fill_at_random(load: &mut Workload<'_>, percent: u64) {
     load.fill(percent, name_len, lengths);
 }
 
-/// The seed chooses the memory, the kind of limit and the steps. `deleteall` takes a round trip for each znode, so at most
+/// The seed chooses the memory of each server, the kind of limit and the steps. `deleteall` takes a round trip for each znode, so at most
 /// `znodes_left` are left to it.
 fn mix(seed: u64, rounds: u64, znodes_left: u64) {
     let (mb, limit) = (128 << (seed % 3), if seed % 4 == 3 { Limit::Rlimit } else { Limit::Cgroup });
-    eprintln!("MEMORY_SEED={seed}: {mb} MB, {limit:?}");
-    let limited = Limited::start(3, limit, mb, PATIENT);
+    let others_mb = if seed % 5 >= 3 { 2 * mb } else { mb };
+    eprintln!("MEMORY_SEED={seed}: {mb} MB in one server and {others_mb} MB in the others, {limit:?}");
+    let mut limited = Limited::start(3, limit, others_mb, &format!("{PATIENT}maxClientCnxns=0\n"));
+    if others_mb > mb {
+        outgrow_a_follower(&mut limited, mb);
+    }
+    // The workload's own numbers stay as they are for the seeds that have found faults.
+    let mut senders = Prng::new(!seed);
     let ensemble = &limited.ensemble;
     let (mut load, follower) = (Workload::new(ensemble, seed), &ensemble.servers[ensemble.follower()]);
     for _ in 0..rounds {
         let (server, count) = (&ensemble.servers[load.prng.below(3) as usize], load.prng.below(20));
         let _watchers = load.deaf_watchers(server, count as usize);
+        let stalled = if senders.chance(1, 2) { senders.below(100) } else { 0 };
+        eprintln!("  {stalled} senders stall");
+        let _senders = load.stalled_senders(stalled as usize);
         let lags = load.prng.chance(1, 2);
         if lags {
             eprintln!("  a follower lags");
@@ -72,6 +83,25 @@ fn mix(seed: u64, rounds: u64, znodes_left: u64) {
 #[ignore = "is a long search: make gate-slow"]
 fn a_mix_of_loads_fits_into_128_mb() {
     mix(0, 2, 5000);
+}
+
+#[test]
+#[ignore = "is a long search: make gate-slow"]
+fn a_mix_of_loads_fits_into_the_smallest_of_unequal_servers() {
+    mix(9, 1, 5000);
+}
+
+#[test]
+#[ignore = "puts load on real servers: make gate-slow"]
+fn large_writes_go_on_beside_stalled_senders() {
+    for fronts in [0, 2] {
+        let lines = format!("{PATIENT}maxClientCnxns=0\nzkctl.fronts={fronts}\n");
+        let limited = Limited::start(1, Limit::Cgroup, 256, &lines);
+        let mut load = Workload::new(&limited.ensemble, 1);
+        let _senders = load.stalled_senders(100);
+        load.fill(100, 10, (500_000, 500_000));
+        load.leader.wait_for_log("in the middle of a request");
+    }
 }
 
 #[test]

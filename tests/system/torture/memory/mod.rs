@@ -6,4 +6,5 @@ mod limited;
 mod mixes;
 mod other_users;
 mod stalled_clients;
+mod undersized;
 mod workload;

@@ -9,6 +9,9 @@ use harness::memory::client::request;
 use harness::memory::cluster::hello;
 use harness::server::Server;
 use harness::wait::{DEADLINE, until};
+use std::io::Write;
+use std::net::TcpStream;
+use std::time::Duration;
 use zkctl::jute::Reader;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
@@ -172,6 +175,19 @@ impl Workload<'_> {
             reader.send(&bytes).and_then(|()| reader.wait_for_bytes()).unwrap();
         }
         readers
+    }
+
+    /// Clients that stop shortly before the end of a write of 800 KB. The server may close them.
+    pub(super) fn stalled_senders(&self, clients: usize) -> Vec<TcpStream> {
+        let write = request(2, OpCode::SetData, &set_body("/m", &vec![7; 800_000]));
+        let sender = |_| {
+            let mut socket = raw_client(self.leader).into_socket();
+            // A sender that the server does not read yet stops earlier.
+            socket.set_write_timeout(Some(Duration::from_millis(20))).unwrap();
+            let _ = socket.write_all(&write[..790_000]);
+            socket
+        };
+        (0..clients).map(sender).collect()
     }
 
     /// Clients that set watches, ask for the list, and never read. The server may close them.
