@@ -11,7 +11,6 @@ use harness::run_dir::{freeze, signal};
 use harness::wait::setting;
 use rustix::process::Signal;
 use std::time::Instant;
-use zkctl_proto::prng::Prng;
 
 /// Clients that do not read keep their sessions, and a paused follower its link.
 pub(super) const PATIENT: &str =
@@ -38,14 +37,12 @@ fn mix(seed: u64, rounds: u64, znodes_left: u64) {
     if others_mb > mb {
         outgrow_a_follower(&mut limited, mb);
     }
-    // The workload's own numbers stay as they are for the seeds that have found faults.
-    let mut senders = Prng::new(!seed);
     let ensemble = &limited.ensemble;
     let (mut load, follower) = (Workload::new(ensemble, seed), &ensemble.servers[ensemble.follower()]);
     for _ in 0..rounds {
         let (server, count) = (&ensemble.servers[load.prng.below(3) as usize], load.prng.below(20));
         let _watchers = load.deaf_watchers(server, count as usize);
-        let stalled = if senders.chance(1, 2) { senders.below(100) } else { 0 };
+        let stalled = if seed % 5 == 1 { 0 } else { load.prng.below(100) };
         eprintln!("  {stalled} senders stall");
         let _senders = load.stalled_senders(stalled as usize);
         let lags = load.prng.chance(1, 2);
