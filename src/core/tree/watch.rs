@@ -8,8 +8,8 @@
 //! sessions: watches end with the connection.
 
 use super::chunks::Chunks;
+use super::index::PathIndex;
 use foldhash::quality::FixedState;
-use hashbrown::HashTable;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher;
 use zkctl_proto::ids::ConnId;
@@ -17,11 +17,6 @@ use zkctl_proto::keyed_map::KeyedMap;
 use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::wire::reply::EventKind;
-
-/// Widens a hash for `HashTable`, which picks the bucket by the lowest bits and compares the highest seven first.
-fn spread(hash: u32) -> u64 {
-    u64::from(hash) << 32 | u64::from(hash)
-}
 
 /// The memory of a watched path beside its text, and of each watch on it.
 const PATH_BYTES: usize = size_of::<PathEntry>() + 32;
@@ -235,7 +230,7 @@ struct PathEntry {
 }
 
 /// Slots of the paths that a connection watches. A watch that fires leaves its slot in this list, so that firing does
-/// not have to search the list. Such stale slots are removed when the list has doubled in length.
+/// not have to search the list. Such stale slots are removed by the time that the list has doubled in length.
 #[derive(Debug, Default)]
 struct ConnPaths {
     paths: Vec<u32>,
@@ -245,8 +240,7 @@ struct ConnPaths {
 pub struct WatchTable {
     entries: Chunks<PathEntry>,
     free: Vec<u32>,
-    /// Slots with the hashes of their paths, so that a table of millions grows without reading them.
-    by_path: HashTable<(u32, u32)>,
+    by_path: PathIndex,
     hasher: FixedState,
     conns: KeyedMap<ConnId, ConnPaths>,
     watches: usize,
@@ -260,7 +254,7 @@ impl WatchTable {
         WatchTable {
             entries: Chunks::default(),
             free: Vec::new(),
-            by_path: HashTable::new(),
+            by_path: PathIndex::new(),
             hasher: FixedState::with_seed(seed),
             conns: KeyedMap::new(seed),
             watches: 0,
@@ -270,7 +264,7 @@ impl WatchTable {
     }
 
     pub fn path_count(&self) -> usize {
-        self.by_path.len()
+        self.entries.len() - self.free.len()
     }
 
     /// A connection counts once per path for its data watches, and once per path for its child watches.
@@ -354,8 +348,7 @@ impl WatchTable {
     }
 
     fn find(&self, path: &str) -> Option<u32> {
-        let is_it = |&(i, _): &(u32, u32)| *self.entries[i as usize].path == *path;
-        self.by_path.find(spread(self.hash(path)), is_it).map(|(index, _)| *index)
+        self.by_path.find(self.hash(path), |index| *self.entries[index as usize].path == *path)
     }
 
     fn hash(&self, path: &str) -> u32 {
@@ -378,8 +371,7 @@ impl WatchTable {
                 (self.entries.len() - 1) as u32
             }
         };
-        let hash = self.hash(path);
-        self.by_path.insert_unique(spread(hash), (index, hash), |(_, hash)| spread(*hash));
+        self.by_path.insert(self.hash(path), index);
         index
     }
 
@@ -390,9 +382,10 @@ impl WatchTable {
         }
         let path = std::mem::take(&mut entry.path);
         self.path_bytes -= path.len();
-        let hash = spread(self.hash(&path));
-        if let Ok(found) = self.by_path.find_entry(hash, |&(i, _)| i == index) {
-            found.remove();
+        // The stale slot of a connection may be free already.
+        let hash = self.hash(&path);
+        if self.by_path.find(hash, |other| other == index).is_some() {
+            self.by_path.remove(hash, index);
             self.free.push(index);
         }
     }
@@ -431,7 +424,10 @@ impl WatchTable {
                 let entry = &entries[i as usize];
                 entry.data.modes(conn) | entry.child.modes(conn) != 0
             });
-            paths.sweep_at = paths.paths.len() * 2 + 16;
+            // The lists of similar clients grow side by side, and must not all be swept in one turn.
+            let len = paths.paths.len();
+            let earlier = self.hasher.hash_one((conn.0, len)) as usize % (len / 2 + 1);
+            paths.sweep_at = len * 2 + 16 - earlier;
         }
     }
 
