@@ -25,7 +25,7 @@ use zkctl_proto::wire::request::{self, MultiOp, MultiOps, PathIntRequest, SetWat
 
 /// Beyond this many bytes of a multiRead's answer, the size of the rest is checked before it is copied.
 const MULTI_READ_UNSIZED: usize = 1 << 20;
-/// Likewise for a list of children, which is then walked twice.
+/// Likewise for a list of children.
 pub(crate) const LIST_UNSIZED: usize = limits::CLIENT_OUT_BYTES_MAX;
 /// A multiRead fails if it goes on after listing so many children. Each costs a cache miss, however short its name is.
 const MULTI_READ_CHILDREN_MAX: usize = 1_000_000;
@@ -212,9 +212,7 @@ impl Reading<'_, WatchTable> {
             OpCode::GetAllChildrenNumber => {
                 let path = request::decode_path(request.body).map_err(marshalling_error)?;
                 let node = self.readable(request, path)?;
-                let count = self.tree.descendants(node);
-                self.visited += count;
-                jute::put_i32(out, count as i32);
+                jute::put_i32(out, self.tree.descendants(node) as i32);
                 Ok(())
             }
             OpCode::Sync => {
@@ -456,7 +454,7 @@ impl<'a, W: AddWatch> Reading<'a, W> {
                 len += node.data().map_or(0, <[u8]>::len) + Stat::LEN;
             } else {
                 children += node.child_count();
-                len += node.children().map(|name| name.len() + 4).sum::<usize>();
+                len += node.listed_bytes();
                 self.visited += node.child_count();
             }
         }
@@ -542,11 +540,11 @@ impl<'a, W: AddWatch> Reading<'a, W> {
 
     /// The bytes that the names of the children take. `None` if they take more than `room`, which the turn is then charged.
     fn size_of_names(&mut self, node: Znode<'_>, room: usize) -> Option<usize> {
-        let left = node.children().try_fold(room, |left, name| left.checked_sub(name.len() + 4));
-        if left.is_none() {
+        let size = Some(node.listed_bytes()).filter(|size| *size <= room);
+        if size.is_none() {
             self.discarded += room;
         }
-        Some(room - left?)
+        size
     }
 
     /// Appends the data and the stat.

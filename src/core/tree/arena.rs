@@ -37,6 +37,7 @@ const SWEEP_PART: u64 = 32;
 struct Slot {
     parent: u32,
     next: u32,
+    /// The previous sibling. A first child has none, and holds its parent's `Arena::deeper_count` instead.
     prev: u32,
     /// See `super::content_crc`; 0 below `/zookeeper`.
     content_crc: u32,
@@ -340,7 +341,7 @@ impl Arena {
         let (hidden, content_crc) = if new.is_outside_digest { (HIDDEN, 0) } else { (0, new.content_crc) };
         let packed = hidden | if new.data.is_none() { NULL_DATA } else { 0 } | rest;
         let payload = self.payloads.add(new.name, new.data.unwrap_or_default());
-        let slot = Slot { parent, next: NIL, prev: NIL, content_crc, payload, czxid: stat.czxid, packed };
+        let slot = Slot { parent, next: NIL, prev: 0, content_crc, payload, czxid: stat.czxid, packed };
         let index = self.slots.add_from(parent + 1, slot);
         assert!(index > parent && index < NIL, "slot {index} below slot {parent}");
         let above = self.details_mut(parent);
@@ -349,14 +350,14 @@ impl Arena {
         let next = std::mem::replace(&mut above.first_child, index);
         if next != NIL {
             self.slots[index].next = next;
-            self.slots[next].prev = index;
+            self.slots[index].prev = std::mem::replace(&mut self.slots[next].prev, index);
         }
+        self.change_deeper_counts(parent, 1);
         self.index.insert(new.hash, index);
         self.large.on_counter(index, 0, stat.cversion);
         self.large.on_value(index, 0, new.data.unwrap_or_default().len());
         if self.large.on_child_added(parent, children, new.name) {
-            let bytes = self.children(parent).map(|child| listed_len(self.node(child).name())).sum();
-            self.large.add_list(parent, bytes);
+            self.large.add_list(parent, self.listed_bytes(parent) as u64);
         }
         index
     }
@@ -376,7 +377,7 @@ impl Arena {
         let above = self.details_mut(parent);
         above.children -= 1;
         let children = above.children;
-        if prev == NIL {
+        if above.first_child == index {
             above.first_child = next;
         } else {
             self.slots[prev].next = next;
@@ -384,6 +385,7 @@ impl Arena {
         if next != NIL {
             self.slots[next].prev = prev;
         }
+        self.change_deeper_counts(parent, -1);
         if packed & HAS_DETAILS != 0 {
             self.large.on_counter(index, self.details[packed as u32].cversion, 0);
             self.details.release(packed as u32);
@@ -394,6 +396,44 @@ impl Arena {
         self.payloads.remove(payload);
         self.slots.release(index);
         self.compact(payload);
+    }
+
+    /// The number of znodes below a znode, at any depth.
+    pub(super) fn descendants(&self, index: u32) -> usize {
+        if index == ROOT {
+            return self.live() - 1;
+        }
+        self.node(index).details().children as usize + self.deeper_count(index) as usize
+    }
+
+    /// The number of znodes below the children of a znode. It is not kept for the root.
+    fn deeper_count(&self, index: u32) -> u32 {
+        match self.node(index).details().first_child {
+            NIL => 0,
+            first => self.slots[first].prev,
+        }
+    }
+
+    /// Counts a child that `parent` has gained or lost in all its ancestors.
+    #[inline]
+    fn change_deeper_counts(&mut self, parent: u32, change: i32) {
+        let mut ancestor = self.slots[parent].parent;
+        while ancestor != ROOT && ancestor != NIL {
+            let Slot { parent: above, packed, .. } = self.slots[ancestor];
+            let count = &mut self.slots[self.details[packed as u32].first_child].prev;
+            *count = count.wrapping_add_signed(change);
+            ancestor = above;
+        }
+    }
+
+    /// The bytes that the names of a znode's children take in an answer.
+    pub(super) fn listed_bytes(&self, index: u32) -> usize {
+        let measure = || self.children(index).map(|child| listed_len(self.node(child).name())).sum();
+        self.large.list_bytes(index).unwrap_or_else(measure) as usize
+    }
+
+    pub(super) fn next_sibling(&self, index: u32) -> u32 {
+        self.slots[index].next
     }
 
     /// Appends a znode's path to `out`; appends nothing for the root.
@@ -548,6 +588,8 @@ mod tests {
             for (&index, expected) in &model {
                 prop_assert_eq!(&read(&arena, index), expected);
                 prop_assert_eq!(arena.find(&expected.path), Some(index));
+                let below = [&expected.path[..], b"/"].concat();
+                prop_assert_eq!(arena.descendants(index), model.values().filter(|it| it.path.starts_with(&below)).count());
                 // Paths with the same hash are told apart.
                 let hash = arena.hasher.hash(&expected.path);
                 for other in [[b"/", &expected.path[..], b"1"].concat(), [b"/x", &expected.path[..]].concat()] {

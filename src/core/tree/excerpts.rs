@@ -2,7 +2,7 @@
 //!
 //! An excerpt is an answer with gaps. A gap stands for the data of a znode, or for a list of znodes, of which it keeps about
 //! a bit each. Before a txn changes what a gap has yet to copy, the old data or name is saved. Lists have no order, so a saved
-//! name can be sent at any time.
+//! name can be sent at any time. A list of children is walked only as it is copied, so millions of them pause no turn.
 
 use super::arena::{Arena, NIL};
 use super::saved::{SavedNames, SavedValues, ValuePlace};
@@ -12,35 +12,39 @@ use std::sync::Arc;
 use zkctl_proto::jute;
 use zkctl_proto::memory::SHARED_ALLOCATION_MAX;
 
-/// The memory of an entry of `List::slots` or `Excerpts::users`.
+/// The memory of an entry of `Slots` or `Excerpts::users`.
 const ENTRY_BYTES: usize = 32;
 
 /// Chosen by the caller, so that it is not used again after the tree was replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ExcerptId(pub(crate) u64);
 
+/// A set of slots, as a bitmap without its empty words.
 #[derive(Default)]
-struct List {
-    /// The slots that are not copied yet, as a bitmap without its empty words.
-    slots: BTreeMap<u32, u64>,
-    /// The encoded entries of znodes that were deleted before they were copied.
-    saved: SavedNames,
-}
+struct Slots(BTreeMap<u32, u64>);
 
-impl List {
-    /// False if the slot was not in the list.
+impl Slots {
+    fn insert(&mut self, slot: u32) {
+        *self.0.entry(slot / 64).or_default() |= 1 << (slot % 64);
+    }
+
+    fn contains(&self, slot: u32) -> bool {
+        self.0.get(&(slot / 64)).is_some_and(|word| word >> (slot % 64) & 1 == 1)
+    }
+
+    /// False if the slot was not in the set.
     fn remove(&mut self, slot: u32) -> bool {
-        let Some(word) = self.slots.get_mut(&(slot / 64)) else { return false };
+        let Some(word) = self.0.get_mut(&(slot / 64)) else { return false };
         let was_listed = *word >> (slot % 64) & 1 == 1;
         *word &= !(1 << (slot % 64));
         if *word == 0 {
-            self.slots.remove(&(slot / 64));
+            self.0.remove(&(slot / 64));
         }
         was_listed
     }
 
     fn pop(&mut self) -> Option<u32> {
-        let mut word = self.slots.last_entry()?;
+        let mut word = self.0.last_entry()?;
         let bit = word.get().ilog2();
         let slot = word.key() * 64 + bit;
         *word.get_mut() ^= 1 << bit;
@@ -49,6 +53,52 @@ impl List {
         }
         Some(slot)
     }
+}
+
+/// The znodes of a list that are still to be copied.
+enum Uncopied {
+    Listed(Slots),
+    /// The child `next` and the siblings that follow it. The others are `passed`: they were copied, or created later.
+    Children {
+        next: u32,
+        passed: Slots,
+    },
+}
+
+impl Uncopied {
+    fn pop(&mut self, arena: &Arena) -> Option<u32> {
+        match self {
+            Uncopied::Listed(slots) => slots.pop(),
+            Uncopied::Children { next: NIL, .. } => None,
+            Uncopied::Children { next, passed } => {
+                passed.insert(*next);
+                Some(std::mem::replace(next, arena.next_sibling(*next)))
+            }
+        }
+    }
+
+    /// Takes out a znode that is about to be deleted. False if it was not to be copied.
+    fn remove(&mut self, arena: &Arena, slot: u32) -> bool {
+        match self {
+            Uncopied::Listed(slots) => slots.remove(slot),
+            Uncopied::Children { next, .. } if *next == slot => {
+                *next = arena.next_sibling(slot);
+                true
+            }
+            Uncopied::Children { next, passed } => *next != NIL && !passed.contains(slot),
+        }
+    }
+
+    fn memory_bytes(&self) -> usize {
+        let (Uncopied::Listed(slots) | Uncopied::Children { passed: slots, .. }) = self;
+        slots.0.len() * ENTRY_BYTES
+    }
+}
+
+struct List {
+    uncopied: Uncopied,
+    /// The encoded entries of znodes that were deleted before they were copied.
+    saved: SavedNames,
 }
 
 enum OldData {
@@ -89,27 +139,28 @@ impl Gap {
 
     pub(crate) fn of_children(at: usize, parent: Znode<'_>) -> Gap {
         let arena = &parent.tree.arena;
-        let children = arena.children(parent.index).map(|slot| (slot, arena.node(slot).name().len()));
-        Gap::of_list(at, parent.index, children)
+        let next = arena.children(parent.index).next().unwrap_or(NIL);
+        let children = Uncopied::Children { next, passed: Slots::default() };
+        Gap::of_list(at, parent.listed_bytes(), parent.index, children)
     }
 
     pub(crate) fn of_paths<'a>(at: usize, znodes: impl Iterator<Item = (String, Znode<'a>)>) -> Gap {
-        Gap::of_list(at, NIL, znodes.map(|(path, znode)| (znode.index, path.len())))
-    }
-
-    /// `entries` are slots, each with the length of its text.
-    fn of_list(at: usize, slot: u32, entries: impl Iterator<Item = (u32, usize)>) -> Gap {
-        let (mut list, mut len) = (List::default(), 0);
-        for (entry, text_len) in entries {
-            *list.slots.entry(entry / 64).or_default() |= 1 << (entry % 64);
-            len += 4 + text_len;
+        let (mut slots, mut len) = (Slots::default(), 0);
+        for (path, znode) in znodes {
+            slots.insert(znode.index);
+            len += 4 + path.len();
         }
-        Gap { at, len, slot, source: Source::List(list) }
+        Gap::of_list(at, len, NIL, Uncopied::Listed(slots))
     }
 
-    fn memory_at_start(&self) -> usize {
-        let words = if let Source::List(list) = &self.source { list.slots.len() } else { 0 };
-        size_of::<Gap>() + (1 + words) * ENTRY_BYTES
+    fn of_list(at: usize, len: usize, slot: u32, uncopied: Uncopied) -> Gap {
+        Gap { at, len, slot, source: Source::List(List { uncopied, saved: SavedNames::default() }) }
+    }
+
+    /// Without saved names and values.
+    fn memory_bytes(&self) -> usize {
+        let slots = if let Source::List(list) = &self.source { list.uncopied.memory_bytes() } else { 0 };
+        size_of::<Gap>() + ENTRY_BYTES + slots
     }
 
     /// Appends to `out` until it has about `enough` bytes. Returns the bytes of saved entries that this has freed.
@@ -131,7 +182,8 @@ impl Gap {
                         freed += saved.len();
                         out.extend_from_slice(&saved);
                     } else {
-                        put_entry(arena, self.slot, list.pop().expect("a list has its measured length"), out);
+                        let slot = list.uncopied.pop(arena).expect("a list has its measured length");
+                        put_entry(arena, self.slot, slot, out);
                     }
                 }
             }
@@ -234,6 +286,28 @@ impl Excerpts {
         self.enforce_limit();
     }
 
+    /// Must follow the creation of a znode.
+    #[inline]
+    pub(super) fn on_created(&mut self, parent: u32, slot: u32) {
+        if self.open.is_empty() {
+            return;
+        }
+        for (id, at) in self.users_of(parent) {
+            if let Some(excerpt) = self.open.get_mut(&id)
+                && let Source::List(List { uncopied, .. }) = &mut excerpt.gaps[at].source
+            {
+                let before = uncopied.memory_bytes();
+                if let Uncopied::Children { passed, .. } = uncopied {
+                    passed.insert(slot);
+                }
+                let grown = uncopied.memory_bytes() - before;
+                excerpt.own_bytes += grown;
+                self.bytes += grown;
+            }
+        }
+        self.enforce_limit();
+    }
+
     /// Must precede the removal of a znode.
     pub(super) fn save_name(&mut self, arena: &Arena, slot: u32) {
         if self.open.is_empty() {
@@ -243,7 +317,7 @@ impl Excerpts {
             for (id, at) in self.users_of(parent) {
                 if let Some(excerpt) = self.open.get_mut(&id)
                     && let Source::List(list) = &mut excerpt.gaps[at].source
-                    && list.remove(slot)
+                    && list.uncopied.remove(arena, slot)
                 {
                     let mut entry = Vec::new();
                     put_entry(arena, parent, slot, &mut entry);
@@ -263,7 +337,7 @@ impl Tree {
         let all = &mut self.excerpts;
         gaps.reverse();
         all.users.extend(gaps.iter().enumerate().map(|(at, gap)| (gap.slot, id, at)));
-        let own_bytes = bytes.len() + gaps.iter().map(Gap::memory_at_start).sum::<usize>();
+        let own_bytes = bytes.len() + gaps.iter().map(Gap::memory_bytes).sum::<usize>();
         all.bytes += own_bytes;
         all.open.insert(
             id,
@@ -282,9 +356,11 @@ impl Tree {
         while out.len() < enough && !is_complete(&excerpt) {
             match excerpt.gaps.last_mut() {
                 Some(gap) if gap.at == excerpt.copied => {
+                    let before = gap.memory_bytes();
                     let freed = gap.copy(&self.arena, &excerpt.values, enough, out);
-                    excerpt.own_bytes -= freed;
-                    all.bytes -= freed;
+                    let grown = gap.memory_bytes().saturating_sub(before);
+                    excerpt.own_bytes = excerpt.own_bytes + grown - freed;
+                    all.bytes = all.bytes + grown - freed;
                     if gap.len == 0 {
                         all.drop_next_gap(id, &mut excerpt);
                     }
@@ -318,5 +394,37 @@ impl Tree {
     /// The memory of all excerpts.
     pub(crate) fn excerpt_bytes(&self) -> usize {
         self.excerpts.bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tree::TreeOptions;
+    use zkctl_proto::ids::SessionId;
+    use zkctl_proto::wire::acl::AclList;
+    use zkctl_proto::wire::opcode::OpCode;
+    use zkctl_proto::wire::txn::{CreateKind, CreateTxn, Txn, TxnHeader};
+    use zkctl_proto::zxid::Zxid;
+
+    #[test]
+    fn children_are_visited_only_as_they_are_copied() {
+        let mut tree = Tree::new(TreeOptions::default());
+        for number in 1..=64_000 {
+            let (path, kind) = (&format!("/{number:06}"), CreateKind::Plain { ephemeral: false });
+            let create = CreateTxn { path, data: None, acl: AclList::OPEN, kind, parent_cversion: -1 };
+            let header =
+                TxnHeader { session: SessionId(1), cxid: 1, zxid: Zxid(number), time: 1, op: OpCode::Create };
+            tree.apply(&header, &Txn::Create(create), None, &mut |_| {});
+        }
+        let (id, gap, mut out) = (ExcerptId(1), Gap::of_children(0, tree.find("/").unwrap()), Vec::new());
+        let len = gap.len;
+        tree.limit_excerpts(usize::MAX);
+        tree.open_excerpt(id, Vec::new(), vec![gap]);
+        assert!(tree.excerpt_bytes() < 1000);
+        assert_eq!(tree.read_excerpt(id, len / 2, &mut out), Some(false));
+        assert_eq!(tree.excerpt_bytes() / (100 * ENTRY_BYTES), 5);
+        assert_eq!(tree.read_excerpt(id, usize::MAX, &mut out), Some(true));
+        assert_eq!((out.len(), tree.excerpt_bytes()), (64_000 * 10 + 4 + "zookeeper".len(), 0));
     }
 }

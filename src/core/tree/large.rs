@@ -62,6 +62,10 @@ impl LargeZnodes {
         children == LIST_FROM
     }
 
+    pub(super) fn list_bytes(&self, parent: u32) -> Option<u64> {
+        self.lists.get(&parent).copied()
+    }
+
     pub(super) fn add_list(&mut self, parent: u32, bytes: u64) {
         self.lists.insert(parent, bytes);
     }

@@ -264,22 +264,9 @@ impl Tree {
         Znode { tree: self, index, node: self.arena.node(index) }
     }
 
-    /// Number of znodes below `top`, at any depth. Visits each of them, unless `top` is the root.
+    /// Number of znodes below `top`, at any depth.
     pub fn descendants(&self, top: Znode<'_>) -> usize {
-        if top.index == ROOT {
-            return self.arena.live() - 1;
-        }
-        let mut count = 0;
-        let mut todo = vec![top.index];
-        while let Some(at) = todo.pop() {
-            for child in self.arena.children(at) {
-                count += 1;
-                if self.arena.node(child).child_count() > 0 {
-                    todo.push(child);
-                }
-            }
-        }
-        count
+        self.arena.descendants(top.index)
     }
 
     /// The version of the member list in `/zookeeper/config`; 0 if there is none.
@@ -311,6 +298,7 @@ impl Tree {
     /// Creates a znode, and adds it to the digest, the data size, the usages of quotas, and `owners` or `expiring`.
     fn insert(&mut self, path: &str, new: &NewNode<'_>, digest: u32) -> u32 {
         let index = self.arena.insert(new);
+        self.excerpts.on_created(new.parent, index);
         if !new.is_outside_digest {
             self.replace_in_digest(0, digest);
         }
@@ -451,6 +439,11 @@ impl<'a> Znode<'a> {
     /// Names of the children, in no particular order.
     pub fn children(self) -> impl Iterator<Item = &'a [u8]> {
         self.tree.arena.children(self.index).map(|i| self.tree.arena.node(i).name())
+    }
+
+    /// The bytes that the names of the children take in an answer. A long list is not walked for that.
+    pub(crate) fn listed_bytes(self) -> usize {
+        self.tree.arena.listed_bytes(self.index)
     }
 
     pub fn owner(self) -> OwnerKind {

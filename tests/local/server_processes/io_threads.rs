@@ -2,7 +2,7 @@
 
 use crate::server_processes::resource_limits::{attach, read_frame};
 use harness::certificates;
-use harness::client::{Client, create_body, get_body, set_body};
+use harness::client::{Client, ephemeral_body, get_body, set_body};
 use harness::command::must;
 use harness::ensemble::{COMMON, Ensemble};
 use harness::ports::free_port;
@@ -158,18 +158,19 @@ fn with_eight_cores_fronts_take_clients_over_and_give_them_back() {
     let server = &ensemble.servers[0];
     let mut clients: Vec<_> = (0..4).map(|_| Client::of(server.address())).collect();
     clients.iter_mut().enumerate().for_each(|(n, client)| client.create(&format!("/{n}"), b""));
-    let children: Vec<_> =
-        (0..5000).map(|n| (OpCode::Create, create_body(&format!("/0/{n}"), b""))).collect();
-    clients[0].pipeline(&children).unwrap();
+    for (parent, client) in clients.iter_mut().enumerate() {
+        let create = |n| (OpCode::Create, ephemeral_body(&format!("/{parent}/{n}")));
+        client.pipeline(&Vec::from_iter((0..1000).map(create))).unwrap();
+    }
     until("four fronts are counted", || number(server, "zk_fronts") == 4);
 
     // Much work for the main loop, and little for its clients.
     let mut path = Vec::new();
-    zkctl::jute::put_string(&mut path, "/0");
-    let counts = vec![(OpCode::GetAllChildrenNumber, path); 500];
+    zkctl::jute::put_string(&mut path, "/none");
+    let searches = vec![(OpCode::GetEphemerals, path); 500];
     let at_fronts = || number(server, "zk_front_connections");
-    let count = |_, client: &mut Client| drop(client.pipeline(&counts).unwrap());
-    while_clients_work(&mut clients, count, || {
+    let search = |_, client: &mut Client| drop(client.pipeline(&searches).unwrap());
+    while_clients_work(&mut clients, search, || {
         until("fronts have the clients", || (at_fronts() >= 4).then_some(()))
     });
     until("the main loop has the clients again", || {

@@ -1,9 +1,13 @@
 //! Size and speed of the replicated state, measured; run by hand with optimised code:
 //! `cargo test --profile dist --test server scale -- --ignored --nocapture --test-threads 1`.
 
+use crate::client::{connect, request, take};
+use harness::client::get_body;
+use harness::memory::cluster::MemoryCluster;
 use std::time::Instant;
 use zkctl_core::auth::AuthRules;
 use zkctl_core::pipeline::{Prepare, ReadRequest, Reads, WriteRequest};
+use zkctl_core::server::{Event, MemoryLimit, Server, ServerParts, limit_memory};
 use zkctl_core::session::{SessionTable, SessionTracker};
 use zkctl_core::tree::{Loader, Tree, TreeOptions, WatchMode, WatchTable};
 use zkctl_proto::ids::{ConnId, SessionId, Sid};
@@ -183,4 +187,65 @@ fn writes_of_a_kilobyte() {
     watches.fire(EventKind::DataChanged, "/node00500", &mut told);
     say("fire", 10_000, started);
     assert_eq!(told.len(), 10_000);
+}
+
+const MANY: u64 = 10_000_000;
+
+/// The milliseconds for which `work` has kept this thread on a core.
+fn cpu_ms(work: impl FnOnce()) -> u64 {
+    let nanos = || -> u64 {
+        let stat = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap();
+        stat.split(' ').next().unwrap().parse().unwrap()
+    };
+    let before = nanos();
+    work();
+    (nanos() - before) / 1_000_000
+}
+
+fn with_a_long_queue(mut parts: ServerParts) -> Server {
+    for number in 0..=MANY {
+        let path = &if number == 0 { "/q".into() } else { format!("/q/n{number:010}") };
+        let kind = CreateKind::Plain { ephemeral: false };
+        let create = CreateTxn { path, data: None, acl: AclList::OPEN, kind, parent_cversion: -1 };
+        parts.recovered.tree.apply(&header(0, OpCode::Create), &Txn::Create(create), None, &mut |_| {});
+    }
+    let mut server = Server::new(parts);
+    limit_memory(&mut server, MemoryLimit { capacity: Some(8 << 30), ..MemoryLimit::default() });
+    server
+}
+
+#[test]
+#[ignore = "measures"]
+fn the_longest_pauses_with_ten_million_znodes() {
+    let mut stage = MemoryCluster::standalone_made(with_a_long_queue);
+    connect(&mut stage, 1, 1);
+    stage.not_reading.insert((1, 1));
+    for op in [OpCode::GetAllChildrenNumber, OpCode::GetChildren] {
+        let mut longest = cpu_ms(|| stage.client_says(1, 1, &request(1, op, &get_body("/q"))));
+        longest = longest.max(cpu_ms(|| stage.pass(0)));
+        let mut bytes = 0;
+        while let piece @ 1.. = take(&mut stage, 1, 1).len() {
+            bytes += piece;
+            longest = longest.max(cpu_ms(|| {
+                stage.give(1, Event::ClientDrained(ConnId(1)));
+                stage.pass(0);
+            }));
+        }
+        println!("{op:?}: {bytes} bytes, at most {longest} ms in one turn");
+    }
+}
+
+#[test]
+#[ignore = "measures"]
+fn the_longest_pauses_with_ten_million_watches() {
+    for connections in [1, 1000] {
+        let mut watches = WatchTable::new(1);
+        let add_some = |from: u64| {
+            let add = |n: u64| watches.add(ConnId(n % connections), &format!("/q/n{n:010}"), WatchMode::Data);
+            cpu_ms(|| (from..from + 5000).for_each(add))
+        };
+        let times = Vec::from_iter((0..MANY).step_by(5000).map(add_some));
+        let (longest, all) = (times.iter().max().unwrap(), times.iter().sum::<u64>());
+        println!("{connections} connections: at most {longest} ms for 5,000 watches, {all} ms in all");
+    }
 }

@@ -1,6 +1,7 @@
 //! Clients that ask for more than is done in one turn.
 
 use crate::client::{connect, create, exists, request, take};
+use harness::client::ephemeral_body;
 use harness::memory::cluster::MemoryCluster;
 use zkctl_core::server::{Intake, Server, ServerParts, Settings};
 use zkctl_proto::ids::ConnId;
@@ -9,10 +10,11 @@ use zkctl_proto::wire::frame;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::reply::ReplyHeader;
 
-fn count_below(xid: i32, path: &str) -> Vec<u8> {
+/// Visits all ephemerals of the session, and finds none.
+fn search_below(xid: i32, path: &str) -> Vec<u8> {
     let mut body = Vec::new();
-    jute::put_string(&mut body, path);
-    request(xid, OpCode::GetAllChildrenNumber, &body)
+    jute::put_string(&mut body, &format!("{path}/none"));
+    request(xid, OpCode::GetEphemerals, &body)
 }
 
 /// The xids of the answers since the last call.
@@ -25,7 +27,7 @@ fn answered(stage: &mut MemoryCluster) -> Vec<i32> {
     xids
 }
 
-/// Some bytes of requests can keep a server busy for seconds: each counts a million znodes, or there are thousands.
+/// Some bytes of requests can keep a server busy for seconds: each visits a million znodes, or there are thousands.
 #[test]
 fn what_a_turn_leaves_over_is_done_in_the_next_ones() {
     let mut stage = MemoryCluster::standalone_made(|parts| {
@@ -34,10 +36,12 @@ fn what_a_turn_leaves_over_is_done_in_the_next_ones() {
     });
     connect(&mut stage, 1, 1);
     stage.client_says(1, 1, &create(0, "/a", b""));
-    (1..=400).for_each(|n| stage.client_says(1, 1, &create(n, &format!("/a/{n}"), b"")));
+    for n in 1..=400 {
+        stage.client_says(1, 1, &request(n, OpCode::Create, &ephemeral_body(&format!("/a/{n}"))));
+    }
     answered(&mut stage);
     let count = 50;
-    for request in [count_below, |xid, path: &str| exists(xid, path, false)] {
+    for request in [search_below, |xid, path: &str| exists(xid, path, false)] {
         // The write in the middle is applied while reads before and after it wait.
         let one =
             |xid| if xid == count / 2 { create(xid, &format!("/{xid}"), b"") } else { request(xid, "/a") };
