@@ -39,6 +39,9 @@ class Shape:
         return [write, sync, *reads] if self.syncs else [write, *reads]
 
 
+SHAPES = [Shape(*values) for values in itertools.product((64, 256, 1024), (10, 50), (False, True))]
+
+
 def requests_per_second(port: int, shape: Shape, seconds: float) -> float:
     client, path = Client(port), next(PATHS)
     client.call(CREATE, create(path, VALUE))

@@ -2,10 +2,11 @@
 
 from pathlib import Path
 
+from deep_session import SHAPES
 from results import CLIENTS, MIXES, PLACES, Results
 
 PAGE, README, CHART = "docs/performance.md", "README.md", "docs/pictures/performance.svg"
-UNITS = {"per_second": "/s", "us": " µs", "ms": " ms", "s": " s", "mib": " MiB"}
+UNITS = {"per_second": "/s", "us": " µs", "ms": " ms", "s": " s", "mib": " MiB", "gb": " GB"}
 COLOURS = {"zkctl": "#1f6feb", "apache": "#9aa4af"}
 FULL_LOADS = [f"{mix} on tmpfs" for mix in MIXES] + ["set on disk", "create on disk"]
 SPREAD = "lowest to highest round (zkctl; Apache)"
@@ -79,7 +80,6 @@ def figures(results: Results) -> str:
     light = [("a get, one at a time: p50", "one get", "p50_ms"), ("a set, one at a time: p50", "one set", "p50_ms"),
              ("2,000 sets a second: p50", "2,000 sets a second", "p50_ms"),
              ("2,000 sets a second: p99.9", "2,000 sets a second", "p999_ms"),
-             ("2,000 sets a second: CPU per set", "2,000 sets a second", "cpu_us"),
              ("resident memory of an idle server", "idle", "resident_mib")]
     starts = [("time to start three empty servers", "start", "ms"), ("pause of `zkctl bench` after the leader is killed", "failover", "ms")]
     commands = [["`zkctl status`", cell(results, "status", "ms")], ["`zkctl deploy` with nothing to change", cell(results, "second deploy", "ms")]]
@@ -163,6 +163,30 @@ def failover_headline(results: Results) -> str:
             f"A Java client of the leader itself must reconnect, and waits {ours_at_leader}; with Apache's servers, {theirs_at_leader}.\n")
 
 
+def conditions(results: Results) -> str:
+    """The table of real conditions. It has a column for the earlier build, if one was measured."""
+    rows = [(f"deep session: {shape}, {ms} ms", f"{shape}, {ms} ms", "per_second") for ms in (0, 2, 30) for shape in SHAPES]
+    rows += [("slow link: time until the follower serves", "a follower rejoins", "s"),
+             ("cloud disk: sets in the worst second", "a cloud disk", "per_second"),
+             ("cloud disk: p99.9", "a cloud disk", "p999_ms"),
+             ("cloud disk: bytes written", "a cloud disk", "written_gb"),
+             ("CPU quota: time until the follower serves", "a leader with a quota", "s"),
+             ("CPU quota: longest write", "a leader with a quota", "wait_ms"),
+             ("ten million children: longest read while they are created", "pauses", "create_ms"),
+             ("ten million children: longest read while they are counted", "pauses", "count_ms"),
+             ("ten million children: longest read while they are listed", "pauses", "list_ms"),
+             ("ten million watches: longest read while they are set", "pauses", "watch_ms"),
+             ("10,000 watchers: time to the last event", "10,000 watchers", "p50_ms"),
+             ("2,000 sets a second: CPU per set", "paced sets", "cpu_us"),
+             ("a set, one at a time: p99", "single sets", "p99_ms")]
+    setup = results.setups[0]
+    titles = {"before": setup["before"]} if all(it.get("before") for it in results.setups) else {}
+    titles |= {"zkctl": "zkctl", "apache": "Apache"}
+    lines = [[title, *(cell(results, row, key, name) for name in titles), gain(results, row, key)] for title, row, key in rows]
+    return (table(["cell", *titles.values(), "ratio"], lines)
+            + f"\nMeasured with {setup['build']}, and Apache ZooKeeper {setup['apache']}, on {setup['hardware']}.\n")
+
+
 def fill(block: str, texts: dict[str, str], root: Path, to: Path) -> None:
     """Replaces what stands between the marks of `block` in each page. Pages that `to` lacks are taken from `root`."""
     begin, end = f"<!-- {block}: begin -->\n", f"<!-- {block}: end -->\n"
@@ -178,6 +202,11 @@ def fill(block: str, texts: dict[str, str], root: Path, to: Path) -> None:
 def write_failover(results: Results, root: Path, to: Path) -> None:
     fill("failover", {PAGE: failovers(results), README: failover_headline(results)}, root, to)
     print(f"wrote the failover figures of {PAGE} and {README} in {to}")
+
+
+def write_conditions(results: Results, root: Path, to: Path) -> None:
+    fill("conditions", {PAGE: conditions(results)}, root, to)
+    print(f"wrote the real conditions of {PAGE} in {to}")
 
 
 def write(results: Results, root: Path, to: Path) -> None:

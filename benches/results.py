@@ -21,6 +21,8 @@ class Setup(TypedDict):
     sha256: str
     apache: str
     hardware: str
+    # The version of the earlier build; empty if none was measured.
+    before: str
 
 
 def save(file: Path, setup: Setup, rows: Rows) -> None:

@@ -4,8 +4,8 @@
     benches/suite.py [--binary ZKCTL] [--before COMMIT] [--parts tmpfs,disk]
 
 Without --binary it builds the `dist` profile, as releases do; with PGO=1, with profile-guided optimization. Without ZK_CLASSPATH it
-fetches Apache ZooKeeper 3.10 with Maven. Each part's raw figures are saved in target/bench; the pages are written when every part has
-some of the same binary, and the failover table when the part `clients` has. With any option of benches/versus.py, such as
+fetches Apache ZooKeeper 3.10 with Maven. Each part's raw figures are saved in target/bench; each table is written when all its parts have
+some of the same binary. The parts cloud-disk and quota need root. With any option of benches/versus.py, such as
 --only, that program runs instead, and no page is written.
 """
 
@@ -65,7 +65,7 @@ def find(pattern: str, text: str) -> str:
     return found[1].strip() if found else "unknown"
 
 
-def describe(binary: str) -> Setup:
+def describe(binary: str, before: str | None) -> Setup:
     version = subprocess.check_output([binary, "--version"], text=True)
     java = [os.environ.get("JAVA", "java"), "-cp", os.environ["ZK_CLASSPATH"], "org.apache.zookeeper.version.VersionInfoMain"]
     processor = find(r"^model name\s*:(.*)", Path("/proc/cpuinfo").read_text())
@@ -76,6 +76,7 @@ def describe(binary: str) -> Setup:
         "sha256": hashlib.sha256(Path(binary).read_bytes()).hexdigest(),
         "apache": find(r"version (\d+\.\d+\.\d+)", subprocess.check_output(java, text=True)),
         "hardware": f"{len(os.sched_getaffinity(0))} cores ({processor}), {memory:.0f} GiB of memory, {system}",
+        "before": find(r"(\d+\.\d+\.\d+)", subprocess.check_output([before, "--version"], text=True)) if before else "",
     }
 
 
@@ -84,7 +85,7 @@ def measure(options: argparse.Namespace, names: list[str], out: Path) -> list[st
     fetch_apache()
     before = earlier(options.before) if options.before else None
     binary = program(options.binary or build())
-    setup, failed = describe(binary), []
+    setup, failed = describe(binary, before), []
     print(f"{binary}: {setup['build']}; Apache ZooKeeper {setup['apache']}; {setup['hardware']}", flush=True)
     for name in names:
         print(f"\n{name}", flush=True)
@@ -105,7 +106,7 @@ def measure(options: argparse.Namespace, names: list[str], out: Path) -> list[st
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter, allow_abbrev=False)
     parser.add_argument("--binary", help="the zkctl to measure, which also generates the load")
-    parser.add_argument("--before", metavar="COMMIT|BINARY", help="an earlier zkctl to compare with; its figures go into no page")
+    parser.add_argument("--before", metavar="COMMIT|BINARY", help="an earlier zkctl to compare with; only the table of real conditions shows its figures")
     parser.add_argument("--parts", default=",".join(PARTS), help=f"of: {', '.join(PARTS)}; or none, to write the pages from saved figures")
     parser.add_argument("--smoke", action="store_true", help="try every part briefly; figures and pages go to target/bench-smoke")
     parser.add_argument("--disk", metavar="DIR", default=ROOT / "target", help="for the servers' data; needs 30 GB")
@@ -127,14 +128,15 @@ def main() -> None:
     saved = [name for name in PARTS if name not in failed and (out / f"{name}.json").is_file()]
     results = Results(out / f"{name}.json" for name in saved)
     results.compare(out / "comparison.json")
-    if "clients" in saved:
-        page.write_failover(Results([out / "clients.json"]), ROOT, out if options.smoke else ROOT)
-    if missing := [name for name in PARTS if name not in saved]:
-        print(f"the other figures are not written without those of: --parts {','.join(missing)}", file=sys.stderr)
-    elif len({setup["sha256"] for setup in results.setups}) > 1:
-        print(f"the other figures are not written: those in {out} are of different binaries; run all parts", file=sys.stderr)
-    else:
-        page.write(results, ROOT, out if options.smoke else ROOT)
+    for needed, write in ((["clients"], page.write_failover), (CONDITION_PARTS, page.write_conditions), (USUAL_PARTS, page.write)):
+        if missing := [name for name in needed if name not in saved]:
+            print(f"some figures are not written without those of: --parts {','.join(missing)}", file=sys.stderr)
+            continue
+        figures = Results(out / f"{name}.json" for name in needed)
+        if len({setup["sha256"] for setup in figures.setups}) > 1:
+            print(f"some figures in {out} are of different binaries; run: --parts {','.join(needed)}", file=sys.stderr)
+        else:
+            write(figures, ROOT, out if options.smoke else ROOT)
     sys.exit(1 if failed else 0)
 
 
