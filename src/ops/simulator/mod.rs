@@ -17,6 +17,7 @@ mod commands;
 mod comparison;
 mod edits;
 mod events;
+mod findings;
 mod machine;
 mod moves;
 mod network;

@@ -34,9 +34,9 @@ pub(super) enum Move {
 
 pub(super) const MOVE: &str = "move inventories/moved.yaml --from inventories/prod.yaml";
 pub(super) const MOVE_AND_KEEP: &str = "move inventories/moved.yaml --from inventories/prod.yaml --keep-old";
-const REPLACE: &str = "replace zk3 --host 10.0.0.5";
+pub(super) const REPLACE: &str = "replace zk3 --host 10.0.0.5";
 
-const fn set(key: &'static str, value: &'static str) -> Edit {
+pub(super) const fn set(key: &'static str, value: &'static str) -> Edit {
     Edit::Set(Level::Top, key, value)
 }
 

@@ -1,4 +1,4 @@
-//! Situations that were reported or found, and that need no real hosts. `comparison` has the others.
+//! Situations that were reported, and that need no real hosts. `comparison` has the others.
 
 use super::checkout::MAIN;
 use super::commands::Line;
@@ -13,7 +13,7 @@ use super::operator::Ending;
 use super::world::World;
 
 #[track_caller]
-fn after(start: Start, story: &[Move]) -> World {
+pub(super) fn after(start: Start, story: &[Move]) -> World {
     let mut world = start.world();
     story.iter().for_each(|next| world.play(*next).unwrap());
     world

@@ -1,0 +1,76 @@
+//! Stories that a search has found red. Each must keep all rules until the operator's last `deploy`.
+
+use super::edits::{Edit, Level};
+use super::events::{Disks, Event};
+use super::moves::Move::{self, Deploys, Edits, Happens, Interrupts, Runs};
+use super::moves::{MOVE_AND_KEEP, REPLACE, Start, set};
+use super::samples::after;
+
+#[track_caller]
+fn keeps_the_rules(start: Start, story: &[Move]) {
+    after(start, story).finish().unwrap();
+}
+
+#[test]
+fn destroy_during_a_move_does_not_let_a_second_ensemble_be_founded() {
+    keeps_the_rules(Start::HalfMoved, &[Runs("destroy --data"), Runs("deploy")]);
+}
+
+#[test]
+fn destroy_reports_no_success_while_servers_run_on_their_former_hosts() {
+    keeps_the_rules(Start::Healthy, &[Edits(Edit::SpareHosts(&[1, 2])), Runs("destroy")]);
+    keeps_the_rules(Start::Mixed, &[Edits(Edit::SpareHosts(&[2])), Runs("destroy")]);
+}
+
+#[test]
+fn a_restart_after_a_change_of_address_is_no_dead_end() {
+    for change in [Event::SwapAddresses(2, 3), Event::Readdress(&[1])] {
+        keeps_the_rules(Start::Healthy, &[Happens(change), Runs("restart")]);
+    }
+}
+
+#[test]
+fn a_move_goes_on_after_its_old_hosts_were_reinstalled() {
+    keeps_the_rules(Start::Healthy, &[Interrupts(MOVE_AND_KEEP, 5), Happens(Event::Reinstall(&[2, 3]))]);
+}
+
+#[test]
+fn a_server_that_has_not_finished_joining_can_be_given_up() {
+    keeps_the_rules(Start::Healthy, &[Interrupts(REPLACE, 21), Edits(Edit::RemoveLast)]);
+    keeps_the_rules(Start::Healthy, &[Interrupts("add zk6 --host 10.0.0.6", 16), Deploys(Edit::RemoveLast)]);
+}
+
+#[test]
+fn an_interrupted_restore_can_be_finished_with_an_edited_inventory() {
+    let (user, txlog) =
+        (set("service/user", "zookeeper"), Edit::Set(Level::Node(2), "paths/txlog", "/fast/zk3"));
+    keeps_the_rules(Start::Healthy, &[Edits(Edit::Pin), Interrupts("restore backup", 10), Deploys(user)]);
+    keeps_the_rules(Start::Healthy, &[Edits(txlog), Interrupts("restore backup", 19)]);
+}
+
+#[test]
+fn a_node_can_leave_while_the_others_change_addresses() {
+    keeps_the_rules(Start::Healthy, &[Edits(Edit::RemoveLast), Happens(Event::SwapAddresses(1, 2))]);
+    keeps_the_rules(Start::Healthy, &[Interrupts(REPLACE, 4), Happens(Event::Readdress(&[2]))]);
+}
+
+#[test]
+fn a_wrong_pin_does_not_hide_a_node_on_another_host() {
+    let pin = Edits(set("cluster_id", "'0123456789abcdef'"));
+    keeps_the_rules(
+        Start::Healthy,
+        &[Happens(Event::SwapAddresses(1, 2)), pin, Happens(Event::Reinstall(&[2, 3]))],
+    );
+}
+
+#[test]
+fn a_move_that_keeps_the_old_servers_survives_their_mishaps() {
+    keeps_the_rules(Start::Healthy, &[Interrupts(MOVE_AND_KEEP, 17), Happens(Event::Readdress(&[1, 2, 3]))]);
+    keeps_the_rules(Start::HalfReplaced, &[Interrupts(MOVE_AND_KEEP, 18), Happens(Event::Revert(2))]);
+}
+
+#[test]
+fn a_changed_id_is_noticed_on_a_node_that_has_lost_its_disks() {
+    let (loss, new_id) = (Event::Lose(&[1, 3], Disks::Both), Edit::Set(Level::Node(2), "id", "9"));
+    keeps_the_rules(Start::Recovered, &[Happens(loss), Interrupts(MOVE_AND_KEEP, 18), Edits(new_id)]);
+}
