@@ -158,7 +158,7 @@ impl MemoryCluster {
     }
 
     fn begin(&mut self, sid: i64, voters: &[i64], standalone: bool, make: fn(ServerParts) -> Server) {
-        let mut disk = self.stopped.remove(&sid).unwrap_or_else(SimDisk::new);
+        let mut disk = self.stopped.remove(&sid).unwrap_or_default();
         let recovered = storage::recover(&mut disk, &recovery_options()).unwrap();
         let listed: BTreeSet<i64> = voters.iter().copied().chain(self.observers.iter().copied()).collect();
         let server = make(ServerParts {
