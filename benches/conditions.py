@@ -31,6 +31,11 @@ def a_follower(ensemble: Ensemble) -> Server:
     return next(server for server in ensemble.servers if server.mode() == "follower")
 
 
+def pid_of(server: Server) -> int:
+    assert server.process
+    return int(server.process.pid)
+
+
 def deep_sessions(parts: Parts) -> None:
     """One session on a follower, with round trips of 0, 2 and 30 ms between the servers."""
     def measure(shape: Shape, ensemble: Ensemble) -> Figures:
@@ -110,7 +115,7 @@ def under_a_quota(parts: Parts, name: str) -> Figures:
         fill(parts, ensemble, ensemble.hosts_without(follower), parts.scale.znodes // 4, 1024)
         other = next(server for server in ensemble.servers if server not in (follower, leader))
         times: list[float] = []
-        with cpu_quota(leader.process.pid, QUOTA_CORES):
+        with cpu_quota(pid_of(leader), QUOTA_CORES):
             wait_ms = pauses.longest_wait_ms(other.port, lambda: times.append(seconds_to_rejoin(follower)), pauses.WRITE)
         return {"s": times[0], "wait_ms": wait_ms}
 
@@ -129,7 +134,7 @@ def on_a_cloud_disk(parts: Parts, name: str) -> Figures:
         os.sync()
         server, written, began = ensemble.servers[0], disk.bytes_written(), time.time()
         seconds = max(3, DISK_SECONDS * parts.scale.znodes // FULL.znodes)
-        with disk.throttled(server.process.pid, DISK_BYTES_PER_SECOND):
+        with disk.throttled(pid_of(server), DISK_BYTES_PER_SECOND):
             report = ensemble.bench(parts.binary, "-m", "set", "-s", 10_000, "-c", 32, "-p", 64, "-r", DISK_SETS_PER_SECOND, "-t", seconds)
         return {"per_second": report["slowest_second"], "p999_ms": report["latency"]["p99.9"],
                 "written_gb": (disk.bytes_written() - written) / 1e9,
