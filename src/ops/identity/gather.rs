@@ -91,9 +91,8 @@ impl Inquiry<'_> {
         for view in others.iter_mut().filter(|view| view.facts.is_err()) {
             let has_new_host = |node: &&Node| node.sid == view.node.sid && node.host != view.node.host;
             let listed = Vec::from_iter(ensemble.leaving.iter().find(has_new_host).cloned());
-            if let Some(found) =
-                self.survey(&listed, session, timeout).await.pop().filter(NodeView::is_deployed)
-            {
+            let is_there = |found: &NodeView| found.is_deployed() || found.has_data();
+            if let Some(found) = self.survey(&listed, session, timeout).await.pop().filter(is_there) {
                 *view = found;
             }
         }

@@ -215,8 +215,8 @@ pub(super) fn add_consequences(goal: &Goal, views: &[NodeView], members: &Member
     plan.notes.extend(standalone_mode_off(goal, plan));
     let runs = views.iter().any(NodeView::is_running);
     let together = |step: &Step| step.nodes.len() > 1 && step.starts();
-    let serves = views.iter().any(|view| matches!(view.service(), Service::As(_)));
-    if runs && !serves && plan.steps.iter().any(|step| together(step) && step.writes == Effect::None) {
+    let may_serve = views.iter().any(|view| view.facts.is_err() || matches!(view.service(), Service::As(_)));
+    if runs && !may_serve && plan.steps.iter().any(|step| together(step) && step.writes == Effect::None) {
         plan.notes.push("no writes are served now, so these nodes are started at the same time".into());
     } else if plan.steps.iter().any(|step| together(step) && step.writes != Effect::None) {
         plan.notes.push(

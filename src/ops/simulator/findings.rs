@@ -74,3 +74,14 @@ fn a_changed_id_is_noticed_on_a_node_that_has_lost_its_disks() {
     let (loss, new_id) = (Event::Lose(&[1, 3], Disks::Both), Edit::Set(Level::Node(2), "id", "9"));
     keeps_the_rules(Start::Recovered, &[Happens(loss), Interrupts(MOVE_AND_KEEP, 18), Edits(new_id)]);
 }
+
+#[test]
+fn a_move_stops_old_servers_whose_hosts_have_new_addresses() {
+    keeps_the_rules(Start::HalfMoved, &[Happens(Event::Readdress(&[2, 3]))]);
+}
+
+#[test]
+fn a_plan_claims_no_outage_while_a_node_cannot_be_asked() {
+    let story = [Happens(Event::BlockSsh(2)), Happens(Event::Revert(1)), Deploys(Edit::SpareHosts(&[2]))];
+    keeps_the_rules(Start::HalfMoved, &story);
+}

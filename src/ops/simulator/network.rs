@@ -168,6 +168,13 @@ impl Network {
         list.get(server.sid).is_some_and(is_there)
     }
 
+    /// Whether two servers can exchange votes. The one with the greater id opens the connection, and knows servers outside its list
+    /// by what they have told it.
+    fn can_connect(&self, one: Placed<'_>, other: Placed<'_>) -> bool {
+        let (lower, higher) = if one.1.sid < other.1.sid { (one, other) } else { (other, one) };
+        higher.1.members.get(lower.1.sid).is_none() || self.leads_to(&higher.1.members, lower)
+    }
+
     fn is_quorum<'a>(list: &MemberList, servers: impl Iterator<Item = Placed<'a>>) -> bool {
         let voters: BTreeSet<Sid> = servers.filter(|(_, it)| it.votes()).map(|(_, it)| it.sid).collect();
         list.is_quorum(|sid| voters.contains(&sid))
@@ -212,10 +219,12 @@ impl Network {
 
     /// Whether `server` would take `leader` as its leader, and the leader would admit it.
     fn may_follow(&self, server: &Server, leader: Placed<'_>) -> bool {
-        let is_voter = server.members.get(leader.1.sid).is_some_and(Member::votes);
+        let is_its_voter =
+            |member: &Member| member.votes() && self.machines[leader.0].has_address(&member.address().host);
+        let is_voter = server.members.get(leader.1.sid).is_some_and(is_its_voter);
         let is_replaced = leader.1.joined.get(&server.sid) > server.joined.get(&server.sid);
         let is_checked = leader.1.reconfigures() && server.reconfigures();
-        is_voter && self.leads_to(&server.members, leader) && !(is_replaced && is_checked)
+        is_voter && !(is_replaced && is_checked)
     }
 
     fn join(&mut self) -> bool {
@@ -223,6 +232,7 @@ impl Network {
             let ensemble = || self.ensemble_of(leader.1.pid);
             let is_member = leader.1.members.get(joiner.1.sid).is_some();
             self.may_follow(joiner.1, leader)
+                && (self.leads_to(&joiner.1.members, leader) || self.can_connect(joiner, leader))
                 && Network::is_quorum(&joiner.1.members, ensemble().chain(is_member.then_some(joiner)))
                 && ensemble().all(|(_, other)| other.sid != joiner.1.sid)
                 && self.accepted_epoch(joiner) <= self.current_epoch(leader)
@@ -255,7 +265,8 @@ impl Network {
         voters.sort_by_key(|it| (self.current_epoch(*it), self.last_zxid(*it), it.1.sid));
         while let Some(candidate) = voters.pop() {
             let supports = |voter: &Placed<'_>| {
-                self.may_follow(voter.1, candidate) && self.leads_to(&candidate.1.members, *voter)
+                let is_member = candidate.1.members.get(voter.1.sid).is_some();
+                is_member && self.may_follow(voter.1, candidate) && self.can_connect(candidate, *voter)
             };
             let mut group: Vec<Placed<'_>> = voters.iter().copied().filter(supports).collect();
             group.push(candidate);

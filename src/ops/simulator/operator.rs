@@ -225,8 +225,8 @@ impl World {
 
 /// The command that stops a server of an unfinished change. The rows of a status hold their advice only as text.
 fn removal_in_status(ran: &Ran) -> Option<Line> {
-    let (_, rest) = ran.said.split_once("give up each such server, as with `zkctl ")?;
-    Some(Line::parse(rest.split('`').next()?))
+    let (_, rest) = ran.said.split_once("give up each such server, as with ")?;
+    Some(Line::parse(rest.split('`').nth(1)?.strip_prefix("zkctl ")?))
 }
 
 /// The beginning of the error, which tells one dead end from another.
