@@ -1,9 +1,11 @@
 """Writes the figures of `make bench` into the manual: the tables and the chart of docs/performance.md, and the README's table."""
 
+import itertools
+from collections.abc import Iterator
 from pathlib import Path
 
 from deep_session import SHAPES
-from results import CLIENTS, MIXES, PLACES, Results
+from results import CLIENTS, MIXES, PLACES, TOLERANCE, Results
 
 PAGE, README, CHART = "docs/performance.md", "README.md", "docs/pictures/performance.svg"
 UNITS = {"per_second": "/s", "us": " µs", "ms": " ms", "s": " s", "mib": " MiB", "gb": " GB"}
@@ -163,9 +165,17 @@ def failover_headline(results: Results) -> str:
             f"A Java client of the leader itself must reconnect, and waits {ours_at_leader}; with Apache's servers, {theirs_at_leader}.\n")
 
 
+def weakest_deep_sessions(results: Results) -> Iterator[str]:
+    """For each round trip and depth, the load with the lowest ratio, and any other one in which Apache is ahead."""
+    for ms, depth in itertools.product((0, 2, 30), sorted({shape.in_flight for shape in SHAPES})):
+        rows = [f"{shape}, {ms} ms" for shape in SHAPES if shape.in_flight == depth]
+        ratios = {row: results.median(row, "per_second") / results.median(row, "per_second", "apache") for row in rows}
+        yield from (row for row, ratio in ratios.items() if ratio == min(ratios.values()) or ratio * TOLERANCE < 1)
+
+
 def conditions(results: Results) -> str:
     """The table of real conditions. It has a column for the earlier build, if one was measured."""
-    rows = [(f"deep session: {shape}, {ms} ms", f"{shape}, {ms} ms", "per_second") for ms in (0, 2, 30) for shape in SHAPES]
+    rows = [(f"deep session: {row}", row, "per_second") for row in weakest_deep_sessions(results)]
     rows += [("slow link: time until the follower serves", "a follower rejoins", "s"),
              ("cloud disk: sets in the worst second", "a cloud disk", "per_second"),
              ("cloud disk: p99.9", "a cloud disk", "p999_ms"),

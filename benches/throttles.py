@@ -50,11 +50,11 @@ class LoopDisk:
             file.truncate(IMAGE_BYTES)
         stack.callback(image.unlink)
         self.device = subprocess.check_output(["losetup", "--find", "--show", "--direct-io=on", image], text=True).strip()
-        stack.callback(subprocess.run, ["losetup", "--detach", self.device])
+        stack.callback(subprocess.call, ["losetup", "--detach", self.device])
         subprocess.run(["mkfs.ext4", "-q", "-E", "lazy_itable_init=0,lazy_journal_init=0", self.device], check=True)
         self.mount_point.mkdir(exist_ok=True)
         subprocess.run(["mount", self.device, self.mount_point], check=True)
-        stack.callback(subprocess.run, ["umount", self.mount_point])
+        stack.callback(subprocess.call, ["umount", self.mount_point])
 
     def bytes_written(self) -> int:
         return 512 * int(Path("/sys/block", Path(self.device).name, "stat").read_text().split()[6])
