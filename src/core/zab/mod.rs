@@ -934,4 +934,13 @@ impl Zab {
             _ => None,
         }
     }
+
+    pub(crate) fn diff_receiver(&self, link: LinkId) -> DiffReceiver {
+        self.own_learners().map(|learners| learners.diff_receiver(link)).unwrap_or_default()
+    }
+
+    /// Whether a search of the log that fails now is followed by another one, from an earlier zxid.
+    pub(crate) fn searches_log_again(&self, link: LinkId) -> bool {
+        self.own_learners().and_then(|learners| learners.trunc_point_in_log(&self.shared, link)).is_some()
+    }
 }

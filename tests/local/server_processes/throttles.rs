@@ -36,7 +36,7 @@ fn large_requests_beyond_their_limit_end_the_connection() {
     client.set("/a", &[7; 900]);
 }
 
-/// A write behind a sync waits until the sync is answered. Here that takes longer than a write may wait.
+/// A write waits until an earlier `getEphemerals` is answered, which waits for a sync. Here that takes longer than a write may wait.
 #[test]
 fn a_write_that_waited_too_long_is_refused() {
     const WAIT: Duration = Duration::from_millis(50);
@@ -49,15 +49,19 @@ fn a_write_that_waited_too_long_is_refused() {
     followers().for_each(|f| freeze(f.pid()));
     let mut path = Vec::new();
     jute::put_string(&mut path, "/a");
+    let requests = [
+        (OpCode::Sync, path.clone()),
+        (OpCode::GetEphemerals, path),
+        (OpCode::SetData, set_body("/a", b"late")),
+    ];
     let answers = thread::scope(|scope| {
-        let asked = scope
-            .spawn(|| client.pipeline(&[(OpCode::Sync, path), (OpCode::SetData, set_body("/a", b"late"))]));
+        let asked = scope.spawn(|| client.pipeline(&requests));
         until("the write waits", || leader.word("reqs").filter(|all| all.contains("setData")));
         thread::sleep(WAIT * 2);
         followers().for_each(|f| signal(f.pid(), Signal::CONT));
         asked.join().unwrap().unwrap()
     });
     let errors: Vec<_> = answers.iter().map(|answer| answer.err).collect();
-    assert_eq!(errors, [ErrorCode::OK, ErrorCode::THROTTLEDOP]);
+    assert_eq!(errors, [ErrorCode::OK, ErrorCode::OK, ErrorCode::THROTTLEDOP]);
     assert_eq!(client.get("/a").0, b"before");
 }

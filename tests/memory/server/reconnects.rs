@@ -56,7 +56,7 @@ fn a_session_ends_though_its_client_does_not_wait() {
     let (mut stage, mut leader) = Leader::of(Server::new);
     let session = connect_to_learner(&mut stage, &mut leader, 1);
     let mut bytes = request(1, OpCode::Sync, &[0, 0, 0, 1, b'/']);
-    bytes.extend(request(2, OpCode::GetAllChildrenNumber, &[0, 0, 0, 1, b'/']));
+    bytes.extend(request(2, OpCode::GetEphemerals, &[0, 0, 0, 1, b'/']));
     bytes.extend(request(3, OpCode::CloseSession, &[]));
     stage.client_says(LEARNER, 1, &bytes);
     assert_eq!(leader.forwarded(&mut stage), [(session, 1)], "the sync");

@@ -14,7 +14,7 @@ fn a_write_held_behind_a_refused_one_is_forwarded_at_once() {
     let (mut stage, mut leader) = Leader::of(Server::new);
     let session = connect_to_learner(&mut stage, &mut leader, 1);
     let mut bytes = create(1, "/a", b"");
-    bytes.extend(request(2, OpCode::GetAllChildrenNumber, &[0, 0, 0, 1, b'/']));
+    bytes.extend(request(2, OpCode::GetEphemerals, &[0, 0, 0, 1, b'/']));
     bytes.extend(create(3, "/b", b""));
     stage.client_says(LEARNER, 1, &bytes);
     assert_eq!(leader.forwarded(&mut stage), [(session, 1)]);

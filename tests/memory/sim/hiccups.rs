@@ -308,8 +308,8 @@ fn follower_with_long_backlog() -> MemoryCluster {
     stage.resume(1);
     stage.pass(1000);
     stage.stall(3, 1);
-    stage.holds_bulk = false;
     while stage.release_bulk() {}
+    stage.holds_bulk = false;
     stage.log.clear();
     let missed = stage.server(3).zab().durable();
     while stage.server(1).zab().durable() <= missed {

@@ -93,8 +93,8 @@ impl Client {
                 || request.op == OpCode::MultiRead;
             request.expected_bytes = match (&request.state, request.op) {
                 (RequestState::HeldWrite(_), _) => return true,
-                // The cost of these reads is not known until they are answered.
-                (_, OpCode::GetAllChildrenNumber | OpCode::GetEphemerals) => return false,
+                // The cost of this read is not known until it is answered.
+                (_, OpCode::GetEphemerals) => return false,
                 (RequestState::WaitingRead(body), op) if is_estimated => estimate(tree, op, body),
                 (RequestState::WaitingRead(_), _) => 1,
                 (RequestState::Submitted | RequestState::Answered(..), _) => 0,

@@ -2,7 +2,6 @@
 
 use super::Learners;
 use crate::failover::{Features, notice};
-use crate::zab::Zab;
 use crate::zab::message::Message;
 use crate::zab::progress::{LearnerProgress, Stage};
 use crate::zab::shared::{Ctx, Shared};
@@ -32,7 +31,7 @@ pub(super) fn shares_history_upto(shared: &Shared, learner: &LearnerProgress, be
 }
 
 impl Learners {
-    fn diff_receiver(&self, link: LinkId) -> DiffReceiver {
+    pub(crate) fn diff_receiver(&self, link: LinkId) -> DiffReceiver {
         let features = self.by_link.get(&link).map(|learner| learner.features).unwrap_or_default();
         if !self.is_established || !features.has(Features::APPLIES_IN_SLICES) {
             DiffReceiver::AppliesAtOnce
@@ -56,7 +55,7 @@ impl Learners {
     ///
     /// A replaced leader usually has such txns. Other learners may have applied them at their start, and would have to read their
     /// database back while the log arrives, so they get a SNAP.
-    fn trunc_point_in_log(&self, shared: &Shared, link: LinkId) -> Option<Zxid> {
+    pub(crate) fn trunc_point_in_log(&self, shared: &Shared, link: LinkId) -> Option<Zxid> {
         let learner = self.by_link.get(&link).filter(|learner| learner.trunc_point.is_none())?;
         let to =
             learner.last_shared.filter(|to| to.counter() > 0 && shares_history_upto(shared, learner, *to))?;
@@ -71,16 +70,5 @@ impl Learners {
             None => learner.log_is_usable = Some(is_usable),
         }
         self.synchronize(ctx, link);
-    }
-}
-
-impl Zab {
-    pub(crate) fn diff_receiver(&self, link: LinkId) -> DiffReceiver {
-        self.own_learners().map(|learners| learners.diff_receiver(link)).unwrap_or_default()
-    }
-
-    /// Whether a search of the log that fails now is followed by another one, from an earlier zxid.
-    pub(crate) fn searches_log_again(&self, link: LinkId) -> bool {
-        self.own_learners().and_then(|learners| learners.trunc_point_in_log(&self.shared, link)).is_some()
     }
 }
