@@ -29,7 +29,7 @@ def probe(port: int, request: Request, parent: Connection) -> None:
     """Repeats a request until `parent` says stop, and reports the longest wait in seconds."""
     client, longest = patient_client(port), 0.0
     parent.send(None)
-    while not parent.poll(0.002):
+    while not longest or not parent.poll(0.002):
         began = time.monotonic()
         client.call(*request)
         longest = max(longest, time.monotonic() - began)
