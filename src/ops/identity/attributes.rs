@@ -54,7 +54,14 @@ pub(crate) fn obstacles(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
         }
         moves.extend(new_paths(view).into_iter().map(|what| (&view.node, what, "")));
     }
-    for (sid, member) in &known_members(views) {
+    let members = known_members(views);
+    let has_empty_new_host = |view: &&NodeView| {
+        let is_new = members.get(&view.node.sid).is_some_and(|it| it.address().host != view.node.address);
+        view.in_inventory && is_new && !view.is_deployed() && !view.has_data()
+    };
+    // `replace` changes the host of one node, and refuses while another one would move too.
+    let can_replace = views.iter().filter(has_empty_new_host).count() == 1;
+    for (sid, member) in &members {
         let Some(view) = views.iter().find(|view| view.in_inventory && view.node.sid == *sid) else {
             out.extend(unlisted(goal, *sid, member, views));
             continue;
@@ -75,7 +82,7 @@ pub(crate) fn obstacles(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
                 format!("{what}, but {host} cannot be asked"),
                 "check the new address. ",
             ));
-        } else if goal.allowed.gone.is_empty() && views.iter().any(NodeView::has_data) {
+        } else if can_replace && goal.allowed.gone.is_empty() && views.iter().any(NodeView::has_data) {
             let fix = advice!(
                 "if the host {old} is permanently lost, run: {}",
                 zkctl!("replace", name, "--host", host)
@@ -135,10 +142,12 @@ pub(crate) fn other_id(view: &NodeView) -> Option<Finding> {
         None => (node.paths.dir.clone(), view.cluster_file()?.id_of(&view.node_file()?.name)?.to_string()),
     };
     if found == RESTORING {
-        return Some(Finding::error(
-            format!("{file} marks {RESTORING}"),
-            advice!("run the same `{}` again to complete the restore", zkctl!("restore"; "FILE")),
-        ));
+        let mut fix = advice!("run the same `{}` again to complete the restore", zkctl!("restore"; "FILE"));
+        if !view.is_deployed() {
+            let deploy = zkctl!("deploy", "--set-aside", node.name);
+            fix = advice!("{}. It needs a deployed node, so first run `{}`", fix, deploy);
+        }
+        return Some(Finding::error(format!("{file} marks {RESTORING}"), fix));
     }
     let what =
         format!("{file} holds id {found}, but the inventory says {sid}; a node's id cannot be changed");

@@ -138,6 +138,13 @@ pub(crate) fn without_survivors(views: &[NodeView], attempt: &Attempt) -> Advice
     }
     let lacking =
         names(|view| view.in_inventory && Lack::of(view).is_some_and(|lack| lack != Lack::NeverHadOne), ",");
+    let unlisted = names(|view| !view.in_inventory && Lack::of(view).is_some(), ", ");
+    if lacking.is_empty() && !unlisted.is_empty() {
+        return format!(
+            "If the data is permanently lost, keep {unlisted} in the inventory until a new ensemble serves"
+        )
+        .into();
+    }
     advice!(
         "If the data is permanently lost, `{}` renames the remaining files and creates an empty \
          ensemble, into which you can restore a backup. To continue with the incomplete databases \

@@ -96,6 +96,13 @@ impl Inquiry<'_> {
                 *view = found;
             }
         }
+        // Before a move has deployed a new node, only the old nodes know the members that neither inventory names.
+        if !ensemble.leaving.is_empty() && !views.iter().any(NodeView::is_deployed) {
+            let mut unlisted = outside(ensemble, &others);
+            unlisted.retain(|node| others.iter().all(|view| view.node.sid != node.sid));
+            let found = self.survey(&unlisted, session, timeout).await;
+            others.extend(found.into_iter().filter(NodeView::is_deployed));
+        }
         let id = cluster_id(&ensemble.name, views);
         let known = id
             .clone()

@@ -129,11 +129,23 @@ impl Inquiry<'_> {
         (twin.facts.is_err() || (is_member && !is_same_process(&twin, moved))).then_some(twin)
     }
 
+    /// Like `twin`, if no reachable node belongs to an ensemble, so that only the project knows the earlier host.
+    async fn twin_in_project(self, node: &Node) -> Option<NodeView> {
+        let (old, id) =
+            (self.project.deployed_elsewhere(self.ensemble, node)?, self.project.deployed_id(self.ensemble)?);
+        let twin = self.survey(&[old], false, FactsTimeout::ForAnswers(ANSWER)).await.pop()?;
+        twin.cluster_file().is_some_and(|file| file.id == id).then_some(twin)
+    }
+
     /// The findings about those `nodes` whose servers run on other hosts than the inventory's. Stopping the nodes would miss them.
     pub(crate) async fn running_elsewhere(self, views: &[NodeView], nodes: &[NodeView]) -> Vec<Finding> {
         let mut findings = Vec::new();
         for view in nodes.iter().filter(|view| view.facts.is_ok() && !view.is_running()) {
-            if let Some(twin) = self.twin(views, view).await.filter(NodeView::is_running) {
+            let twin = match cluster_id(&self.ensemble.name, views) {
+                Some(_) => self.twin(views, view).await,
+                None => self.twin_in_project(&view.node).await,
+            };
+            if let Some(twin) = twin.filter(NodeView::is_running) {
                 let (old, Node { name, host, .. }) = (&twin.node.host, &view.node);
                 let what = format!("its server runs on {old}, but the inventory puts it on {host}");
                 findings.push(Finding::error(what, "correct the node's `host` in the inventory").on(name));

@@ -14,7 +14,8 @@ use crate::base::{durable, git};
 use crate::hosts::agent::sha256;
 use crate::hosts::facts::{ClusterFile, NodeView};
 use crate::inventory::{
-    self, Connection, Ensemble, create_state_dir, forget_nodes, remember_nodes, state_dir,
+    self, Connection, Ensemble, Node, create_state_dir, deployed_host, forget_nodes, remember_nodes,
+    state_dir,
 };
 use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Epoch;
@@ -117,6 +118,12 @@ impl Project {
 
     pub(super) fn deployed_id(&self, ensemble: &Ensemble) -> Option<String> {
         self.last_deploy(ensemble).map(|record| record.cluster_id)
+    }
+
+    /// The node on the host to which this project last deployed it, if the inventory names another one.
+    pub(super) fn deployed_elsewhere(&self, ensemble: &Ensemble, node: &Node) -> Option<Node> {
+        let host = deployed_host(self.directory.as_ref()?, &ensemble.name, node)?;
+        (host != node.host).then(|| Node { address: host.clone(), host, ..node.clone() })
     }
 
     pub(super) fn deployed_dirs(&self, ensemble: &Ensemble) -> BTreeSet<String> {

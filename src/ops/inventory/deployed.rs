@@ -47,6 +47,12 @@ fn deployed_nodes(directory: &Path, cluster: &str) -> Vec<DeployedNode> {
     record.lines().filter_map(DeployedNode::parse).collect()
 }
 
+/// The host to which the project last deployed a node.
+pub(crate) fn deployed_host(directory: &Path, cluster: &str, node: &Node) -> Option<String> {
+    let is_it = |old: &DeployedNode| old.sid == node.sid && old.name == node.name;
+    deployed_nodes(directory, cluster).into_iter().find(is_it).map(|old| old.host)
+}
+
 /// Whether the project has never deployed this cluster, but has deployed one of its nodes under another cluster's name.
 pub(crate) fn may_be_renamed_copy(directory: &Path, ensemble: &Ensemble) -> bool {
     if was_deployed(directory, &ensemble.name, None) {

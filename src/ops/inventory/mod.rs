@@ -42,7 +42,7 @@ use std::path::Path;
 
 pub use crate::engine::{APACHE_RELEASE, Engine};
 pub(crate) use check::SETTINGS;
-pub(crate) use deployed::{earlier_deploy, may_be_renamed_copy, move_target, was_deployed};
+pub(crate) use deployed::{deployed_host, earlier_deploy, may_be_renamed_copy, move_target, was_deployed};
 pub use deployed::{forget_nodes, refuse_second, remember_nodes};
 pub(crate) use destination::Destination;
 pub(crate) use draft::quoted;

@@ -85,3 +85,36 @@ fn a_plan_claims_no_outage_while_a_node_cannot_be_asked() {
     let story = [Happens(Event::BlockSsh(2)), Happens(Event::Revert(1)), Deploys(Edit::SpareHosts(&[2]))];
     keeps_the_rules(Start::HalfMoved, &story);
 }
+
+#[test]
+fn a_restore_can_be_finished_after_its_nodes_were_destroyed() {
+    keeps_the_rules(Start::Healthy, &[Interrupts("restore backup", 7), Runs("destroy")]);
+}
+
+#[test]
+fn a_move_finds_an_old_member_that_neither_inventory_names() {
+    keeps_the_rules(Start::Healthy, &[Edits(Edit::RemoveLast), Runs(MOVE_AND_KEEP)]);
+}
+
+#[test]
+fn a_total_loss_after_a_removal_from_the_inventory_is_no_dead_end() {
+    let (removal, loss) = (Edits(Edit::RemoveLast), Happens(Event::MoveFiles("/data/disk2", "/fast")));
+    keeps_the_rules(Start::Healthy, &[removal, loss, removal]);
+}
+
+#[test]
+fn destroy_keeps_the_projects_record_while_all_servers_run_on_their_former_hosts() {
+    let mut world = after(Start::Recovered, &[Edits(Edit::SpareHosts(&[2]))]);
+    assert!(world.expect("destroy --data", 8).contains("its server runs on 10.0.0.1"));
+}
+
+#[test]
+fn replace_does_not_leave_the_old_server_running_on_a_host_that_the_inventory_has_lost() {
+    let mut world = after(Start::Healthy, &[Edits(Edit::SpareHosts(&[2])), Edits(Edit::RespellHosts)]);
+    assert!(world.expect(REPLACE, 8).contains("its server runs on 10.0.0.3"));
+}
+
+#[test]
+fn two_members_can_get_new_hosts_before_they_are_deployed() {
+    keeps_the_rules(Start::Mixed, &[Edits(Edit::AddTwoVoters), Happens(Event::Readdress(&[5, 6]))]);
+}

@@ -17,6 +17,10 @@ const READ_ONLY: [&str; 6] = ["status", "logs", "check", "audit", "data", "backu
 /// The commands that take the flags of `deploy`.
 const DEPLOYING: [&str; 2] = ["deploy", "move"];
 
+/// Advice that leaves a decision to a person, whatever commands it also names.
+const CHOICES: [&str; 3] =
+    ["move the files on each host", "may have the last remaining database", "whose data you want to discard"];
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Ending {
     Success,
@@ -65,7 +69,8 @@ impl World {
             }
             said += &ran.said;
             let advised = ran.advised.iter().filter_map(|words| self.fill_in(words, &line));
-            let advised: Vec<Line> = advised.chain(removal_in_status(&ran)).collect();
+            let advised: Vec<Line> =
+                advised.chain(removal_in_status(&ran)).chain(on_purpose(&ran, &line)).collect();
             alternatives.splice(0..0, advised.iter().cloned());
             if let Some(next) = alternatives.iter().find(|next| !tried.contains(next)) {
                 line = next.clone();
@@ -77,7 +82,7 @@ impl World {
                 tried.clear();
                 alternatives.clear();
                 (goal, line) = (wanted.clone(), wanted.clone());
-            } else if advised.is_empty() || ran.said.contains("move the files on each host") {
+            } else if advised.is_empty() || CHOICES.iter().any(|choice| ran.said.contains(choice)) {
                 return Ok(Ending::Choice(first_error(&ran)));
             } else {
                 return Err(self.violation(Rule::AdviceLeadsSomewhere, first_error(&ran)));
@@ -167,8 +172,9 @@ impl World {
                 inventory.as_mapping_mut().unwrap().remove("cluster_id");
             }
             for node in earlier.iter().flat_map(|text| text["nodes"].as_sequence().unwrap()) {
-                let is_wanted =
-                    said.contains(&format!("keep {} in the inventory", node["name"].as_str().unwrap()));
+                let lists =
+                    said.split("keep ").filter_map(|rest| Some(rest.split_once(" in the inventory")?.0));
+                let is_wanted = lists.flat_map(|list| list.split(", ")).any(|name| node["name"] == name);
                 if is_wanted && edits::nodes(inventory).iter().all(|listed| listed["id"] != node["id"]) {
                     edits::nodes(inventory).push(node.clone());
                 }
@@ -208,6 +214,7 @@ impl World {
             Ending::Success => {}
             // Only a person knows whether a host that the inventory no longer names is lost.
             Ending::Choice(error) if error.contains("it must be stopped permanently") => return Ok(()),
+            Ending::Choice(error) if error.contains("each say that they lead") => return Ok(()),
             Ending::Choice(_) if self.checkout.ensemble(self.checkout.inventory).is_none() => return Ok(()),
             Ending::Choice(error) => return Err(self.violation(Rule::StoryEndsWell, error)),
         }
@@ -227,6 +234,12 @@ impl World {
 fn removal_in_status(ran: &Ran) -> Option<Line> {
     let (_, rest) = ran.said.split_once("give up each such server, as with ")?;
     Some(Line::parse(rest.split('`').nth(1)?.strip_prefix("zkctl ")?))
+}
+
+/// The same command, for an operator who has removed a member by hand that a command had added.
+fn on_purpose(ran: &Ran, line: &Line) -> Option<Line> {
+    let flags = &line.flags | &Line::parse("deploy --allow-older").flags;
+    ran.said.contains("may be older than the ensemble").then(|| Line { flags, ..line.clone() })
 }
 
 /// The beginning of the error, which tells one dead end from another.

@@ -136,7 +136,9 @@ pub(super) fn check(before: &World, line: &Line, ran: &Ran, after: &mut World) -
         !state_of(CLUSTER, &before.network).is_subset(&now)
     };
     require(!harms_target, Rule::TargetIsUnharmed, || "it has changed".into())?;
-    require(ran.vain_waits.is_empty(), Rule::NoWaitInVain, || "a server did not come to serve".into())?;
+    require(ran.vain_waits.is_empty(), Rule::NoWaitInVain, || {
+        format!("{} has waited for a server that did not come to serve", line.verb)
+    })?;
     let is_repeatable =
         |title: &&String| ["start", "restart", "write", "change"].iter().any(|it| title.starts_with(it));
     let single: Vec<&String> = ran.steps.iter().filter(|title| !is_repeatable(title)).collect();

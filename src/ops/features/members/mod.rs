@@ -372,6 +372,8 @@ async fn old_server(context: &Context, ensemble: Ensemble, name: &str) -> Result
             context
                 .warning(format!("{name} on {host} cannot be reached: it is assumed to be permanently lost"));
         }
+        let elsewhere = job.inquiry().running_elsewhere(&views, std::slice::from_ref(view)).await;
+        Failure::refused(&crate::planner::refusals(elsewhere, exit::PREFLIGHT)).map_or(Ok(()), Err)?;
         if plan.is_empty() {
             return Ok(None);
         }
