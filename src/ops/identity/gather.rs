@@ -90,10 +90,13 @@ impl Inquiry<'_> {
         // The old inventory of a move may have an address that is newer than the cluster files.
         for view in others.iter_mut().filter(|view| view.facts.is_err()) {
             let has_new_host = |node: &&Node| node.sid == view.node.sid && node.host != view.node.host;
-            let listed = Vec::from_iter(ensemble.leaving.iter().find(has_new_host).cloned());
-            let is_there = |found: &NodeView| found.is_deployed() || found.has_data();
-            if let Some(found) = self.survey(&listed, session, timeout).await.pop().filter(is_there) {
-                *view = found;
+            let Some(listed) = ensemble.leaving.iter().find(has_new_host) else { continue };
+            for node in [Node { paths: view.node.paths.clone(), ..listed.clone() }, listed.clone()] {
+                let is_there = |found: &NodeView| found.is_deployed() || found.has_data();
+                if let Some(found) = self.survey(&[node], session, timeout).await.pop().filter(is_there) {
+                    *view = found;
+                    break;
+                }
             }
         }
         // Before a move has deployed a new node, only the old nodes know the members that neither inventory names.

@@ -140,7 +140,7 @@ impl Inquiry<'_> {
     /// The findings about those `nodes` whose servers run on other hosts than the inventory's. Stopping the nodes would miss them.
     pub(crate) async fn running_elsewhere(self, views: &[NodeView], nodes: &[NodeView]) -> Vec<Finding> {
         let mut findings = Vec::new();
-        for view in nodes.iter().filter(|view| view.facts.is_ok() && !view.is_running()) {
+        for view in nodes.iter().filter(|view| !view.is_running()) {
             let twin = match cluster_id(&self.ensemble.name, views) {
                 Some(_) => self.twin(views, view).await,
                 None => self.twin_in_project(&view.node).await,

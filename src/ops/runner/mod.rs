@@ -118,7 +118,10 @@ async fn checked_plan<O: Operation>(job: &Job<'_>, operation: &O, facts: &O::Fac
     }
     let mut verdict = operation.check(facts).await?;
     if matches!(operation.intent(), Intent::Stop | Intent::Destroy | Intent::DestroyData) {
-        let elsewhere = job.inquiry().running_elsewhere(facts.views(), &operation.subjects(facts)).await;
+        // A node that cannot be reached fails by itself, after the others have been stopped.
+        let reachable =
+            Vec::from_iter(operation.subjects(facts).iter().filter(|view| view.facts.is_ok()).cloned());
+        let elsewhere = job.inquiry().running_elsewhere(facts.views(), &reachable).await;
         verdict.refuse(exit::PREFLIGHT, elsewhere);
     }
     let mut plan = operation.plan(facts);

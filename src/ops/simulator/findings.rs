@@ -3,7 +3,7 @@
 use super::edits::{Edit, Level};
 use super::events::{Disks, Event};
 use super::moves::Move::{self, Deploys, Edits, Happens, Interrupts, Runs};
-use super::moves::{MOVE_AND_KEEP, REPLACE, Start, set};
+use super::moves::{MOVE_AND_KEEP, NEW_TXLOG, REPLACE, Start, set};
 use super::samples::after;
 
 #[track_caller]
@@ -78,6 +78,7 @@ fn a_changed_id_is_noticed_on_a_node_that_has_lost_its_disks() {
 #[test]
 fn a_move_stops_old_servers_whose_hosts_have_new_addresses() {
     keeps_the_rules(Start::HalfMoved, &[Happens(Event::Readdress(&[2, 3]))]);
+    keeps_the_rules(Start::HalfMoved, &[Happens(Event::Readdress(&[3])), Edits(NEW_TXLOG)]);
 }
 
 #[test]
@@ -110,8 +111,10 @@ fn destroy_keeps_the_projects_record_while_all_servers_run_on_their_former_hosts
 
 #[test]
 fn replace_does_not_leave_the_old_server_running_on_a_host_that_the_inventory_has_lost() {
-    let mut world = after(Start::Healthy, &[Edits(Edit::SpareHosts(&[2])), Edits(Edit::RespellHosts)]);
-    assert!(world.expect(REPLACE, 8).contains("its server runs on 10.0.0.3"));
+    for host in ["h5.test", "nowhere.test"] {
+        let mut world = after(Start::Healthy, &[Edits(Edit::Set(Level::Node(2), "host", host))]);
+        assert!(world.expect(REPLACE, 8).contains("its server runs on 10.0.0.3"));
+    }
 }
 
 #[test]

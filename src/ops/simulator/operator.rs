@@ -18,8 +18,12 @@ const READ_ONLY: [&str; 6] = ["status", "logs", "check", "audit", "data", "backu
 const DEPLOYING: [&str; 2] = ["deploy", "move"];
 
 /// Advice that leaves a decision to a person, whatever commands it also names.
-const CHOICES: [&str; 3] =
-    ["move the files on each host", "may have the last remaining database", "whose data you want to discard"];
+const CHOICES: [&str; 4] = [
+    "move the files on each host",
+    "may have the last remaining database",
+    "whose data you want to discard",
+    "if the old ensemble no longer exists",
+];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Ending {
@@ -78,11 +82,12 @@ impl World {
                 if line.verb == goal.verb && !line.has("-i") {
                     goal = line.clone();
                 }
-            } else if self.do_chore(&std::mem::take(&mut said)) {
+            } else if self.do_chore(&said) {
+                said.clear();
                 tried.clear();
                 alternatives.clear();
                 (goal, line) = (wanted.clone(), wanted.clone());
-            } else if advised.is_empty() || CHOICES.iter().any(|choice| ran.said.contains(choice)) {
+            } else if advised.is_empty() || CHOICES.iter().any(|choice| said.contains(choice)) {
                 return Ok(Ending::Choice(first_error(&ran)));
             } else {
                 return Err(self.violation(Rule::AdviceLeadsSomewhere, first_error(&ran)));

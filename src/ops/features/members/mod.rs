@@ -15,8 +15,8 @@ use crate::inventory::{
     Connection, Destination, EditError, Engine, Ensemble, Inventory, NewNode, Node, add_node, base_of,
     of_text, remove_node, set_host, set_joined, set_role,
 };
-use crate::planner::DatabaseChoices;
 use crate::planner::control::leave;
+use crate::planner::{DatabaseChoices, refusals};
 use crate::runner::job::{Context, Job, Outcome, no_such_node, stem};
 use zkctl_proto::config::Role;
 use zkctl_proto::ids::Sid;
@@ -363,6 +363,8 @@ async fn old_server(context: &Context, ensemble: Ensemble, name: &str) -> Result
     let old = async {
         Failure::refused(&plan.refusals).map_or(Ok(()), Err)?;
         let Some(view) = views.iter().find(|view| view.node.name == name) else { return Ok(None) };
+        let elsewhere = job.inquiry().running_elsewhere(&views, std::slice::from_ref(view)).await;
+        Failure::refused(&refusals(elsewhere, exit::PREFLIGHT)).map_or(Ok(()), Err)?;
         if view.facts.is_err() {
             if !acknowledges_writes(&views) {
                 return Err(no_majority(&views, "a new server could not join"));
@@ -372,8 +374,6 @@ async fn old_server(context: &Context, ensemble: Ensemble, name: &str) -> Result
             context
                 .warning(format!("{name} on {host} cannot be reached: it is assumed to be permanently lost"));
         }
-        let elsewhere = job.inquiry().running_elsewhere(&views, std::slice::from_ref(view)).await;
-        Failure::refused(&crate::planner::refusals(elsewhere, exit::PREFLIGHT)).map_or(Ok(()), Err)?;
         if plan.is_empty() {
             return Ok(None);
         }
