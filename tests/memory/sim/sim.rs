@@ -162,6 +162,16 @@ fn a_client_that_no_server_serves_may_lose_its_session() {
     }
 }
 
+/// In these seeds, the held writes of a deep session use up an epoch in the step in which it begins.
+#[test]
+fn an_epoch_may_begin_and_end_in_one_step() {
+    for seed in [1_000_703, 1_000_993] {
+        if let Err((error, world)) = run(seed) {
+            panic!("{}", report(seed, &error, &world));
+        }
+    }
+}
+
 /// `SIM_MEMORY_SEEDS` asks for more seeds.
 #[test]
 fn servers_with_little_memory_hold_every_invariant() {

@@ -32,7 +32,7 @@ use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::{LinkId, Sid};
 use zkctl_proto::prng::Prng;
 use zkctl_proto::time::{Millis, Now, WallMillis};
-use zkctl_proto::zxid::Zxid;
+use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// One seed in so many has `Options::with_many_failovers`, and so has every seed from 2^32 on.
 const FAILOVER_SEEDS: u64 = 5;
@@ -96,6 +96,8 @@ pub(crate) struct Node {
     /// Where learners can connect to it.
     pub(crate) learner_port: Option<u16>,
     tick_at: Option<u64>,
+    /// The epoch that it has begun to lead since its last check.
+    begun_epoch: Option<Epoch>,
     pub(crate) began: u64,
     /// Its clock's milliseconds in a thousand of ours, and its wall clock's difference.
     rate: u64,
@@ -335,6 +337,7 @@ impl World {
                 lanes: BTreeMap::new(),
                 learner_port: None,
                 tick_at: None,
+                begun_epoch: None,
                 began: 0,
                 rate: if options.skew { world.prng.between(900, 1100) } else { 1000 },
                 wall_offset: 0,
@@ -619,6 +622,7 @@ impl World {
     /// After a server moved: its next tick, and what must hold.
     fn settle(&mut self, sid: u64) -> Check {
         let node = self.nodes.get_mut(&sid).unwrap();
+        let begun_epoch = node.begun_epoch.take();
         let Some(server) = &node.server else { return Ok(()) };
         let (life, began, rate) = (node.life, node.began, node.rate);
         if let Some(at) = server.next_deadline().map(|m| (m.0 * 1000).div_ceil(rate) + began)
@@ -635,6 +639,7 @@ impl World {
             sid,
             life: node.life,
             server,
+            begun_epoch,
             cutting: node.cut_under_way(),
             configured: &node.configured,
             now: (self.now - node.began, node.rate),
@@ -698,6 +703,9 @@ impl World {
                 }
                 Action::Log(Level::Debug, _) => {}
                 Action::Log(_, text) => {
+                    if let Some(epoch) = text.strip_prefix("leading epoch ") {
+                        self.nodes.get_mut(&sid).unwrap().begun_epoch = Some(Epoch(epoch.parse().unwrap()));
+                    }
                     self.observe_log(sid, &text);
                     self.note(format!("{sid} {text}"));
                 }

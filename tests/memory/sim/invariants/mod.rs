@@ -33,7 +33,7 @@ use sequence::Sequence;
 use std::collections::BTreeMap;
 use zkctl_core::server::Server;
 use zkctl_proto::config::MemberList;
-use zkctl_proto::zxid::Zxid;
+use zkctl_proto::zxid::{Epoch, Zxid};
 
 pub(crate) type Check = Result<(), String>;
 
@@ -43,6 +43,8 @@ pub(crate) struct Seen<'a> {
     /// Its incarnation.
     pub(crate) life: u64,
     pub(crate) server: &'a Server,
+    /// The epoch that it has begun to lead in this step. Held writes can use up a short epoch in the same step.
+    pub(crate) begun_epoch: Option<Epoch>,
     /// Its disk is dropping what lies behind this.
     pub(crate) cutting: Option<Zxid>,
     /// How far a server's history would reach behind a power cut now, by the bytes of its disk; `None` if that

@@ -67,7 +67,7 @@ impl Sequence {
             return Err(format!("Integrity: {zxid} at {sid} is not what its primary broadcast"));
         }
         let led = self.cursors.get(&seen.sid).filter(|c| c.life == seen.life).and_then(|c| c.led);
-        if ![seen.server.zab().leading_epoch(), led].contains(&Some(zxid.epoch())) {
+        if ![seen.server.zab().leading_epoch(), led, seen.begun_epoch].contains(&Some(zxid.epoch())) {
             return Err(format!("Integrity: {sid} has {zxid}, which no primary broadcast"));
         }
         // An old primary that does not know of its end may go on; what it owes are the epochs before its own.
