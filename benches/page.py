@@ -35,7 +35,7 @@ def gain(results: Results, row: str, key: str) -> str:
     ours, theirs = (float(number(results.median(row, key, name)).replace(",", "")) for name in COLOURS)
     dividend, divisor = (ours, theirs) if key == "per_second" else (theirs, ours)
     # CPU times count in clock ticks, so that of a short run can be 0.
-    return number(dividend / divisor) if divisor else "unknown"
+    return number(dividend / divisor) if divisor else "–"
 
 
 def spread(results: Results, row: str, key: str) -> str:
@@ -190,7 +190,7 @@ def conditions(results: Results) -> str:
              ("2,000 sets a second: CPU per set", "paced sets", "cpu_us"),
              ("a set, one at a time: p99", "single sets", "p99_ms")]
     setup = results.setups[0]
-    titles = {"before": setup["before"]} if all(it.get("before") for it in results.setups) else {}
+    titles = {"before": f"release {setup['before']}"} if all(it.get("before") for it in results.setups) else {}
     titles |= {"zkctl": "zkctl", "apache": "Apache"}
     lines = [[title, *(cell(results, row, key, name) for name in titles), gain(results, row, key)] for title, row, key in rows]
     return (table(["cell", *titles.values(), "ratio"], lines)

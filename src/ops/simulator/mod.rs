@@ -8,7 +8,7 @@
 //! | `checkout`, `edits`, `commands` | the operator's machine |
 //! | `events`, `moves`, `world`, `operator` | what happens in a story, and how advice is followed |
 //! | `rules`, `claims` | what must hold |
-//! | `search`, `samples`, `comparison` | the tests |
+//! | `search`, `samples`, `findings`, `comparison` | the tests |
 
 mod agent;
 mod checkout;
