@@ -131,10 +131,15 @@ impl Inquiry<'_> {
 
     /// Like `twin`, if no reachable node belongs to an ensemble, so that only the project knows the earlier host.
     async fn twin_in_project(self, node: &Node) -> Option<NodeView> {
-        let (old, id) =
-            (self.project.deployed_elsewhere(self.ensemble, node)?, self.project.deployed_id(self.ensemble)?);
+        let old = self.project.deployed_elsewhere(self.ensemble, node)?;
+        // A project that an earlier release has deployed knows its hosts, but not the cluster's id.
+        let id = match self.project.id_of_any_deploy(self.ensemble) {
+            Some(_) => Some(self.project.deployed_id(self.ensemble)?),
+            None => None,
+        };
         let twin = self.survey(&[old], false, FactsTimeout::ForAnswers(ANSWER)).await.pop()?;
-        twin.cluster_file().is_some_and(|file| file.id == id).then_some(twin)
+        let file = twin.cluster_file()?;
+        (file.name == self.ensemble.name && id.is_none_or(|id| id == file.id)).then_some(twin)
     }
 
     /// The findings about those `nodes` whose servers run on other hosts than the inventory's. Stopping the nodes would miss them.

@@ -107,6 +107,10 @@ fn a_total_loss_after_a_removal_from_the_inventory_is_no_dead_end() {
 fn destroy_keeps_the_projects_record_while_all_servers_run_on_their_former_hosts() {
     let mut world = after(Start::Recovered, &[Edits(Edit::SpareHosts(&[2]))]);
     assert!(world.expect("destroy --data", 8).contains("its server runs on 10.0.0.1"));
+
+    // Earlier releases have not written this record.
+    assert!(world.checkout.files.remove(".zkctl/deploy-of-prod").is_some());
+    assert!(world.expect("destroy --data", 8).contains("its server runs on 10.0.0.1"));
 }
 
 #[test]
