@@ -48,4 +48,4 @@ pub use preflight::{Preflight, preflight};
 pub use serve::{serve, serve_announcing};
 pub use startup::ServeOptions;
 #[doc(hidden)]
-pub use startup::{allocator::fit_allocator, raise_file_limit};
+pub use startup::{allocator::fit_allocator, raise_file_limit, signals::is_ignored};

@@ -10,8 +10,8 @@ use zkctl_proto::wire::acl::AclList;
 use zkctl_proto::wire::connect::ConnectRequest;
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::opcode::{OpCode, xid};
-use zkctl_proto::wire::reply::{ReplyHeader, Stat};
-use zkctl_proto::wire::request::{CreateRequest, SetDataRequest, WatchedRequest};
+use zkctl_proto::wire::reply::{ReplyHeader, Stat, put_multi_end};
+use zkctl_proto::wire::request::{CreateRequest, MultiOp, SetDataRequest, WatchedRequest};
 
 /// How long an answer may take before the connection counts as lost.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -255,6 +255,13 @@ pub fn set_body(path: &str, data: &[u8]) -> Vec<u8> {
 pub fn get_body(path: &str) -> Vec<u8> {
     let mut body = Vec::new();
     WatchedRequest { path, watch: false }.encode(&mut body);
+    body
+}
+
+pub fn multi_body(operations: &[MultiOp<'_>]) -> Vec<u8> {
+    let mut body = Vec::new();
+    operations.iter().for_each(|operation| operation.encode(&mut body));
+    put_multi_end(&mut body);
     body
 }
 

@@ -1,14 +1,12 @@
 //! `zkctl bench`: the flags and the output of the load generator.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use clap::ValueEnum;
-use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
-use signal_hook::iterator::Signals;
 
+use super::interrupt::stop_on_interrupt;
 use super::prelude::*;
 use crate::cli::invocation::time;
 use zkctl_client::bench::scaling::{self, Row};
@@ -148,24 +146,6 @@ impl Bench {
             stop: Arc::default(),
         }
     }
-}
-
-/// The first SIGINT, SIGTERM or SIGHUP stops the load, which cleans up; a second one terminates the process. `timeout` sends two
-/// at once, which count as one.
-fn stop_on_interrupt(stop: &Arc<AtomicBool>) -> std::io::Result<()> {
-    const AT_ONCE: Duration = Duration::from_millis(500);
-    let mut signals = Signals::new([SIGINT, SIGTERM, SIGHUP])?;
-    let stop = Arc::clone(stop);
-    thread::Builder::new().name("signals".into()).spawn(move || {
-        let mut first = None;
-        for _ in signals.forever() {
-            if first.get_or_insert_with(Instant::now).elapsed() > AT_ONCE {
-                std::process::exit(130);
-            }
-            stop.store(true, Ordering::Relaxed);
-        }
-    })?;
-    Ok(())
 }
 
 /// Prints an error and returns `code`.

@@ -15,6 +15,7 @@ mod exec;
 mod health;
 mod import;
 mod init;
+mod interrupt;
 mod kubernetes;
 mod lint;
 mod log_level;

@@ -144,8 +144,9 @@ pub(super) fn load(
             "the snapshot contains the tree as of zxid {last:#x}, which is older than the zxid in the file name"
         )));
     }
-    Ok(loader.finish(zxid).map_err(|e| e.to_string()).map(|(tree, alive)| {
-        let is_confirmed = zxid == Zxid::ZERO || tail.digest == Some((zxid.wire(), tree.digest()));
+    Ok(loader.finish(zxid).map_err(|e| e.to_string()).map(|(mut tree, alive)| {
+        let is_own = |(at, digest)| at == zxid.wire() && crate::tree::charsets::has_digest(&mut tree, digest);
+        let is_confirmed = zxid == Zxid::ZERO || tail.digest.is_some_and(is_own);
         let is_exact = is_confirmed && received != Some(zxid);
         LoadedSnapshot { tree, sessions: SessionTable::from_loaded(alive), is_exact }
     }))

@@ -131,7 +131,7 @@ impl Tree {
         if let Some(digest) = digest
             && digest.version == DIGEST_VERSION
         {
-            let same = digest.tree == self.digest;
+            let same = super::charsets::has_digest(self, digest.tree);
             outcome.digest = if same { DigestCheck::Match } else { DigestCheck::Mismatch };
         }
         outcome
@@ -333,6 +333,7 @@ impl Tree {
     ) -> Change {
         let index = self.arena.find_hashed(path.as_bytes(), hint.hash).ok_or(ErrorCode::NONODE)?;
         self.save_before_image(index);
+        self.remove_from_charsets(index);
         let node = self.arena.node(index);
         let (digest, len_before) = (node.digest(), node.data_len() as u64);
         let stat = StoredStat { version, mzxid: header.zxid.wire(), mtime: header.time, ..node.stat() };
@@ -340,6 +341,7 @@ impl Tree {
         self.arena.set_data(index, data, hint.content_crc);
         self.arena.set_stat(index, &stat);
         self.replace_in_digest(digest, self.arena.node(index).digest());
+        self.add_to_charsets(index);
         self.data_bytes = self.data_bytes - len_before + len as u64;
         self.change_usage(path, 0, len as i64 - len_before as i64);
         self.restore_usage(path);

@@ -8,6 +8,7 @@ mod apply;
 mod arena;
 mod audit;
 mod blocks;
+pub mod charsets;
 mod chunks;
 mod excerpts;
 mod expiry;
@@ -45,6 +46,7 @@ pub use watch::{WatchMode, WatchTable, WatcherType};
 use crate::auth::SharedAcl;
 use acl_table::{AclSlot, AclTable};
 use arena::{Arena, NewNode, Node, ROOT};
+use charsets::CharsetDigests;
 use excerpts::Excerpts;
 use image::Cursors;
 use quota::Usages;
@@ -75,6 +77,7 @@ pub struct Tree {
     expiring: BTreeSet<u32>,
     last_zxid: Zxid,
     digest: u64,
+    charsets: CharsetDigests,
     data_bytes: u64,
     usages: Usages,
     cursors: Cursors,
@@ -117,6 +120,7 @@ impl Tree {
             expiring: BTreeSet::new(),
             last_zxid: Zxid::ZERO,
             digest: 0,
+            charsets: CharsetDigests::default(),
             // Apache ZooKeeper has the root under two paths, "" and "/", and counts the bytes of both.
             data_bytes: 1,
             usages: Usages::new(),
@@ -301,6 +305,8 @@ impl Tree {
         self.excerpts.on_created(new.parent, index);
         if !new.is_outside_digest {
             self.replace_in_digest(0, digest);
+            self.charsets.can_differ |= !new.name.is_ascii();
+            self.add_to_charsets(index);
         }
         let (len, owner) = (new.data.map_or(0, <[u8]>::len), new.stat.owner);
         self.data_bytes += (path.len() + len) as u64;
@@ -320,6 +326,7 @@ impl Tree {
     /// Takes a znode that is about to be removed out of everything that `insert` added it to.
     fn remove_from_totals(&mut self, index: u32, path_len: usize) {
         self.remove_from_usages(index);
+        self.remove_from_charsets(index);
         let node = self.arena.node(index);
         self.digest = self.digest.wrapping_sub(node.digest().into());
         self.data_bytes -= (path_len + node.data_len()) as u64;
@@ -341,11 +348,13 @@ impl Tree {
 
     /// Sets a znode's stat and updates the tree's digest.
     fn change_stat(&mut self, index: u32, stat: &StoredStat) {
+        self.remove_from_charsets(index);
         let node = self.arena.node(index);
         let before = node.digest();
         let after = if node.is_outside_digest() { 0 } else { node_digest(node.content_crc(), stat) };
         self.arena.set_stat(index, stat);
         self.replace_in_digest(before, after);
+        self.add_to_charsets(index);
     }
 
     fn replace_in_digest(&mut self, before: u32, after: u32) {

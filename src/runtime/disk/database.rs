@@ -12,6 +12,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use zkctl_core::session::SessionTable;
 use zkctl_core::storage::{self, Dir, Disk, FileRef, LogReader, RecoveryOptions, SnapshotName};
+use zkctl_core::tree::charsets::{self, Charset};
 use zkctl_core::tree::{ExtendedTypes, Tree};
 use zkctl_proto::format::contents::{Contents, Digest};
 use zkctl_proto::format::{files, snapshot, txn_log};
@@ -134,7 +135,7 @@ impl Database {
         }
         let digest = match logged.digest.filter(|_| reaches) {
             None => Digest::Absent,
-            Some(digest) if digest == tree.digest() => Digest::Same,
+            Some(digest) if charsets::has_digest(&mut tree, digest) => Digest::Same,
             Some(_) => Digest::Differs,
         };
         // Servers before 3.6 write no digests.
@@ -161,6 +162,12 @@ impl Database {
 
     pub fn contents(&self) -> &Contents {
         &self.contents
+    }
+
+    /// The charset in which Apache ZooKeeper has computed the digests, if that was not UTF-8.
+    #[doc(hidden)]
+    pub fn digest_charset(&self) -> Option<&'static str> {
+        Charset::of_digests(&self.tree).map(Charset::name)
     }
 
     /// The first txn of the logs that was left out.

@@ -2,6 +2,7 @@
 //!
 //! Only a leader listens on its quorum port, so the shadow tries each voter's. It never connects to an election port.
 
+mod id;
 mod link;
 mod watchdog;
 
@@ -10,8 +11,8 @@ pub use watchdog::{WATCHDOG, watch};
 
 use crate::admin::facts;
 use crate::threading::lock;
+use id::ShadowId;
 use link::{CLOSED, Link};
-use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::net::IpAddr;
@@ -74,7 +75,7 @@ impl Monitor {
 }
 
 pub struct Runner<'a> {
-    pub sid: Sid,
+    id: ShadowId,
     shadow: Shadow,
     credentials: Credentials,
     /// The quorum ports that the caller knows. Those in the leader's list are tried after them.
@@ -94,10 +95,9 @@ impl<'a> Runner<'a> {
         snapshot_timeout: Duration,
         monitor: &'a Monitor,
     ) -> Result<Runner<'a>, String> {
-        // Far above any member's id, and exact as a number in JSON.
-        let sid = Sid(((1 << 52) | (random()? >> 12)) as i64);
-        let shadow = Shadow::new(sid, random()?, snapshot_timeout.as_millis() as u64);
-        Ok(Runner { sid, shadow, credentials, given, monitor, begun: Instant::now() })
+        let id = ShadowId::take(random()?);
+        let shadow = Shadow::new(id.sid, random()?, snapshot_timeout.as_millis() as u64);
+        Ok(Runner { id, shadow, credentials, given, monitor, begun: Instant::now() })
     }
 
     /// Follows the ensemble until the monitor stops it. The error says why it has ended earlier.
@@ -169,13 +169,14 @@ impl<'a> Runner<'a> {
             lock(&self.monitor.events).push(format!("{place}: the link has ended: {why}"));
         }
         self.shadow.on_disconnected(was_stalled)?;
+        self.publish(place);
         Ok((!was_admitted).then_some(why))
     }
 
     fn follow(&mut self, link: &mut Link, place: &HostPort) -> Result<(), LinkEnd> {
         let (mut buffer, mut out) = (vec![0; 256 << 10], Vec::new());
         self.shadow.on_connected(self.now(), &mut out);
-        while self.monitor.goes_on() {
+        while self.monitor.goes_on() || !self.shadow.finish() {
             link.send(&std::mem::take(&mut out)).map_err(LinkEnd::Retry)?;
             let (received, now) = (link.receive(&mut buffer), self.now());
             if link.guard.was_stalled() {
@@ -205,8 +206,12 @@ impl<'a> Runner<'a> {
         status.copy = self.shadow.tree().map(|tree| (tree.last_zxid(), tree.node_count()));
     }
 
-    pub fn custom_schemes(&self) -> BTreeSet<String> {
-        self.shadow.custom_schemes()
+    pub fn sid(&self) -> Sid {
+        self.id.sid
+    }
+
+    pub fn shadow(&self) -> &Shadow {
+        &self.shadow
     }
 
     /// Writes the copy as a snapshot that only this user can read.

@@ -80,7 +80,7 @@ pub(crate) fn supervise<T: Send + 'static>(
 }
 
 /// Whether this process ignores a signal, by the mask of ignored signals in `/proc/self/status`.
-fn is_ignored(signal: i32) -> bool {
+pub fn is_ignored(signal: i32) -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0);

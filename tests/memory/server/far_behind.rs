@@ -77,10 +77,12 @@ fn a_log_that_is_purged_while_it_is_sent_is_replaced_by_a_snapshot() {
 
 /// The client on connection 1 of server `sid` writes more than `bytes`. Returns the number of its writes.
 fn write_more_than(stage: &mut MemoryCluster, sid: i64, bytes: usize) -> usize {
-    let value = [7; 60_000];
-    let (set, count) = (request(2, OpCode::SetData, &set_body("/", &value)), bytes / value.len() + 1);
-    (0..count).for_each(|_| stage.client_says(sid, 1, &set));
-    count
+    // The disk in memory copies a whole file at each sync, so many writes share one.
+    const AT_ONCE: usize = 32;
+    let sets = request(2, OpCode::SetData, &set_body("/", &[7; 60_000])).repeat(AT_ONCE);
+    let rounds = bytes / (AT_ONCE * 60_000) + 1;
+    (0..rounds).for_each(|_| stage.client_says(sid, 1, &sets));
+    rounds * AT_ONCE
 }
 
 fn writes_follow_the_transfer_in_order(bytes: usize) {

@@ -1,7 +1,7 @@
 //! The metrics by namespace (`zkctl.metrics.namespaces`), beside those of Apache ZooKeeper after the same requests.
 
 use super::http::{ask, metrics, monitored};
-use harness::client::{Client, create_body, ephemeral_body, get_body, set_body};
+use harness::client::{Client, create_body, ephemeral_body, get_body, multi_body, set_body};
 use harness::engine::Engine;
 use harness::ensemble::{COMMON, Ensemble};
 use harness::ports::free_port;
@@ -12,19 +12,11 @@ use std::time::Duration;
 use zkctl::wire::acl::AclList;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
-use zkctl::wire::reply::put_multi_end;
 use zkctl::wire::request::{CreateRequest, MultiOp, PathIntRequest, SetDataRequest, WatchedRequest};
 
 fn start(name: &str, engine: Engine, lines: &str) -> Ensemble {
     let lines = format!("{COMMON}enforceQuota=true\nmaxSessionTimeout=600000\n{lines}");
     Ensemble::start(name, |dir| monitored(vec![Server::new(dir.join("1"), free_port(), &lines)], engine))
-}
-
-fn multi(operations: &[MultiOp<'_>]) -> Vec<u8> {
-    let mut body = Vec::new();
-    operations.iter().for_each(|operation| operation.encode(&mut body));
-    put_multi_end(&mut body);
-    body
 }
 
 fn load(server: &Server) {
@@ -49,9 +41,9 @@ fn load(server: &Server) {
         (OpCode::SetData, set_body("/app/größe", &[0; 300])),
         (OpCode::SetData, set_body("/absent", b"")),
         (OpCode::Create, ephemeral_body("/app/worker")),
-        (OpCode::MultiRead, multi(&reads)),
-        (OpCode::Multi, multi(&[MultiOp::Create(OpCode::Create, create), set, delete])),
-        (OpCode::Multi, multi(&[set, delete])),
+        (OpCode::MultiRead, multi_body(&reads)),
+        (OpCode::Multi, multi_body(&[MultiOp::Create(OpCode::Create, create), set, delete])),
+        (OpCode::Multi, multi_body(&[set, delete])),
     ];
     use OpCode::{Exists, GetAcl, GetAllChildrenNumber, GetChildren, GetChildren2, GetData};
     for op in [GetData, Exists, GetChildren, GetChildren2, GetAcl, GetAllChildrenNumber] {

@@ -11,8 +11,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
-use signal_hook::consts::{SIGINT, SIGTERM};
 
+use super::interrupt::stop_on_interrupt;
 use super::prelude::*;
 use crate::cli::invocation::time;
 use peers::PeerFlags;
@@ -42,8 +42,11 @@ Before joining, the command describes the extra load on the leader and asks for
 confirmation. A watchdog process resets the link if the shadow makes no progress
 for 5 s.
 
-Exit code: 0 only if digests were compared and none differed; 8 if the shadow
-could not join; 1 for any other result.")]
+If the terminal is lost, the shadow stops and saves its report in the current
+directory, as zkctl-shadow-TIME.txt.
+
+Exit code: 0 only if digests were compared, none differed, and the shadow was
+following at the end; 8 if the shadow could not join; 1 for any other result.")]
 pub(super) struct Shadow {
     /// The ensemble's inventory; an alternative to --server
     #[arg(value_name = "INVENTORY")]
@@ -92,21 +95,28 @@ impl Shadow {
             Runner::new(production.quorum_ports.clone(), credentials, self.snapshot_timeout, &monitor)
                 .map_err(failed)?;
         if !(cli.globals.quiet && cli.globals.yes) {
-            err(&report::cost(&production, runner.sid, self.snapshot_timeout));
+            err(&report::cost(&production, runner.sid(), self.snapshot_timeout));
         }
         features::confirm(&context, &Question::plain("Join the ensemble?"))?;
         if let Some(directory) = &self.keep_copy {
             prepare(directory).map_err(|why| usage(format!("--keep-copy {}: {why}", directory.display())))?;
         }
         let begun = Instant::now();
-        let ended = self.show_progress(cli, &monitor, &mut runner)?;
+        let is_interrupted = Arc::new(AtomicBool::new(false));
+        let has_hung_up = stop_on_interrupt(&is_interrupted).map_err(failed)?;
+        let ended = self.show_progress(cli, &monitor, &mut runner, &is_interrupted)?;
+        let shadow = runner.shadow();
         Ok(Report {
-            sid: runner.sid,
+            sid: runner.sid(),
             elapsed: begun.elapsed(),
             status: monitor.status(),
             ended,
             obstacles: production.obstacles,
-            schemes: runner.custom_schemes(),
+            inconclusive: shadow.inconclusive(),
+            schemes: shadow.custom_schemes(),
+            writes: shadow.writes().clone(),
+            charset: shadow.digest_charset(),
+            has_hung_up: has_hung_up.load(Ordering::Relaxed),
             kept: self.keep_copy.as_ref().map(|directory| runner.keep(directory)),
         })
     }
@@ -117,18 +127,8 @@ impl Shadow {
         cli: &Invocation,
         monitor: &Monitor,
         runner: &mut Runner<'_>,
+        is_interrupted: &AtomicBool,
     ) -> Result<Option<String>, Failure> {
-        let is_interrupted = Arc::new(AtomicBool::new(false));
-        for signal in [SIGINT, SIGTERM] {
-            // A second signal ends the process at once.
-            signal_hook::flag::register_conditional_shutdown(
-                signal,
-                exit::INTERRUPTED.into(),
-                Arc::clone(&is_interrupted),
-            )
-            .map_err(failed)?;
-            signal_hook::flag::register(signal, Arc::clone(&is_interrupted)).map_err(failed)?;
-        }
         let is_live = cli.screen.terminal_err && !cli.globals.quiet;
         let line = if is_live { ProgressBar::new_spinner() } else { ProgressBar::hidden() };
         let print_events = || monitor.take_events().iter().for_each(|event| line.suspend(|| cli.note(event)));

@@ -1,14 +1,15 @@
 //! What `zkctl shadow` prints: before it joins, while it follows, and at its end.
 
 use std::collections::BTreeSet;
-use std::io;
+use std::fs::File;
+use std::io::{self, Write as _};
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 
-use crate::cli::output::{Screen, error_json, out, print_json};
-use zkctl_core::shadow::SNAPSHOTS_MAX;
+use crate::cli::output::{Screen, err, error_json};
+use zkctl_core::shadow::{SNAPSHOTS_MAX, Writes};
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::features::shadow::Production;
 use zkctl_proto::ids::Sid;
@@ -56,6 +57,13 @@ pub(super) struct Report {
     pub(super) status: Status,
     /// Why the shadow has ended before it was told to.
     pub(super) ended: Option<String>,
+    /// Why the run is no success even if no digest has differed.
+    pub(super) inconclusive: Option<String>,
+    pub(super) writes: Writes,
+    /// The charset of the leader's digests, if it is not UTF-8.
+    pub(super) charset: Option<&'static str>,
+    /// SIGHUP has stopped the run.
+    pub(super) has_hung_up: bool,
     /// See `Production::obstacles`.
     pub(super) obstacles: Option<BTreeSet<String>>,
     /// ACL schemes that need a Java class.
@@ -67,14 +75,25 @@ impl Report {
     /// Returns the exit code.
     pub(super) fn print(&self, screen: Screen) -> u8 {
         let failure = self.failure();
-        if screen.json {
+        let report = if screen.json {
             let mut all = self.json();
             if let Some(failure) = &failure {
                 all["error"] = error_json(failure);
             }
-            print_json(&all);
+            format!("{all:#}\n")
         } else if self.status.counts.snapshots > 0 {
-            out(&self.text());
+            self.text()
+        } else {
+            String::new()
+        };
+        let mut stdout = io::stdout();
+        let is_written = stdout.write_all(report.as_bytes()).and_then(|()| stdout.flush()).is_ok();
+        if !is_written || (self.has_hung_up && !is_stdout_a_file()) {
+            match &failure {
+                _ if screen.json => save(&report, "json"),
+                Some(failure) => save(&format!("{report}error: {failure}\n"), "txt"),
+                None => save(&report, "txt"),
+            }
         }
         failure.map_or(0, |failure| screen.print_error(&failure))
     }
@@ -88,16 +107,24 @@ impl Report {
                 "do not migrate yet. If zk_digest_mismatches_count in `mntr` has risen on Apache's servers too, \
                  those servers disagree among themselves. Otherwise, report the mismatch as a bug in zkctl",
             ),
-            (Some(why), _) => failed(why),
+            (Some(why), _) => failed(&format!("inconclusive: {why}")),
             _ if counts.digests_compared == 0 && counts.without_digest > 0 => {
                 failed("nothing was compared, because the leader sends no digests")
                     .next("digests need Apache ZooKeeper 3.6 or later with digest.enabled=true (the default)")
             }
-_ if counts.digests_compared == 0 && self.status.copy.is_none() => failed("nothing was compared, because the shadow was stopped before it had a complete copy"),
-            _ if counts.digests_compared == 0 => failed("nothing was compared, because no write reached the shadow after its snapshot")
-                .next("let the shadow run longer, while clients write"),
-            (None, Some(Err(error))) => failed(&format!("the digests agree, but the shadow's copy of the data could \
-             not be saved: {error}")),
+            _ if counts.digests_compared == 0 && self.status.copy.is_none() => {
+                failed("nothing was compared, because the shadow was stopped before it had a complete copy")
+            }
+            _ if counts.digests_compared == 0 => {
+                failed("nothing was compared, because no write reached the shadow after its snapshot")
+                    .next("let the shadow run longer, while clients write")
+            }
+            _ if let Some(why) = &self.inconclusive => {
+                failed(&format!("inconclusive: {why}")).next("run the shadow again, while clients write")
+            }
+            (None, Some(Err(error))) => {
+                failed(&format!("the digests agree, but the shadow's copy of the data could not be saved: {error}"))
+            }
             (None, _) => return None,
         })
     }
@@ -111,6 +138,8 @@ _ if counts.digests_compared == 0 && self.status.copy.is_none() => failed("nothi
 
     fn json(&self) -> Value {
         let Status { state, counts, copy, memory_bytes, cpu_seconds } = &self.status;
+        let needed = self.writes.needed_settings().into_iter();
+        let needed = needed.map(|(key, value, why)| json!({ "key": key, "value": value, "reason": why }));
         json!({
             "schema": 1,
             "id": self.sid.0,
@@ -121,6 +150,11 @@ _ if counts.digests_compared == 0 && self.status.copy.is_none() => failed("nothi
             "largest_transaction_bytes": counts.largest_transaction,
             "digests_compared": counts.digests_compared,
             "digests_differing": counts.digests_differing,
+            "digests_excused": counts.digests_excused,
+            "digest_charset": self.charset.unwrap_or("UTF-8"),
+            "skipped": counts.skipped,
+            "writes": self.writes.kinds,
+            "needed_settings": needed.collect::<Vec<_>>(),
             "without_digest": counts.without_digest,
             "snapshots": counts.snapshots,
             "lag_ms": counts.lag_ms,
@@ -142,6 +176,11 @@ _ if counts.digests_compared == 0 && self.status.copy.is_none() => failed("nothi
         if counts.without_digest > 0 {
             digests += &format!("; {} transactions had none", counts.without_digest);
         }
+        let mut transactions = format!("{} applied", counts.transactions);
+        if counts.skipped > 0 {
+            transactions += &format!("; {} skipped during interruptions", counts.skipped);
+        }
+        let kinds: Vec<_> = self.writes.kinds.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
         let size = self
             .status
             .copy
@@ -161,7 +200,8 @@ _ if counts.digests_compared == 0 && self.status.copy.is_none() => failed("nothi
                     self.status.state
                 ),
             ),
-            ("transactions", format!("{} applied", counts.transactions)),
+            ("transactions", transactions),
+            ("writes", if kinds.is_empty() { "none".into() } else { kinds.join(", ") }),
             ("digests", digests),
             ("lag", format!("{} ms, at most {} ms", counts.lag_ms, counts.highest_lag_ms)),
             ("snapshots", counts.snapshots.to_string()),
@@ -173,7 +213,43 @@ _ if counts.digests_compared == 0 && self.status.copy.is_none() => failed("nothi
             None => "only ACL schemes were checked; --peer-config checks a zoo.cfg too",
         };
         rows.push(("settings", checked.into()));
+        for (key, value, why) in self.writes.needed_settings() {
+            rows.push(("needs", format!("{key}={value}, for {why}")));
+        }
+        if counts.digests_excused > 0 {
+            let text = format!(
+                "{} of the leader's digests, which Apache ZooKeeper gets wrong when `/` and its children change together. \
+                 The next digest agreed",
+                counts.digests_excused
+            );
+            rows.push(("excused", text));
+        }
+        if let Some(charset) = self.charset {
+            let text = format!(
+                "the leader's JVM has no UTF-8 locale, and computes digests of paths in {charset}. The data agrees, but \
+                 servers with another locale, and zkctl's, compute other digests. Start the JVMs with -Dfile.encoding=UTF-8"
+            );
+            rows.push(("locale", text));
+        }
         rows.extend(self.not_migratable().into_iter().map(|obstacle| ("not migratable", obstacle)));
         rows.into_iter().map(|(name, value)| format!("{name:16}{value}\n")).collect()
+    }
+}
+
+fn is_stdout_a_file() -> bool {
+    rustix::fs::fstat(io::stdout())
+        .is_ok_and(|stat| rustix::fs::FileType::from_raw_mode(stat.st_mode).is_file())
+}
+
+/// Saves a report that may not have reached the user.
+fn save(report: &str, extension: &str) {
+    let name = format!("zkctl-shadow-{}.{extension}", UNIX_EPOCH.elapsed().unwrap_or_default().as_millis());
+    for directory in
+        [Some(PathBuf::new()), std::env::home_dir(), Some(std::env::temp_dir())].into_iter().flatten()
+    {
+        let path = directory.join(&name);
+        if File::create_new(&path).and_then(|mut file| file.write_all(report.as_bytes())).is_ok() {
+            return err(&format!("the report is saved in {}\n", path.display()));
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! `zkctl shadow` beside real ensembles: what it finds, and that they do not notice it.
 
 mod process;
+mod verdict;
 
 pub(crate) use process::Shadow;
 
@@ -34,7 +35,10 @@ fn one_voter(engine: Engine, lines: &str) -> Ensemble {
         );
         let mut server = Server::new(dir.join("1"), free_port(), &lines);
         server.engine = engine;
-        server.environment.push(("JAVA_TOOL_OPTIONS", "-Djute.maxbuffer=9000000".into()));
+        // Before Java 18, the encoding is that of a process without a locale.
+        let flags =
+            "-Djute.maxbuffer=9000000 -Dzookeeper.extendedTypesEnabled=true -Dfile.encoding=ANSI_X3.4-1968";
+        server.environment.push(("JAVA_TOOL_OPTIONS", flags.into()));
         server.identify(1);
         vec![server]
     })
@@ -44,8 +48,13 @@ fn server_flag(ensemble: &Ensemble) -> String {
     format!("--server {}", ensemble.servers[ensemble.leader()].address())
 }
 
-/// Writes an inventory whose quorum port passes one connection on to the leader. `inspect` gets all that the leader sends.
-fn relay(project: &Project, ensemble: &Ensemble, mut inspect: impl FnMut(&mut [u8]) + Send + 'static) {
+/// Writes an inventory whose quorum port passes one connection on to the leader. `inspect` gets all that the leader
+/// sends, and returns false to end the connection.
+fn relay(
+    project: &Project,
+    ensemble: &Ensemble,
+    mut inspect: impl FnMut(&mut [u8]) -> bool + Send + 'static,
+) {
     let (leader, port) = (&ensemble.servers[ensemble.leader()], free_port());
     let (listener, quorum) =
         (TcpListener::bind(("127.0.0.1", port)).unwrap(), peer_port(leader, ensemble.leader() + 1, 1));
@@ -70,8 +79,7 @@ fn relay(project: &Project, ensemble: &Ensemble, mut inspect: impl FnMut(&mut [u
             scope.spawn(|| std::io::copy(&mut &shadow, &mut &leader));
             let mut buffer = vec![0; 1 << 16];
             while let Ok(length @ 1..) = (&leader).read(&mut buffer) {
-                inspect(&mut buffer[..length]);
-                if (&shadow).write_all(&buffer[..length]).is_err() {
+                if !inspect(&mut buffer[..length]) || (&shadow).write_all(&buffer[..length]).is_err() {
                     break;
                 }
             }
@@ -89,6 +97,7 @@ fn finds_a_changed_value(engine: Engine) {
             if let Some(at) = memchr::memmem::find(bytes, b"genuine") {
                 bytes[at] = b'G';
             }
+            true
         });
         let shadow = Shadow::start(&project, "");
         shadow.wait_for(": following", 1);
@@ -104,6 +113,8 @@ fn finds_a_changed_value(engine: Engine) {
             .expect(&format!("snapshot summary {}", report["kept"].as_str().unwrap()), 0)
             .contains("/large")
     );
+    verdict::apache_s_wrong_digests_are_excused(&ensemble, &project);
+    verdict::a_lost_link_is_inconclusive(&ensemble, &project);
 }
 
 #[test]
@@ -168,6 +179,7 @@ fn follows_without_harm(engine: Engine) {
             {
                 freeze(pid);
             }
+            true
         });
         let shadow = Shadow::start(&project, "");
         send_pid.send(shadow.pid()).unwrap();
@@ -180,7 +192,12 @@ fn follows_without_harm(engine: Engine) {
         shadow.wait_for(": following", 2);
         shadow.wait_for("the watchdog has reset its connection", 2);
         project.expect(&format!("status --server {}", ensemble.connect_string()), 0);
-        assert_eq!(shadow.end(0)["snapshots"], 3);
+        // It has missed most writes.
+        let report = shadow.end(1);
+        assert!(
+            report["snapshots"] == 3 && report["error"].to_string().contains("took the place"),
+            "{report}"
+        );
     });
 
     let writers = Writers::start(&ensemble.addresses(), 3);

@@ -46,10 +46,9 @@ impl Shadow {
         });
     }
 
-    /// Waits for its next line of progress, and stops it. Returns its report.
+    /// Stops it, and returns its report.
     #[track_caller]
     pub(crate) fn end(self, code: i32) -> Value {
-        self.wait_for(" applied, ", self.log().matches(" applied, ").count() + 1);
         signal(self.pid(), Signal::INT);
         self.exits(code)
     }

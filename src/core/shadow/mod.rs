@@ -2,10 +2,21 @@
 //!
 //! It has no election, no clients and no disk. All that it can send is the handshake of an observer, and empty answers to pings.
 
+mod digests;
+mod lag;
+#[cfg(test)]
+mod tests;
+mod writes;
+
+pub use writes::Writes;
+
 use crate::session::SessionTable;
+use crate::tree::charsets::Charset;
 use crate::tree::{DigestCheck, Loader, Tree, TreeOptions};
 use crate::zab::{Message, Proposal};
 use bytes::Bytes;
+use digests::{DigestJudge, Judgement};
+use lag::Lag;
 use std::collections::BTreeSet;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::format::snapshot::Writer;
@@ -18,9 +29,6 @@ use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// The shadow gives up instead of costing the leaders one more snapshot.
 pub const SNAPSHOTS_MAX: u64 = 3;
-/// The link is reset when txns have arrived this late for `LATE_MAX_MS`. A single late one may come from a pause of the leader.
-const LAG_MAX_MS: u64 = 5000;
-const LATE_MAX_MS: u64 = 1000;
 /// A snapshot gets one more millisecond for so many bytes. The leader's queue thus stays in proportion to its tree.
 const SNAPSHOT_BYTES_PER_MS: u64 = 10_000;
 /// The link is reset when the handshake or a snapshot makes no progress for this long.
@@ -34,12 +42,16 @@ pub struct Counts {
     pub transactions: u64,
     pub digests_compared: u64,
     pub digests_differing: u64,
+    /// Compared digests that Apache ZooKeeper is known to get wrong, and after which the digests agreed again.
+    pub digests_excused: u64,
+    /// Txns that the shadow has never seen, because a new snapshot took their place. It is a lower bound across elections.
+    pub skipped: u64,
     /// Successful txns that carried no digest.
     pub without_digest: u64,
     pub snapshots: u64,
     /// For how long the copy was complete and a leader was heard.
     pub followed_ms: u64,
-    /// How much later the last txn arrived than the fastest one of this link. It needs no common clock with the leader.
+    /// How long the last txn has waited for the shadow. The time until its commit does not count.
     pub lag_ms: u64,
     pub highest_lag_ms: u64,
     pub largest_transaction: usize,
@@ -73,9 +85,8 @@ struct Link {
     inbound: Vec<u8>,
     /// An observer gets proposals only while it catches up, each directly before its commit.
     proposal: Option<Proposal>,
-    /// The least difference between the arrival of a txn and its time on the leader.
-    least_delay: i64,
-    late_since: Option<u64>,
+    lag: Lag,
+    /// The last message was a ping.
     is_idle: bool,
 }
 
@@ -88,11 +99,19 @@ impl Link {
             progressed: now,
             inbound: Vec::new(),
             proposal: None,
-            least_delay: i64::MAX,
-            late_since: None,
+            lag: Lag::default(),
             is_idle: false,
         }
     }
+}
+
+/// How far the shadow is with the last step of a run, which shows that it has not been left behind unnoticed.
+#[derive(Clone, Copy)]
+enum Finish {
+    NotBegun,
+    AwaitingPing,
+    /// The leader had proposed this txn after the run was to end.
+    Awaiting(Zxid),
 }
 
 pub struct Shadow {
@@ -106,6 +125,11 @@ pub struct Shadow {
     wants_snapshot: bool,
     members: MemberList,
     counts: Counts,
+    writes: Writes,
+    judge: DigestJudge,
+    /// The last txn that was applied, or else the zxid of the last snapshot that was begun after a complete copy.
+    reached: Option<Zxid>,
+    finish: Finish,
 }
 
 fn unreadable(why: impl std::fmt::Display) -> LinkEnd {
@@ -125,11 +149,63 @@ impl Shadow {
             wants_snapshot: true,
             members: MemberList::default(),
             counts: Counts::default(),
+            writes: Writes::default(),
+            judge: DigestJudge::default(),
+            reached: None,
+            finish: Finish::NotBegun,
         }
     }
 
     pub fn counts(&self) -> Counts {
         self.counts
+    }
+
+    pub fn writes(&self) -> &Writes {
+        &self.writes
+    }
+
+    /// The charset in which the leader computes its digests, if that is not UTF-8.
+    pub fn digest_charset(&self) -> Option<&'static str> {
+        Charset::of_digests(&self.tree).map(Charset::name)
+    }
+
+    /// Ends the run. Returns false while the shadow must stay on its link, for the txns that the leader has proposed until now.
+    pub fn finish(&mut self) -> bool {
+        if matches!(self.finish, Finish::NotBegun) {
+            self.finish = Finish::AwaitingPing;
+        }
+        !matches!(self.link.phase, Phase::Following) || self.has_finished()
+    }
+
+    fn has_finished(&self) -> bool {
+        matches!(self.finish, Finish::Awaiting(zxid) if self.has(zxid))
+    }
+
+    /// A leader that has proposed nothing yet names the beginning of its epoch.
+    fn has(&self, proposed: Zxid) -> bool {
+        proposed.counter() == 0 || proposed <= self.tree.last_zxid()
+    }
+
+    /// Why the run does not show that zkctl agrees with the leader, although no digest has differed.
+    pub fn inconclusive(&self) -> Option<String> {
+        let Counts { skipped, digests_compared, .. } = self.counts;
+        if !self.has_finished() {
+            return Some(
+                "the shadow was not following a leader at the end, so it has missed the last writes".into(),
+            );
+        }
+        if skipped > digests_compared {
+            return Some(format!(
+                "after an interruption, a new snapshot took the place of {skipped} writes, and only \
+                 {digests_compared} were compared"
+            ));
+        }
+        self.judge.undecided().map(|zxid| {
+            format!(
+                "the digests differ since transaction {zxid}. It has changed the root znode in a way for which Apache \
+                 ZooKeeper sends wrong digests, and no later write has shown whether the trees agree"
+            )
+        })
     }
 
     /// `None` until the copy is complete.
@@ -182,8 +258,7 @@ impl Shadow {
     /// Only a shadow that kept up asks for a DIFF. Apache reads a long one from its disk while it holds up all commits, and a
     /// shadow that is too slow must run out of snapshots.
     pub fn on_disconnected(&mut self, was_stalled: bool) -> Result<(), String> {
-        let kept_up =
-            matches!(self.link.phase, Phase::Following) && !was_stalled && self.link.late_since.is_none();
+        let kept_up = matches!(self.link.phase, Phase::Following) && !was_stalled && !self.link.lag.is_late();
         self.wants_snapshot |= self.is_admitted() && !kept_up;
         self.link = Link::new(0);
         if self.wants_snapshot { self.check_snapshots() } else { Ok(()) }
@@ -294,6 +369,7 @@ impl Shadow {
                     self.check_snapshots().map_err(LinkEnd::Final)?;
                     self.counts.snapshots += 1;
                 }
+                self.skip_to(zxid).map_err(LinkEnd::Final)?;
                 let options = self.tree.options();
                 (self.tree, self.is_exact) = (Tree::new(options), false);
                 self.link.phase = Phase::Loading(Box::new(Loader::new(options, 0)), zxid);
@@ -316,13 +392,12 @@ impl Shadow {
             (CatchingUp, Message::NewLeader { zxid, config }) => {
                 self.learn_members(&config);
                 (self.is_exact, self.wants_snapshot) = (true, false);
+                self.reached = Some(self.tree.last_zxid());
                 Message::Ack(zxid).encode(out);
                 self.link.phase = Following;
             }
             (Following, Message::Ping { zxid, .. }) => {
-                if std::mem::replace(&mut self.link.is_idle, true) {
-                    self.counts.lag_ms = 0;
-                }
+                self.on_ping(now, Zxid::from_wire(zxid).unwrap_or_default());
                 Message::Ping { zxid, touched: Some(Bytes::new()) }.encode(out);
             }
             (CatchingUp, Message::Ping { .. }) | (Following, Message::UpToDate) => {}
@@ -333,6 +408,35 @@ impl Shadow {
                     self.state()
                 )));
             }
+        }
+        Ok(())
+    }
+
+    fn on_ping(&mut self, now: u64, proposed: Zxid) {
+        self.link.lag.on_ping(now, proposed);
+        if matches!(self.finish, Finish::AwaitingPing) {
+            self.finish = Finish::Awaiting(proposed);
+        }
+        if std::mem::replace(&mut self.link.is_idle, true) {
+            self.counts.lag_ms = 0;
+            if self.has(proposed) {
+                self.judge.on_leader_idle();
+            }
+        }
+    }
+
+    /// Accounts for a snapshot that replaces the copy.
+    fn skip_to(&mut self, zxid: Zxid) -> Result<(), String> {
+        if let Some(undecided) = self.judge.undecided() {
+            return Err(format!(
+                "the digests differ since transaction {undecided}, and the link has ended before a later \
+                 write could show whether the trees agree"
+            ));
+        }
+        if let Some(reached) = &mut self.reached {
+            let before = if reached.epoch() == zxid.epoch() { reached.counter() } else { 0 };
+            self.counts.skipped += u64::from(zxid.counter().saturating_sub(before));
+            *reached = zxid;
         }
         Ok(())
     }
@@ -354,34 +458,29 @@ impl Shadow {
         let counts = &mut self.counts;
         counts.transactions += 1;
         counts.largest_transaction = counts.largest_transaction.max(proposal.bytes.len());
+        self.writes.count(header.op, &txn, proposal.bytes.len());
+        self.reached = self.reached.map(|_| header.zxid);
         match outcome.digest {
             DigestCheck::Absent => counts.without_digest += u64::from(outcome.err.is_ok()),
-            _ if !self.is_exact => {}
-            DigestCheck::Match => counts.digests_compared += 1,
+            _ => counts.digests_compared += u64::from(self.is_exact),
+        }
+        let check = if self.is_exact { outcome.digest } else { DigestCheck::Absent };
+        let difference = digest.map_or(0, |digest| digest.tree.wrapping_sub(self.tree.digest()));
+        match self.judge.judge(header.zxid, &txn, check, difference) {
+            Judgement::Same { excused } => counts.digests_excused += excused,
+            Judgement::Undecided => {}
             // A digest covers the whole tree, so the later ones would tell nothing more.
-            DigestCheck::Mismatch => {
-                counts.digests_compared += 1;
+            Judgement::Differs(zxid) => {
                 counts.digests_differing += 1;
                 return Err(LinkEnd::Final(format!(
-                    "after transaction {}, zkctl's digest differs from the leader's",
-                    header.zxid
+                    "after transaction {zxid}, zkctl's digest differs from the leader's"
                 )));
             }
         }
-        self.measure_lag(now, header.time)
-    }
-
-    fn measure_lag(&mut self, now: u64, leader_time: i64) -> Result<(), LinkEnd> {
-        let (link, counts) = (&mut self.link, &mut self.counts);
-        // The own clock is slowed by a thousandth, so that a drift between the two clocks does not add up to a lag.
-        let delay = ((now - now / 1000) as i64).saturating_sub(leader_time);
-        link.least_delay = link.least_delay.min(delay);
-        link.is_idle = false;
-        counts.lag_ms = delay.abs_diff(link.least_delay);
+        self.link.is_idle = false;
+        counts.lag_ms = self.link.lag.on_txn(now, header.zxid, header.time);
         counts.highest_lag_ms = counts.highest_lag_ms.max(counts.lag_ms);
-        if counts.lag_ms <= LAG_MAX_MS {
-            link.late_since = None;
-        } else if now - *link.late_since.get_or_insert(now) > LATE_MAX_MS {
+        if self.link.lag.is_too_late(now) {
             return Err(LinkEnd::Retry(format!("the shadow has fallen {} s behind", counts.lag_ms / 1000)));
         }
         Ok(())
@@ -401,77 +500,5 @@ impl Shadow {
         self.tree.close_cursor(cursor);
         writer.finish(&mut bytes, self.tree.last_zxid(), self.tree.digest());
         write(&bytes)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use zkctl_proto::ids::SessionId;
-    use zkctl_proto::wire::opcode::OpCode;
-    use zkctl_proto::wire::txn::TxnHeader;
-
-    /// Joins a leader with an empty tree, whose bytes arrive one by one.
-    fn join(shadow: &mut Shadow) {
-        let (mut bytes, mut tree) = (Vec::new(), Tree::new(TreeOptions::default()));
-        Message::LeaderInfo { epoch: Epoch(1), zkctl: false }.encode(&mut bytes);
-        Message::Snap { zxid: Zxid::ZERO, lists: Bytes::new() }.encode(&mut bytes);
-        let cursor = tree.open_cursor([].into_iter());
-        while !tree.read_cursor(cursor, CHUNK, &mut bytes) {}
-        zkctl_proto::jute::put_string(&mut bytes, SNAP_SIGNATURE);
-        Message::NewLeader { zxid: Epoch(1).first_zxid(), config: Bytes::new() }.encode(&mut bytes);
-        shadow.on_connected(0, &mut Vec::new());
-        bytes.chunks(1).for_each(|byte| shadow.on_bytes(0, byte, &mut Vec::new()).unwrap());
-        assert_eq!(shadow.state(), "following");
-    }
-
-    /// The leader writes once a second, and a write arrives every `interval_ms`. Returns the write that ends the link.
-    fn follow(shadow: &mut Shadow, interval_ms: u64) -> Option<u64> {
-        (1..20_000).find(|n| {
-            let (zxid, mut txn, mut bytes) = (Zxid(*n), Vec::new(), Vec::new());
-            let header = TxnHeader {
-                session: SessionId(1),
-                cxid: 0,
-                zxid,
-                time: *n as i64 * 1000,
-                op: OpCode::Delete,
-            };
-            TxnRecord { header, txn: Txn::Delete { path: "/a" }, digest: None }.encode(&mut txn);
-            Message::Inform(Proposal { zxid, bytes: txn.into() }).encode(&mut bytes);
-            shadow.on_bytes(n * interval_ms, &bytes, &mut Vec::new()).is_err()
-        })
-    }
-
-    #[test]
-    fn a_snapshot_gets_more_time_only_while_it_arrives_fast() {
-        for (bytes_per_s, end) in [(240_000, Some(6)), (12_000_000, None)] {
-            let (mut shadow, mut head) = (Shadow::new(Sid(9), 0, 5000), Vec::new());
-            Message::LeaderInfo { epoch: Epoch(1), zkctl: false }.encode(&mut head);
-            Message::Snap { zxid: Zxid::ZERO, lists: Bytes::new() }.encode(&mut head);
-            // No sessions, no ACLs, and a root with a long value.
-            [0, 0, 0, 100 << 20].into_iter().for_each(|number| zkctl_proto::jute::put_i32(&mut head, number));
-            shadow.on_bytes(0, &head, &mut Vec::new()).unwrap();
-            let is_ended = |second: &u64| {
-                shadow.on_bytes(second * 1000, &vec![0; bytes_per_s], &mut Vec::new()).is_err()
-            };
-            assert_eq!((1..8).find(is_ended), end);
-        }
-    }
-
-    #[test]
-    fn a_slow_shadow_leaves_and_gives_up_after_three_snapshots() {
-        let mut shadow = Shadow::new(Sid(9), 0, 1000);
-        for round in 1..=3 {
-            join(&mut shadow);
-            assert_eq!(follow(&mut shadow, 2000), Some(8));
-            assert_eq!(shadow.on_disconnected(false).is_err(), round == 3);
-        }
-    }
-
-    #[test]
-    fn a_drifting_clock_is_no_lag() {
-        let mut shadow = Shadow::new(Sid(9), 0, 1000);
-        join(&mut shadow);
-        assert_eq!(follow(&mut shadow, 1001), None);
     }
 }
