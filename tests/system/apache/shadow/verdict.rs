@@ -97,7 +97,8 @@ fn a_machine_keeps_its_id_and_a_lost_terminal_leaves_the_report() {
     let saved = fs::read_dir(&project.path).unwrap().map(|entry| entry.unwrap().path());
     let saved = saved.into_iter().find(|path| path.to_string_lossy().contains("/zkctl-shadow-")).unwrap();
     let first: Value = serde_json::from_slice(&fs::read(saved).unwrap()).unwrap();
-    assert_eq!(first["digests_compared"], 2);
+    // The second shadow has opened and closed a session too.
+    assert_eq!(first["digests_compared"], 4);
     assert_ne!(second.end(0)["id"], first["id"]);
     // The shadow of another test may hold the id for a while.
     until("a later run has the id of the first", || follow(&project, &flags).end(1)["id"] == first["id"]);
