@@ -13,6 +13,7 @@ use super::sasl::{Authentication, Sasl};
 use super::servers::ServerList;
 use super::stream::Tls;
 use super::watches::{Effect, SharedWatches};
+use zkctl_proto::wire::connect::{PASSWORD_LEN, PROBE_MARK};
 use zkctl_proto::wire::opcode::OpCode;
 
 #[derive(Clone, Debug)]
@@ -69,17 +70,27 @@ pub struct ConnectFailure {
     pub refuses_sessions: bool,
 }
 
-/// Like `Client::connect_as`, with a cause that `ClientError` has only as text.
+/// `Client::connect_as` for probes: a failure has a cause that `ClientError` has only as text, and zkctl's servers log the
+/// session only if it changes a znode.
 pub async fn connect_with_cause(
     servers: Vec<(String, u16)>,
     options: Options,
     sasl: Option<Sasl>,
 ) -> Result<Client, ConnectFailure> {
+    open_session(servers, options, sasl, PROBE_MARK).await
+}
+
+async fn open_session(
+    servers: Vec<(String, u16)>,
+    options: Options,
+    sasl: Option<Sasl>,
+    password: [u8; PASSWORD_LEN],
+) -> Result<Client, ConnectFailure> {
     let (state, link) = watch::channel(Link::Connecting("no server was tried yet".into()));
     let watches = SharedWatches::default();
     let open = options.open;
     let mut driver = Driver::new(servers, options, state, watches.clone());
-    driver.sasl = sasl;
+    (driver.sasl, driver.identity.password) = (sasl, password);
     let attached =
         timeout(open, driver.attach()).await.unwrap_or_else(|_| Err(timed_out(open, &link.borrow())));
     let stream =
@@ -103,7 +114,7 @@ impl Client {
         options: Options,
         sasl: Option<Sasl>,
     ) -> Result<Client, ClientError> {
-        connect_with_cause(servers, options, sasl).await.map_err(|failure| failure.error)
+        open_session(servers, options, sasl, [0; PASSWORD_LEN]).await.map_err(|failure| failure.error)
     }
 
     /// Returns at once and connects in the background. This client reports events, and opens a new session when one has

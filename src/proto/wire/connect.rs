@@ -6,6 +6,8 @@
 use crate::jute::{self, Error, Reader};
 
 pub const PASSWORD_LEN: usize = 16;
+/// What zkctl's probes send as the password of a new session, where Apache ZooKeeper ignores it. It affects only the server's log.
+pub const PROBE_MARK: [u8; PASSWORD_LEN] = *b"zkctl probe\0\0\0\0\0";
 
 /// The first frame that a client sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

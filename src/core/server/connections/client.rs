@@ -112,6 +112,8 @@ pub(crate) struct Client {
     pub(super) timeout_ms: i32,
     /// Whether the client wants to go on with a session that it had.
     pub(super) resumes: bool,
+    /// The client has declared itself a probe and has changed nothing, so the log does not have its session yet.
+    pub(super) is_probe: bool,
     /// The session's password, for the answer to the ConnectRequest.
     pub(super) password: [u8; PASSWORD_LEN],
     /// A txn has recorded that the session was resumed on another server.
@@ -170,6 +172,7 @@ impl Client {
             scope: SessionScope::Global,
             timeout_ms: 0,
             resumes: false,
+            is_probe: false,
             password: [0; PASSWORD_LEN],
             has_moved: false,
             cxid_offset: 0,

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use std::net::SocketAddr;
 use zkctl_proto::ids::{ConnId, SessionId};
 use zkctl_proto::mutant;
-use zkctl_proto::wire::connect::{ConnectRequest, ConnectResponse};
+use zkctl_proto::wire::connect::{ConnectRequest, ConnectResponse, PROBE_MARK};
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::frame;
 use zkctl_proto::wire::opcode::OpCode;
@@ -108,6 +108,7 @@ impl Connections {
         client.timeout_ms = request.timeout_ms.clamp(min, max);
         client.read_only = request.read_only.map(|_| is_read_only);
         (client.session, client.resumes) = (session, resumes);
+        client.is_probe = !resumes && request.password == PROBE_MARK;
         let passwords = &ctx.settings.passwords;
         client.password =
             if resumes { passwords.of_resumed(session, request.password) } else { passwords.of(session) };
@@ -183,11 +184,9 @@ impl Connections {
             });
         } else {
             ctx.sessions.set_address(session, address);
-            // Txn logs name only the session of a change.
-            let (kind, timeout_ms) = (SESSION_BEGINS[usize::from(client.resumes)], client.timeout_ms);
-            ctx.log(Level::Info, kind, || {
-                format!("{kind} session {session} with negotiated timeout {timeout_ms} for client {address}")
-            });
+            if !client.is_probe {
+                client.log_session(ctx);
+            }
             ctx.metrics.debug(|| match client.resumes {
                 false => format!("{client}: its session begins, with a timeout of {} ms", client.timeout_ms),
                 true => format!("{client}: its session is resumed on this server"),
@@ -203,6 +202,24 @@ impl Connections {
 }
 
 impl Client {
+    /// Logs the address of the session. Txn logs name only the session of a change.
+    fn log_session(&self, ctx: &mut Ctx<'_>) {
+        let (kind, timeout_ms) = (SESSION_BEGINS[usize::from(self.resumes)], self.timeout_ms);
+        let (session, address) = (self.session, self.address());
+        ctx.log(Level::Info, kind, || {
+            format!("{kind} session {session} with negotiated timeout {timeout_ms} for client {address}")
+        });
+    }
+
+    /// Any client can claim to be a probe, so its session is logged after all if this write can change a znode.
+    pub(super) fn log_probe_before_change(&mut self, ctx: &mut Ctx<'_>, op: OpCode, body: &[u8]) {
+        let only_checks = || MultiOps::new(body).all(|op| matches!(op, Ok(MultiOp::Check(_))));
+        if self.is_probe && op != OpCode::CloseSession && !(op == OpCode::Multi && only_checks()) {
+            self.is_probe = false;
+            self.log_session(ctx);
+        }
+    }
+
     fn make_local(&mut self, ctx: &mut Ctx<'_>) {
         self.scope = SessionScope::Local;
         ctx.sessions.open_local(ctx.now, self.session, self.timeout_ms);

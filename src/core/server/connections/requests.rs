@@ -378,6 +378,7 @@ impl Connections {
     ) -> AfterFrame {
         let Some(client) = self.clients.get_mut(&conn) else { return AfterFrame::KeepOpen };
         client.sample(ctx, conn, op, body);
+        client.log_probe_before_change(ctx, op, body);
         if ctx.replica.leads() && ctx.refuses_writes() {
             client.refuse_write(ctx, xid, ErrorCode::OPERATIONTIMEOUT);
             return AfterFrame::KeepOpen;

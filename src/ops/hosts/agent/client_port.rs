@@ -11,9 +11,7 @@ use super::protocol::{Answer, NO_ANSWER, NodeSpec};
 use super::relay::Relay;
 use super::state::{self, State};
 use super::{apache, read_config};
-use zkctl_client::{
-    Client, ClientError, Options, ServerList, Tls, WordError, connect_with_cause, four_letter_word,
-};
+use zkctl_client::{ClientError, Options, ServerList, Tls, WordError, connect_with_cause, four_letter_word};
 use zkctl_proto::config::{ServerConfig, TlsSettings, TlsUse, escaped};
 use zkctl_proto::text::Kind;
 use zkctl_proto::wire::errcode::ErrorCode;
@@ -116,7 +114,8 @@ impl ClientPort {
         let begun = Instant::now();
         let options =
             Options { open: within, connect: within, retry: Duration::from_millis(20), ..self.options()? };
-        let client = Client::connect(self.servers().servers, options).await.map_err(|e| match e {
+        let opened = connect_with_cause(self.servers().servers, options, None).await;
+        let client = opened.map_err(|failure| match failure.error {
             ClientError::TimedOut { ms, last } => format!("no session opened within {ms} ms: {last}"),
             other => format!("no session opened: {other}"),
         })?;
