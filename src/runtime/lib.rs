@@ -45,7 +45,7 @@ pub use failure::{ServeFailure, exit_code};
 pub use logging::{Severity, log_line, logs_json};
 #[doc(hidden)]
 pub use preflight::{Preflight, preflight};
-pub use serve::{serve, serve_announcing};
+pub use serve::{serve, serve_throwaway};
 pub use startup::ServeOptions;
 #[doc(hidden)]
 pub use startup::{allocator::fit_allocator, raise_file_limit};

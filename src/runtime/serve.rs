@@ -47,18 +47,32 @@ fn failover(config: &ServerConfig) -> Failover {
 /// # Errors
 /// Why the server could not start or go on, with the exit code of the process.
 pub fn serve(options: &ServeOptions, record: Arc<dyn Record>) -> Result<(), ServeFailure> {
-    serve_announcing(options, record, |_| {})
+    supervised(options, record, None)
 }
 
-/// Like `serve`. `announce` gets the address of the client port when that is open, and must not block.
+/// Like `serve`, for a server whose data is deleted afterwards, so that it needs no warning about durability. `announce` gets
+/// the address of the client port when that is open, and must not block.
 ///
 /// # Errors
 /// As for `serve`.
 #[doc(hidden)]
-pub fn serve_announcing(
+pub fn serve_throwaway(
     options: &ServeOptions,
     record: Arc<dyn Record>,
     announce: fn(SocketAddr),
+) -> Result<(), ServeFailure> {
+    supervised(options, record, Some(Throwaway { announce }))
+}
+
+#[derive(Clone, Copy)]
+struct Throwaway {
+    announce: fn(SocketAddr),
+}
+
+fn supervised(
+    options: &ServeOptions,
+    record: Arc<dyn Record>,
+    throwaway: Option<Throwaway>,
 ) -> Result<(), ServeFailure> {
     memory::refuse_huge_pages();
     // Dropping the writers flushes the log, so this thread owns them: the server's thread may never return.
@@ -75,7 +89,7 @@ pub fn serve_announcing(
                 "ZKCTL_LOG_FORMAT has no effect because its value is unknown; set it to text or json",
             );
         }
-        run(&its_options, record, stop, announce)
+        run(&its_options, record, stop, throwaway)
     });
     let _writers = kept.try_recv();
     let outcome = outcome.map_err(fail)?;
@@ -101,11 +115,11 @@ fn run(
     options: &ServeOptions,
     record: Arc<dyn Record>,
     stop: &Stop,
-    announce: fn(SocketAddr),
+    throwaway: Option<Throwaway>,
 ) -> Result<(), ServeFailure> {
     let zoo_cfg = startup::find_config(options)?;
     let run_dir = run_dir(options, &zoo_cfg)?;
-    let config = startup::load(&zoo_cfg, options)?;
+    let config = startup::load_expecting(&zoo_cfg, options, throwaway.map(|_| "forceSync"))?;
     // Before other threads start, since it may set the environment variable that names krb5.conf.
     let authentication = accounts::read(&config)?;
     let audit = AuditLog::start(config.audit, user_name(), options.log_dir.as_deref())
@@ -128,7 +142,9 @@ fn run(
     recovered.notes.iter().for_each(|note| logging::warn(note));
     let peers = Peers::start(&config, &waker).map_err(fail)?;
     let (listeners, ports_left) = ports::listen_all(&config)?;
-    listeners.client.iter().filter_map(|(_, socket)| socket.local_addr().ok()).for_each(announce);
+    if let Some(Throwaway { announce }) = throwaway {
+        listeners.client.iter().filter_map(|(_, socket)| socket.local_addr().ok()).for_each(announce);
+    }
     let began = Instant::now();
     let parts = startup::server_parts(&config, recovered, seed, &dirs)?;
     let server = authentication.server(parts).with_disk_space_marks(startup::disk_space_marks(&config));

@@ -13,7 +13,7 @@ use zkctl_ops::hosts::agent::{Unit, ask, foreign_database, note_members, script_
 use zkctl_proto::config::{MemberList, escaped};
 use zkctl_proto::ids::Sid;
 use zkctl_runtime::{
-    Record, ServeFailure, ServeOptions, Severity, log_line, logs_json, serve, serve_announcing,
+    Record, ServeFailure, ServeOptions, Severity, log_line, logs_json, serve, serve_throwaway,
 };
 
 /// The settings of `--dev`: quick, and without the limits that tests would run into.
@@ -81,7 +81,7 @@ impl Run for Serve {
         if self.dev {
             let options =
                 ServeOptions { log_dir: self.log_dir, defines: self.defines, ..ServeOptions::default() };
-            return serve_throwaway(self.port.unwrap_or(2181), options);
+            return run_throwaway(self.port.unwrap_or(2181), options);
         }
         let config = self.config.or(self.file);
         if let Some(why) = config.as_deref().and_then(foreign_database) {
@@ -109,7 +109,7 @@ pub(super) fn serve_unrecorded(options: &ServeOptions) -> u8 {
 }
 
 /// Runs a server whose zoo.cfg, data and control socket are in a temporary directory.
-fn serve_throwaway(port: u16, options: ServeOptions) -> u8 {
+fn run_throwaway(port: u16, options: ServeOptions) -> u8 {
     let prepare = || {
         let dir = std::env::temp_dir().join(format!("zkctl-dev-{}", &features::random_digits()?[..12]));
         DirBuilder::new().mode(0o700).create(&dir)?;
@@ -128,8 +128,7 @@ fn serve_throwaway(port: u16, options: ServeOptions) -> u8 {
     let announce = |address: SocketAddr| {
         std::thread::spawn(move || block_on(print_when_serving(address)));
     };
-    let code =
-        exit_code(serve_announcing(&options, Arc::new(StateFile { file: None, unit: None }), announce));
+    let code = exit_code(serve_throwaway(&options, Arc::new(StateFile { file: None, unit: None }), announce));
     let _ = std::fs::remove_dir_all(dir);
     code
 }

@@ -82,6 +82,15 @@ fn is_missing(path: &Path) -> bool {
 
 /// Reads zoo.cfg, the dynamic file and myid. Changes nothing.
 pub(super) fn load(path: &Path, options: &ServeOptions) -> Result<ServerConfig> {
+    load_expecting(path, options, None)
+}
+
+/// Like `load`, but does not log warnings about the key `expected`.
+pub(super) fn load_expecting(
+    path: &Path,
+    options: &ServeOptions,
+    expected: Option<&str>,
+) -> Result<ServerConfig> {
     tracing::info!("configuration: {}", path.display());
     let bytes = read_bytes(path, Kind::ZooCfg, "the configuration")?;
     let mut draft = Draft::read(&path.display().to_string(), &text_of(bytes.clone()), &options.defines);
@@ -99,7 +108,9 @@ pub(super) fn load(path: &Path, options: &ServeOptions) -> Result<ServerConfig> 
     let dynamic = dynamic.as_ref().map(|(file, text)| DynamicFile { file, text });
     let finished = draft.finish(my_id, dynamic);
     for warning in finished.as_ref().map_or_else(|errors| &errors.warnings, |(_, warnings)| warnings) {
-        logging::warn(&warning.to_string());
+        if expected.is_none_or(|key| warning.key.as_deref() != Some(key)) {
+            logging::warn(&warning.to_string());
+        }
     }
     let (config, _) = finished.map_err(refuse)?;
     check_revocation_flag(&config, &text_of(bytes), &options.defines)?;

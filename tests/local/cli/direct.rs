@@ -51,7 +51,8 @@ fn members_without_a_listed_port_are_found_and_other_ensembles_are_no_members() 
 fn a_throwaway_server_prints_its_address_when_it_serves_and_leaves_nothing() {
     let project = Project::empty("dev");
     let mut command = project.command("serve --dev --port 0");
-    let mut server = command.env("TMPDIR", &project.path).stdout(Stdio::piped()).spawn().unwrap();
+    command.env("TMPDIR", &project.path).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut server = command.spawn().unwrap();
     let mut line = String::new();
     BufReader::new(server.stdout.take().unwrap()).read_line(&mut line).unwrap();
     let address: SocketAddr = line.trim().parse().unwrap();
@@ -64,7 +65,9 @@ fn a_throwaway_server_prints_its_address_when_it_serves_and_leaves_nothing() {
     let refused = second.env("TMPDIR", &project.path).output().unwrap();
     assert_eq!((refused.status.code(), refused.stdout.len()), (Some(64), 0));
     signal(server.id(), Signal::TERM);
-    assert!(server.wait().unwrap().success());
+    let ended = server.wait_with_output().unwrap();
+    let log = String::from_utf8_lossy(&ended.stderr);
+    assert!(ended.status.success() && log.contains("serving clients") && !log.contains("forceSync"), "{log}");
     assert_eq!(std::fs::read_dir(&project.path).unwrap().count(), 0);
     project.expect("serve --dev zoo.cfg", 2);
     project.expect("serve --port 0", 2);
