@@ -1,5 +1,8 @@
 //! `zkctl logs`.
 
+use std::collections::BTreeMap;
+
+use clap::ValueEnum;
 use jiff::tz::TimeZone;
 
 use super::data::session;
@@ -14,6 +17,7 @@ Examples
   zkctl logs
   zkctl logs -f zk2
   zkctl logs --since 10m -n 1000
+  zkctl logs --level warn
   zkctl logs --session 0x100004a2b3c0001
 
 The logs include systemd's messages about a node's unit. Times are in UTC.")]
@@ -30,9 +34,58 @@ pub(super) struct Logs {
     /// Show only the lines about this session, for example to find the client's address
     #[arg(long, value_name = "SESSION", value_parser = session)]
     session: Option<i64>,
+    /// Show only the lines of this level or a more severe one
+    #[arg(long, value_enum, ignore_case = true, value_name = "LEVEL")]
+    level: Option<Level>,
     /// How many of the last lines to show for each node; 50 by default, or all lines with --since or --session
     #[arg(short = 'n', long, value_name = "COUNT")]
     lines: Option<usize>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+enum Level {
+    Error,
+    #[value(alias = "warning")]
+    Warn,
+    Info,
+    Debug,
+    Trace,
+}
+
+/// The level stands among the first words of a line: after the time, and in Apache's format after `[myid:1]`.
+const WORDS_UP_TO_LEVEL: usize = 4;
+
+impl Level {
+    fn of(line: &str) -> Option<Level> {
+        let words = line.split(|c: char| !c.is_ascii_alphabetic()).filter(|word| !word.is_empty());
+        words.take(WORDS_UP_TO_LEVEL).find_map(|word| match word {
+            "FATAL" | "ERROR" => Some(Level::Error),
+            "WARN" => Some(Level::Warn),
+            "INFO" => Some(Level::Info),
+            "DEBUG" => Some(Level::Debug),
+            "TRACE" => Some(Level::Trace),
+            _ => None,
+        })
+    }
+}
+
+/// Selects lines by `--level` and `--session`.
+struct Filter {
+    level: Option<Level>,
+    session: Option<String>,
+    /// The level of each node's last line. A line without a level, such as one of a stack trace, continues that line.
+    last: BTreeMap<String, Level>,
+}
+
+impl Filter {
+    fn passes(&mut self, node: &str, line: &str) -> bool {
+        if let Some(level) = Level::of(line) {
+            self.last.insert(node.to_owned(), level);
+        }
+        let mut words = line.split(|c: char| !c.is_ascii_alphanumeric());
+        self.level.zip(self.last.get(node)).is_none_or(|(lowest, level)| *level <= lowest)
+            && self.session.as_ref().is_none_or(|id| words.any(|word| word == id))
+    }
 }
 
 /// Lines of each log, unless the operator says how many or since when.
@@ -49,11 +102,11 @@ impl Run for Logs {
             });
             let how = (lines, since.as_deref(), self.follow);
             let (session, mut is_found) = (self.session.map(|id| format!("{id:#x}")), false);
+            let mut filter = Filter { level: self.level, session: session.clone(), last: BTreeMap::new() };
+            let mut passes = |node: &str, line: &str| filter.passes(node, line);
+            let is_filtered = self.level.is_some() || session.is_some();
+            let passes = is_filtered.then_some::<features::LogFilter<'_>>(&mut passes);
             let line = |line: &features::LogLine| {
-                let mut words = line.text.split(|c: char| !c.is_ascii_alphanumeric());
-                if session.as_ref().is_some_and(|id| !words.any(|word| word == id)) {
-                    return;
-                }
                 is_found = true;
                 if screen.json {
                     out(&format!("{}\n", json!({ "time": line.time, "node": line.node, "text": line.text })));
@@ -61,8 +114,8 @@ impl Run for Logs {
                     out(&format!("{} {} {}\n", line.time, line.node, line.text));
                 }
             };
-            let failed = features::logs(context, &self.nodes.names(), how, line).await?;
-            if let Some(id) = session.filter(|_| !is_found) {
+            let failed = features::logs_where(context, &self.nodes.names(), how, passes, line).await?;
+            if let Some(id) = session.filter(|_| !is_found && self.level.is_none()) {
                 err(&format!(
                     "no log line mentions session {id}: the session may be older than these logs, or log \
                  rate limiting may have dropped its lines\n"
@@ -84,6 +137,22 @@ fn since(text: &str) -> Result<String, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn levels_are_read_in_every_format_and_a_stack_trace_stays_with_its_line() {
+        let mut filter = Filter { level: Some(Level::Warn), session: None, last: BTreeMap::new() };
+        for (node, line, passes) in [
+            ("a", "2026-12-17T10:00:00.123Z [myid:1] - WARN  [main:Learner@1] - INFO is lost", true),
+            ("b", "2026-12-17T10:00:00.123456Z  INFO ERROR is a znode's name", false),
+            ("a", "java.io.EOFException: null", true),
+            ("b", "  and more", false),
+            ("b", r#"{"level":"ERROR","message":"the disk is full"}"#, true),
+            ("a", "2026-12-17T10:00:01.123Z [myid:] - INFO  [main:Learner@2] - synced", false),
+            ("c", "Error: Could not create the Java Virtual Machine.", true),
+        ] {
+            assert_eq!(filter.passes(node, line), passes, "{line}");
+        }
+    }
 
     #[test]
     fn the_lines_of_the_given_second_are_shown() {

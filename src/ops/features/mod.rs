@@ -24,7 +24,9 @@ pub use client_ports::{ClientPorts, ServerPrincipals, cluster_of};
 pub use deploy::gone_names::gone_ids;
 pub use deploy::{ConvergeOptions, deploy, deploy_with};
 pub use inspect::audit::audit;
-pub use inspect::fan_out::{LogLine, bring_agents, connections, exec, logs, order, words};
+pub use inspect::fan_out::{
+    LogFilter, LogLine, bring_agents, connections, exec, logs, logs_where, order, words,
+};
 pub(crate) use inspect::fan_out::{WITH_UPLOAD, glance, lag_of};
 pub use inspect::{
     Builds, Examination, Linted, Rendering, examine, facts_without_project, lint, render, render_monitoring,

@@ -250,18 +250,34 @@ pub struct LogLine {
 pub async fn logs(
     context: &Context,
     names: &[String],
+    how: (usize, Option<&str>, bool),
+    show: impl FnMut(&LogLine),
+) -> Result<Vec<NodeReply<()>>, Failure> {
+    logs_where(context, names, how, None, show).await
+}
+
+/// Decides whether a line is shown, given the node's name and the line. It sees each node's lines in their order.
+pub type LogFilter<'a> = &'a mut (dyn FnMut(&str, &str) -> bool + Send);
+
+/// Like `logs`. With a `filter`, `lines` counts only the lines that pass it.
+pub async fn logs_where(
+    context: &Context,
+    names: &[String],
     (lines, since, follow): (usize, Option<&str>, bool),
+    mut filter: Option<LogFilter<'_>>,
     mut show: impl FnMut(&LogLine),
 ) -> Result<Vec<NodeReply<()>>, Failure> {
+    // The agents of earlier releases cannot filter.
+    let asked = if filter.is_some() { usize::MAX } else { lines };
     let (job, nodes) = Job::open(context, names)?;
     glance(&job.fleet, &job.ensemble).await;
     let (mut requests, mut lag) = (Requests::default(), WITH_UPLOAD);
     let mut places: Vec<Option<LogPlace>> = vec![None; nodes.len()];
     let mut is_missed = vec![false; nodes.len()];
     let failed = loop {
-        let parts = {
+        let mut parts = {
             let place = |name: &str| nodes.iter().position(|node| node.name == name).and_then(|i| places[i]);
-            let request = |node: NodeSpec| Request::ReadLog { from: place(&node.name), node, lines };
+            let request = |node: NodeSpec| Request::ReadLog { from: place(&node.name), node, lines: asked };
             let answer = |response| match response {
                 Response::LogPart(part) => Some(part),
                 _ => None,
@@ -273,6 +289,14 @@ pub async fn logs(
             replies(&nodes, &mut requests).await
         };
         lag = LAG;
+        for (NodeReply { node, result }, place) in parts.iter_mut().zip(&places) {
+            let (Ok(part), Some(filter)) = (result, &mut filter) else { continue };
+            part.lines.retain(|line| filter(node, line));
+            if place.is_none() {
+                part.cut &= part.lines.len() < lines;
+                part.lines.drain(..part.lines.len().saturating_sub(lines));
+            }
+        }
         for line in merged(&parts).iter().filter(|line| since.is_none_or(|since| line.time.as_str() >= since))
         {
             show(line);
