@@ -5,12 +5,16 @@
 //! | `commands` | one file for each command, with its flags, help and run function |
 //! | `invocation` | what commands share: global flags, completion, the way to `ops` |
 //! | `output` | results on stdout; progress, questions and errors on stderr |
+//! | `help` | the short forms of the help |
 //! | `suggestions` | what an unknown command may have meant |
+//! | `option_hints` | what an unknown option may have meant |
 //! | `compat` | flags and JSON keys of earlier releases |
 
 mod commands;
 mod compat;
+mod help;
 mod invocation;
+mod option_hints;
 #[cfg(test)]
 mod option_tests;
 mod output;
@@ -21,11 +25,12 @@ use std::process::ExitCode;
 use clap::{Args as _, Command};
 
 use invocation::{Globals, Invocation};
+use zkctl_ops::base::failure::exit;
 
 const EXAMPLES: &str = "\
 Examples
-  zkctl init --local
-  zkctl deploy inventories/local.yaml
+  zkctl init demo --local
+  zkctl deploy inventories/demo.yaml
   zkctl status
   zkctl ls / --server zk1:2181
   zkctl create -p /app/key --file key.p12 --acl auth::cdrwa --auth digest:me:pw
@@ -41,6 +46,7 @@ Which inventory a command acts on
   The project is the nearest directory, from the current directory upwards, that
   contains .zkctl/current or inventories/. `-i prod` means
   inventories/prod.yaml, unless a file named prod exists.
+  If none of these applies, ZKCTL_SERVER stands for --server.
 
 Exit codes
   0 done   1 failed   2 wrong usage, or no inventory   3 the inventory is wrong
@@ -57,7 +63,7 @@ macro_rules! long_version {
     ($build:literal) => {
         concat!(
             env!("CARGO_PKG_VERSION"),
-            "\nserves and speaks ZooKeeper 3.9: client protocol 0, quorum protocol 0x10000\ncommit ",
+            "\nserves and speaks ZooKeeper 3.9 and 3.10: client protocol 0, quorum protocol 0x10000\ncommit ",
             env!("ZKCTL_COMMIT"),
             $build
         )
@@ -76,10 +82,15 @@ pub fn main() -> ExitCode {
     if let Some(code) = commands::run_alone(definition) {
         return ExitCode::from(code);
     }
+    let words: Vec<String> = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into()).collect();
+    if words.is_empty() {
+        output::err(&help::overview(&definition()));
+        return ExitCode::from(exit::USAGE);
+    }
     let matches = definition().try_get_matches();
     let ran = matches.and_then(|matches| commands::run(&matches, Invocation::new(&matches, definition)?));
     ExitCode::from(ran.unwrap_or_else(|error| {
-        let error = suggestions::add_to(error, &definition());
+        let error = option_hints::add_to(suggestions::add_to(error, &definition()), definition(), &words);
         let _ = error.print();
         u8::try_from(error.exit_code()).unwrap_or(2)
     }))
@@ -89,11 +100,10 @@ pub fn main() -> ExitCode {
 fn definition() -> Command {
     // In this order, the help of a command lists its own options before the global ones.
     let (root, listing) = commands::add_to(Command::new("zkctl"));
-    let root = Globals::augment_args(root).about(env!("CARGO_PKG_DESCRIPTION"));
-    let template = format!(
-        "{{name}} {{version}} - a ZooKeeper server, and a tool to operate its ensembles\n\n\
-         Usage: zkctl <COMMAND> [OPTIONS]\n{listing}\nOptions\n{{options}}{{after-help}}"
-    );
+    let root =
+        Globals::augment_args(help::fold_connection_options(root)).about(env!("CARGO_PKG_DESCRIPTION"));
+    let template =
+        format!("{}\n\n{}\n{listing}\nOptions\n{{options}}{{after-help}}", help::TITLE, help::USAGE);
     root.version(env!("CARGO_PKG_VERSION"))
         .long_version(LONG_VERSION)
         .help_template(template)

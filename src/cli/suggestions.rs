@@ -3,7 +3,6 @@
 use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-use zkctl_proto::config::nearest;
 use zkctl_proto::wire::words;
 
 /// Commands, and the words that other tools have for them.
@@ -26,6 +25,8 @@ const MEANINGS: &[(&str, &[&str])] = &[
     ("status", &["members", "nodes", "info", "leader"]),
     ("lead", &["move-leader", "transfer"]),
     ("lint", &["validate"]),
+    ("check", &["doctor", "diagnose", "preflight"]),
+    ("shell getAcl PATH", &["acl", "acls"]),
     (
         "shell",
         &["cli", "zkcli", "getacl", "setacl", "setquota", "listquota", "whoami", "addauth", "reconfig"],
@@ -48,8 +49,13 @@ fn by_meaning(root: &Command, word: &str) -> Option<String> {
     Some(format!("{} {word}", parent.get_name()))
 }
 
+/// A word in which more than a third of the letters differ is another word: `edit` is no misspelled `audit`.
 fn by_spelling<'a>(parent: &'a Command, word: &str) -> Option<&'a str> {
-    nearest(word, visible(parent).map(Command::get_name)).filter(|name| !DESTRUCTIVE.contains(name))
+    let word = word.to_lowercase();
+    let names = visible(parent).map(Command::get_name);
+    let (distance, name) =
+        names.map(|name| (strsim::osa_distance(&word, name), name)).min_by_key(|it| it.0)?;
+    (distance * 3 <= word.chars().count() && !DESTRUCTIVE.contains(&name)).then_some(name)
 }
 
 fn visible(parent: &Command) -> impl Iterator<Item = &Command> {

@@ -79,7 +79,8 @@ impl Project {
         static HOME: LazyLock<PathBuf> = LazyLock::new(|| fresh_dir("home"));
         let mut command = Command::new(paths::zkctl());
         command.env("HOME", &*HOME);
-        command.current_dir(&self.path).env_remove("ZKCTL_INVENTORY").stdin(Stdio::null());
+        command.current_dir(&self.path).stdin(Stdio::null());
+        command.env_remove("ZKCTL_INVENTORY").env_remove("ZKCTL_SERVER");
         command
     }
 

@@ -110,7 +110,9 @@ impl Bench {
     fn prepare(&self, cli: &Invocation) -> Result<(Login, BenchOptions), Failure> {
         let login = self.client.login()?;
         let mut options = self.options(login.tls.as_ref());
-        if let Some(list) = self.client.list(&cli.globals)? {
+        // These exclude --server, and take precedence over ZKCTL_SERVER.
+        let has_target = !self.servers.is_empty() || self.null || self.scaling;
+        if !has_target && let Some(list) = self.client.list(&cli.globals)? {
             if !list.chroot.is_empty() {
                 let failure = Failure::new(exit::USAGE, "`zkctl bench` does not support a chroot");
                 return Err(failure.next(format!("leave {} out of --server", list.chroot)));

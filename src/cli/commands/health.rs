@@ -9,6 +9,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::UnixStream;
 
 use super::prelude::*;
+use crate::cli::invocation::client_flags::servers_of_variable;
 use crate::cli::invocation::time;
 use zkctl_client::{Tls, four_letter_word};
 use zkctl_proto::container::run_dir;
@@ -27,8 +28,8 @@ Examples
 
 In a container, the command queries the local server's control socket, so it
 needs no certificate or password. Elsewhere it sends `srvr` to localhost:2181,
-or to the server given with --server. `srvr` needs no authentication other than
-TLS.
+or to the server given with --server or ZKCTL_SERVER. `srvr` needs no
+authentication other than TLS.
 
 Exit code: 0 healthy, 1 unhealthy.")]
 pub(super) struct Health {
@@ -86,13 +87,22 @@ async fn ask_port((host, port): (String, u16), tls: Option<&Tls>, within: Durati
 
 impl Run for Health {
     fn run(self, _: Invocation) -> u8 {
-        let server = match self.client.server.as_ref().map(|list| list.servers.as_slice()) {
+        // A container's probe is about its own server, whatever ZKCTL_SERVER says.
+        let list = match self.client.server {
+            None if run_dir().is_none() => servers_of_variable(),
+            given => Ok(given),
+        };
+        let list = match list {
+            Ok(list) => list,
+            Err(failure) => return refuse(exit::USAGE, &failure.what),
+        };
+        let server = match list.as_ref().map(|list| list.servers.as_slice()) {
             None => None,
             Some([server]) => Some(server.clone()),
             Some(_) => {
                 return refuse(
                     exit::USAGE,
-                    "--server: name one server; to check several servers, use `zkctl status`",
+                    "name one server with --server; to check several servers, use `zkctl status`",
                 );
             }
         };

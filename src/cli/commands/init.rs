@@ -17,7 +17,7 @@ use zkctl_ops::inventory::{
 #[command(name = "init", args = ignores(&["quiet", "color"]))]
 #[command(after_help = "\
 Examples
-  zkctl init --local
+  zkctl init demo --local
   zkctl init
   zkctl init prod --hosts zk1.example,zk2.example,zk3.example --user root --safe
   zkctl init prod --ansible hosts.ini --group zookeeper

@@ -14,7 +14,7 @@ pub(super) struct Target {
     pub(super) tls: Option<Tls>,
     pub(super) authentication: Authentication,
     /// Keeps ssh tunnels to the inventory's servers open.
-    _ports: Option<ClientPorts>,
+    ports: Option<ClientPorts>,
 }
 
 impl Target {
@@ -27,7 +27,7 @@ impl Target {
         let Login { tls, sasl, identities } = flags.login()?;
         let mut authentication = Authentication { sasl: sasl.map(|(_, sasl)| sasl), identities };
         let mut target = match named.or_else(|| own_server(cli, tls.is_some())?.parse().ok()) {
-            Some(list) => Target { name: list.to_string(), list, tls, authentication, _ports: None },
+            Some(list) => Target { name: list.to_string(), list, tls, authentication, ports: None },
             None => {
                 let (ports, tls) = cli.servers(tls, |_| None)?;
                 authentication.sasl = flags.sasl.at(&ports, authentication.sasl)?.map(|(_, sasl)| sasl);
@@ -37,7 +37,7 @@ impl Target {
                     list,
                     tls,
                     authentication,
-                    _ports: Some(ports),
+                    ports: Some(ports),
                 }
             }
         };
@@ -45,5 +45,13 @@ impl Target {
             cli.note(&text)
         }));
         Ok(target)
+    }
+
+    /// The flags that select this ensemble in any directory.
+    pub(super) fn selection(&self, cli: &Invocation) -> Vec<String> {
+        match self.ports {
+            Some(_) => cli.inventory_file().map(|file| vec!["-i".into(), file]).unwrap_or_default(),
+            None => vec!["--server".into(), self.name.clone()],
+        }
     }
 }

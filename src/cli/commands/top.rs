@@ -87,7 +87,8 @@ impl Run for Top {
                     && locate_if_any(directory, argument.as_deref(), environment.as_deref()) == Ok(None)
             };
             let run_dir = self.run_dir.clone().or_else(|| container::run_dir().filter(|_| is_alone()));
-            let mut viewer = match (self.client.only_with_server(context, &names)?, run_dir) {
+            let direct = self.client.only_with_server(context, &names)?.filter(|_| self.run_dir.is_none());
+            let mut viewer = match (direct, run_dir) {
                 (Some(direct), _) => of_ports(&direct.survey(false).await, &direct.login, self.delay),
                 (None, Some(dir)) => Viewer::of_socket(dir, self.delay),
                 (None, None) => Viewer::of_inventory(context, &names, self.delay).await?,

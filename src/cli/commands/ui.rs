@@ -54,7 +54,7 @@ impl Run for Ui {
             };
             let login = self.client.login()?;
             let servers = match self.client.named(context, &[])? {
-                Some(servers) => Servers::of_ports(Direct::new(servers, login)).await,
+                Some(servers) => Servers::of_ports(Direct::new(&servers, login)).await,
                 None => {
                     let sasl = login.sasl.clone().map(|(_, sasl)| sasl);
                     Servers::of_inventory(context, login, |ports| self.client.sasl.at(ports, sasl)).await?

@@ -4,16 +4,23 @@ use clap::Args;
 
 use super::flags::{Globals, TlsFiles};
 use super::sasl::SaslUser;
+use crate::cli::compat;
 use crate::cli::output::err;
 use zkctl_client::ServerList;
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::features::Context;
 use zkctl_ops::features::data::{Credentials, credentials_line};
 use zkctl_ops::features::direct::{Direct, Login};
+use zkctl_ops::inventory::locate;
+use zkctl_ops::runner::event::Event;
+
+/// Stands for `--server` if no inventory is selected.
+const VARIABLE: &str = "ZKCTL_SERVER";
 
 #[derive(Args)]
 pub(crate) struct ClientFlags {
-    /// Use these servers instead of an inventory: HOST:PORT,HOST:PORT, optionally with a /CHROOT
+    /// Use these servers instead of an inventory: HOST:PORT,HOST:PORT, optionally with a /CHROOT. If no inventory is selected,
+    /// the default is ZKCTL_SERVER
     #[arg(long, value_name = "LIST")]
     pub(crate) server: Option<ServerList>,
     /// Authenticate as digest:USER:PASSWORD; @FILE reads the credentials from a file. May be repeated
@@ -31,6 +38,28 @@ fn usage(what: impl Into<String>) -> Failure {
 
 fn named_twice() -> Failure {
     usage("--server cannot be used with an inventory or its nodes").next("leave out one of them")
+}
+
+fn variable() -> Option<String> {
+    std::env::var_os(VARIABLE).filter(|text| !text.is_empty()).map(|text| text.to_string_lossy().into_owned())
+}
+
+/// The servers of `ZKCTL_SERVER`.
+pub(crate) fn servers_of_variable() -> Result<Option<ServerList>, Failure> {
+    variable().map(|text| text.parse().map_err(|why| usage(format!("{VARIABLE}: {why}")))).transpose()
+}
+
+/// For a command that has `--server`, and is about to use an inventory.
+pub(super) fn warn_if_variable_is_overridden(context: &Context) {
+    let Context { directory, argument, environment, reporter, .. } = context;
+    if let Some(servers) = variable()
+        && let Ok((file, _)) = locate(directory, argument.as_deref(), environment.as_deref())
+    {
+        reporter.report(&Event::Warning(format!(
+            "this command uses the inventory {}, and ignores {VARIABLE}={servers}; --server overrides both",
+            file.display()
+        )));
+    }
 }
 
 /// The `SCHEME:CREDENTIALS` of an `--auth`.
@@ -51,24 +80,37 @@ impl ClientFlags {
         })
     }
 
-    /// The value of `--server`, unless an inventory is named too.
-    pub(crate) fn list(&self, globals: &Globals) -> Result<Option<ServerList>, Failure> {
-        if self.server.is_some() && globals.inventory.is_some() {
-            return Err(named_twice());
-        }
-        Ok(self.server.clone())
+    /// Whether the servers are reached with more than their addresses.
+    pub(crate) fn has_credentials(&self) -> bool {
+        self.tls.is_given() || self.sasl.is_given() || self.auth.iter().any(|text| !text.is_empty())
     }
 
-    /// The servers of `--server`. `nodes` are the names on the command line.
+    /// The servers of `--server` or `ZKCTL_SERVER`. `None` if the command is to use an inventory.
+    pub(crate) fn list(&self, globals: &Globals) -> Result<Option<ServerList>, Failure> {
+        self.unless_inventory(globals.inventory.is_some())
+    }
+
+    /// `is_named` says whether the command line names an inventory or its nodes.
+    fn unless_inventory(&self, is_named: bool) -> Result<Option<ServerList>, Failure> {
+        match &self.server {
+            Some(_) if is_named => Err(named_twice()),
+            Some(list) => Ok(Some(list.clone())),
+            None if variable().is_none() || is_named || !compat::lacks_default_inventory() => Ok(None),
+            None => servers_of_variable(),
+        }
+    }
+
+    /// Like `list`, for commands that use no chroot. `nodes` are the names on the command line.
     pub(crate) fn named(
         &self,
         context: &Context,
         nodes: &[String],
-    ) -> Result<Option<&[(String, u16)]>, Failure> {
-        let Some(ServerList { servers, chroot }) = &self.server else { return Ok(None) };
-        if context.argument.is_some() || !nodes.is_empty() {
-            return Err(named_twice());
-        }
+    ) -> Result<Option<Vec<(String, u16)>>, Failure> {
+        let list = self.unless_inventory(context.argument.is_some() || !nodes.is_empty())?;
+        let Some(ServerList { servers, chroot }) = list else {
+            warn_if_variable_is_overridden(context);
+            return Ok(None);
+        };
         if !chroot.is_empty() {
             err(&format!("note: the chroot {chroot} is not used; paths are shown from /\n"));
         }
@@ -82,7 +124,7 @@ impl ClientFlags {
         nodes: &[String],
     ) -> Result<Option<Direct>, Failure> {
         match self.named(context, nodes)? {
-            Some(servers) => Ok(Some(Direct::new(servers, self.login()?))),
+            Some(servers) => Ok(Some(Direct::new(&servers, self.login()?))),
             None if self.tls.is_given() || self.sasl.is_given() => Err(usage(
                 "flags for TLS and authentication need --server",
             )

@@ -6,6 +6,7 @@ pub(crate) mod complete;
 pub(crate) mod flags;
 mod kerberos;
 pub(crate) mod sasl;
+pub(crate) mod stdin;
 #[cfg(test)]
 mod tests;
 pub(crate) mod time;
@@ -22,7 +23,7 @@ use crate::cli::compat;
 use crate::cli::output::progress::{Plans, Progress};
 use crate::cli::output::prompt::Prompt;
 use crate::cli::output::terminal::LoginTerminal;
-use crate::cli::output::{Screen, can_redraw, err, error_json, out, plan, print_json, status};
+use crate::cli::output::{Screen, can_redraw, err, error_json, out, paint, plan, print_json, status};
 pub(crate) use flags::Globals;
 use flags::{Colour, DryRun, Format, Older};
 use zkctl_client::Tls;
@@ -33,7 +34,7 @@ use zkctl_ops::inventory::locate;
 use zkctl_ops::planner::status::Status;
 use zkctl_ops::runner::event::Question;
 
-const OR_SERVER: &str = "without an inventory, name the servers with --server HOST:PORT";
+const OR_SERVER: &str = "without an inventory, name the servers with --server HOST:PORT or ZKCTL_SERVER";
 
 /// A command: its flags and help, and what it does.
 pub(crate) trait Run: clap::Parser {
@@ -52,6 +53,7 @@ pub(crate) struct Invocation {
     /// The values of `--accept-setting`.
     pub(crate) accepted_settings: Vec<String>,
     allow_older: bool,
+    names_inventory: bool,
     matches: ArgMatches,
     /// The inventory that a positional argument names.
     positional: Option<PathBuf>,
@@ -79,6 +81,7 @@ impl Invocation {
             confirm: None,
             accepted_settings: Vec::new(),
             allow_older: false,
+            names_inventory: true,
             matches: matches.clone(),
             positional: None,
         })
@@ -92,6 +95,42 @@ impl Invocation {
     /// Accepts an inventory that is older than the ensemble, if the flag says so.
     pub(crate) fn allowing(self, older: &Older) -> Invocation {
         Invocation { allow_older: older.allow_older, ..self }
+    }
+
+    /// For a command that only reads znodes: it does not say which inventory it uses.
+    pub(crate) fn reading_znodes(self) -> Invocation {
+        Invocation { names_inventory: false, ..self }
+    }
+
+    /// Warns if the argument `id` ends with a slash, as `/topics/$T` does when the variable is empty. `action` is what the command
+    /// does to the znode, such as "deletes". Returns whether it has warned.
+    pub(crate) fn warn_of_slash(&self, id: &str, action: &str) -> bool {
+        let Some(typed) = self.typed(id).filter(|typed| typed.ends_with('/')) else { return false };
+        let znode = typed.strip_suffix('/').filter(|rest| !rest.is_empty()).unwrap_or("/");
+        self.warn(&format!(
+            "{typed} ends with a slash, as if a variable were empty, so this command {action} {znode} itself"
+        ));
+        true
+    }
+
+    /// The text of one of the command's arguments, before it was parsed.
+    fn typed(&self, id: &str) -> Option<&str> {
+        let levels = std::iter::successors(Some(&self.matches), |it| Some(it.subcommand()?.1));
+        levels.last()?.try_get_raw(id).ok()??.next()?.to_str()
+    }
+
+    /// The absolute path of the inventory, for a printed command that may be run in another directory.
+    pub(crate) fn inventory_file(&self) -> Option<String> {
+        let directory = std::env::current_dir().ok()?;
+        let argument = self.positional.as_deref().or(self.globals.inventory.as_deref());
+        let environment = std::env::var_os("ZKCTL_INVENTORY").map(PathBuf::from);
+        let (file, _) = locate(&directory, argument, environment.as_deref()).ok()?;
+        Some(directory.join(file).to_string_lossy().into_owned())
+    }
+
+    /// Prints a warning on stderr, also with `--quiet`.
+    pub(crate) fn warn(&self, text: &str) {
+        err(&format!("{}\n", paint(self.screen.colour_err, "33", &format!("warning: {text}"))));
     }
 
     /// Prints a line on stderr, unless `--quiet` is given.
@@ -123,6 +162,7 @@ impl Invocation {
         question: impl Fn(&str) -> Option<Question>,
     ) -> Result<(ClientPorts, Option<Tls>), Failure> {
         let context = self.context(false)?;
+        client_flags::warn_if_variable_is_overridden(&context);
         // `recover` reads files on the hosts, and refuses `--server`.
         let takes_server = self.matches.subcommand_name() != Some("recover");
         let offer_server = |failure: Failure| if takes_server { failure.next(OR_SERVER) } else { failure };
@@ -150,8 +190,9 @@ impl Invocation {
             return Err(Failure::new(exit::USAGE, what));
         }
         let plans = Plans::of(dry_run, *quiet, Prompt::can_ask(*yes));
-        let progress =
-            Arc::new(Progress::new(*quiet, self.screen.terminal_err, self.screen.colour_err, plans));
+        let mut progress = Progress::new(*quiet, self.screen.terminal_err, self.screen.colour_err, plans);
+        progress.names_inventory = self.names_inventory;
+        let progress = Arc::new(progress);
         let words: Vec<String> =
             std::env::args_os().skip(1).map(|word| word.to_string_lossy().into()).collect();
         Ok(Context {

@@ -34,6 +34,7 @@ impl Plans {
 
 /// Shows events on stderr.
 pub(crate) struct Progress {
+    pub(crate) names_inventory: bool,
     quiet: bool,
     colour: bool,
     plans: Plans,
@@ -64,7 +65,7 @@ struct Live {
 impl Progress {
     pub(crate) fn new(quiet: bool, terminal: bool, colour: bool, plans: Plans) -> Progress {
         let live = (terminal && !quiet).then(|| Live { multi: MultiProgress::new(), bars: Mutex::default() });
-        Progress { quiet, colour, plans, live, held: Mutex::default() }
+        Progress { names_inventory: true, quiet, colour, plans, live, held: Mutex::default() }
     }
 
     pub(super) fn pause(&self) -> Paused<'_> {
@@ -135,6 +136,7 @@ impl Reporter for Progress {
                 }
             }
             _ if self.quiet => {}
+            Event::Inventory { .. } if !self.names_inventory => {}
             Event::Inventory { file, why } => self.line(&format!("inventory: {file} ({why})")),
             Event::Step { number, of, text } => {
                 self.line(&paint(self.colour, "1", &format!("[{number}/{of}] {text}")))

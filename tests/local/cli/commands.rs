@@ -38,7 +38,7 @@ fn versions_and_help() {
     assert_eq!(code(&output), 0);
     let text = stdout(&output);
     assert!(text.starts_with(&format!("zkctl {}\n", env!("CARGO_PKG_VERSION"))), "{text}");
-    assert!(text.contains("client protocol 0, quorum protocol 0x10000"), "{text}");
+    assert!(text.contains("ZooKeeper 3.9 and 3.10: client protocol 0, quorum protocol 0x10000"), "{text}");
     assert_eq!(project.expect("-V", 0), format!("zkctl {}\n", env!("CARGO_PKG_VERSION")));
     let commit = text.lines().find_map(|line| line.strip_prefix("commit ")).unwrap();
     if harness::paths::root().join(".git").exists() {

@@ -15,6 +15,7 @@ mod reference;
 mod restartable;
 mod saved_files;
 mod screens;
+mod scripts;
 mod top;
 mod znode_scenarios;
 mod znodes;

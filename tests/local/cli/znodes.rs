@@ -31,11 +31,14 @@ fn suggestions_go_by_meaning_and_spelling_never_leads_to_a_removal() {
         ("export", "'zkctl data export'"),
         ("mntr", "'zkctl words mntr'"),
         ("version", "'zkctl --version'"),
+        ("doctor", "'zkctl check'"),
+        ("acl", "'zkctl shell getAcl PATH'"),
         ("stauts", "'status'"),
         ("data exprot", "'export'"),
     ] {
         assert!(project.expect(word, 2).contains(tip), "{word}");
     }
+    assert!(!project.expect("edit", 2).contains("tip"));
     for word in ["rename", "remote", "destory", "select", "merge", "tls invoke", "xyzzy"] {
         let said = project.expect(word, 2);
         assert!(
@@ -45,6 +48,59 @@ fn suggestions_go_by_meaning_and_spelling_never_leads_to_a_removal() {
             "{said}"
         );
     }
+}
+
+#[test]
+fn the_options_of_other_tools_are_answered_with_ours() {
+    let project = Project::empty("option-tips");
+    for (line, tip) in [
+        ("status --json", "'--output json'"),
+        ("data du --format=json", "'--output json'"),
+        ("logs --tail 5", "'--lines'"),
+        ("ls -l /", "'zkctl data du PATH'"),
+        ("get -s /a", "'-o json'"),
+        ("create -e /a", "'zkctl shell'"),
+        ("create -s /a", "'--sequential'"),
+        ("set /a b -v 3", "'--if-version'"),
+        ("get -server zk1:2181 /a", "is '--server'"),
+        ("top -server zk1:2181", "is '--server'"),
+        ("-server zk1:2181 ls /", "'--server' after the command"),
+        ("--server zk1:2181 ls /", "'--server' after the command"),
+    ] {
+        let said = project.expect(line, 2);
+        assert!(said.contains(tip) && said.matches("tip:").count() == 1, "{line}: {said}");
+    }
+    for line in ["status --xyzzy", "restart --json-x", "txnlog dump --json", "deploy -server"] {
+        assert!(!project.expect(line, 2).contains("tip:"), "{line}");
+    }
+    assert!(project.expect("set /a -x", 2).contains("use '-- -x'"));
+}
+
+#[test]
+fn short_help_fits_a_screen_and_the_first_example_works_in_the_checkout() {
+    let project = Project::new("short-help");
+    let overview = project.run_args(&[]);
+    let text = String::from_utf8(overview.stderr).unwrap();
+    assert_eq!((overview.status.code(), overview.stdout.len()), (Some(2), 0));
+    assert!(text.lines().count() < 24 && text.lines().all(|line| line.len() <= 80), "{text}");
+    assert_eq!(text.lines().filter(|line| line.starts_with("  ")).count(), 12, "{text}");
+
+    for (command, own) in [("create", "--parents"), ("data du", "--rate"), ("recover", "--rate")] {
+        let (short, long) =
+            (project.expect(&format!("{command} -h"), 0), project.expect(&format!("{command} --help"), 0));
+        let (options, rest) = short.split_once("\nConnection options: ").unwrap();
+        assert!(
+            options.contains(own) && !options.contains("--keytab") && !rest.contains("--keytab"),
+            "{short}"
+        );
+        assert!(long.contains("--keytab <FILE>") && !long.contains("Connection options"), "{long}");
+    }
+
+    project.write("inventories/prod.yaml", &harness::paths::shipped("prod.yaml"));
+    let help = project.expect("--help", 0);
+    let mut examples = help.lines().filter_map(|line| line.strip_prefix("  zkctl "));
+    let (first, second) = (examples.next().unwrap(), examples.next().unwrap());
+    assert!(project.expect(first, 0).contains(&format!("next: zkctl {second}")));
 }
 
 #[test]

@@ -16,6 +16,7 @@ mod membership;
 mod migrations;
 mod service_user;
 mod ssh_config;
+mod sudo_scripts;
 mod systemctl;
 mod systemd;
 mod tls;

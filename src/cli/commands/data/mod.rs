@@ -198,6 +198,10 @@ pub(super) fn session(text: &str) -> Result<i64, String> {
 
 impl Run for Data {
     fn run(self, cli: Invocation) -> u8 {
+        let writes = matches!(self, Data::Import { .. } | Data::Copy { .. });
+        let cli = if writes { cli } else { cli.reading_znodes() };
+        // Users write / and zk://HOST/ on purpose, and --prune has a guard for them.
+        let is_below_root = |target: &Location| target.path().is_some_and(|path| path != "/");
         let one = |common: &Common, source| Sides::new(&cli, common, &[source], &[]);
         let result = match self {
             Data::Du { source, depth, max_buffer, common } => {
@@ -209,9 +213,15 @@ impl Run for Data {
             Data::Export { source, to, common } => inspect::export(&cli, &common, source, to.as_deref()),
             Data::Import { file, to, write, common } => {
                 let target = to.unwrap_or(Location::Ensemble { servers: None, path: None });
+                if is_below_root(&target) {
+                    cli.warn_of_slash("to", "writes to");
+                }
                 transfer::copy(&cli, &common, [Location::File(file), target], &[], &write)
             }
             Data::Copy { source, target, target_auth, write, common } => {
+                if is_below_root(&target) {
+                    cli.warn_of_slash("target", "writes to");
+                }
                 transfer::copy(&cli, &common, [source, target], &target_auth, &write)
             }
             Data::Diff { first, second, all, values, second_auth, common } => {

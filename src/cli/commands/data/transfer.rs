@@ -48,6 +48,13 @@ pub(crate) struct ApplyFlags {
     dry: DryRun,
 }
 
+impl ApplyFlags {
+    /// Whether the command changes znodes without saving them.
+    pub(crate) fn leaves_no_copy(&self) -> bool {
+        self.no_undo && !self.dry.dry_run
+    }
+}
+
 pub(super) fn copy(
     cli: &Invocation,
     common: &Common,

@@ -84,8 +84,8 @@ impl Shadow {
         let settings = self.peers.zoo_cfg().map_err(usage)?;
         let credentials = self.peers.credentials(settings.as_ref()).map_err(usage)?;
         let (named, login) = (self.client.named(&context, &[])?, self.client.login()?);
-        let examined =
-            block_on(features::shadow::examine(&context, named, login, settings)).map_err(failed)?;
+        let examined = block_on(features::shadow::examine(&context, named.as_deref(), login, settings))
+            .map_err(failed)?;
         let production = examined.map_err(|failure| cli.offer_server(&context, failure))?;
         let monitor = Monitor::default();
         let mut runner =

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::prelude::*;
 use super::target::Target;
+use crate::cli::invocation::stdin::{Sharing, sharing};
 use zkctl_client::shell::{self, Next, Output, OutputStyle};
 use zkctl_client::{Authentication, Options, ServerList};
 
@@ -61,7 +62,11 @@ impl Run for Shell {
                 }
                 Err(why) => return refuse(exit::USAGE, &format!("-server: {why}")),
             },
-            _ => self.client.server.clone(),
+            _ if self.client.server.is_some() => self.client.server.clone(),
+            _ => match self.client.list(&cli.globals) {
+                Ok(list) => list,
+                Err(failure) => return cli.screen.fail(&failure),
+            },
         };
         // A whole command may come as one argument.
         if let [line] = command.as_slice()
@@ -74,6 +79,11 @@ impl Run for Shell {
         let alone = matches!(command.first().map(String::as_str), Some("help" | "version"));
         let server =
             server.or_else(|| alone.then(|| ServerList { servers: Vec::new(), chroot: String::new() }));
+        let only_reads = command.first().is_some_and(|name| READS.contains(&name.as_str()));
+        let cli = if only_reads { cli.reading_znodes() } else { cli };
+        if command.is_empty() && sharing() == Sharing::Script {
+            cli.warn("standard input is the shell's script, so the rest of the script is read as commands of `zkctl shell`");
+        }
         let target = match Target::find(&cli, &self.client, server) {
             Ok(target) => target,
             Err(failure) => return cli.screen.fail(&failure),
@@ -83,6 +93,9 @@ impl Run for Shell {
         serve(target.list, (options, target.authentication), style, &command, self.stop_on_error)
     }
 }
+
+/// The commands that read znodes.
+const READS: &[&str] = &["ls", "get", "stat", "getAcl", "getAllChildrenNumber", "getEphemerals", "listquota"];
 
 /// The session timeout of Apache ZooKeeper's shell.
 const SESSION_MS: u64 = 30_000;

@@ -2,6 +2,7 @@
 
 mod read;
 mod session;
+mod undo;
 mod value;
 mod watch;
 mod write;

@@ -32,6 +32,7 @@ pub(crate) struct Ls {
 
 impl Run for Ls {
     fn run(self, cli: Invocation) -> u8 {
+        let cli = cli.reading_znodes();
         Session::run(&cli, &self.client, async |session| {
             if self.recursion.recursive {
                 return list_subtree(session, &self.path, cli.screen).await;
@@ -95,6 +96,7 @@ pub(crate) struct Get {
 
 impl Run for Get {
     fn run(self, cli: Invocation) -> u8 {
+        let cli = cli.reading_znodes();
         Session::run(&cli, &self.client, async |session| {
             let read = session.client.get_data(&self.path, false).await;
             let (data, stat) = read.map_err(|error| session.failure(error, &self.path, READ))?;

@@ -27,6 +27,9 @@ pub(super) struct Session {
     pub(super) events: Events,
     /// What messages call the ensemble.
     pub(super) ensemble: String,
+    /// The flags that select the ensemble in a printed command.
+    pub(super) selection: Vec<String>,
+    pub(super) has_credentials: bool,
 }
 
 impl Session {
@@ -41,14 +44,14 @@ impl Session {
             Err(failure) => return cli.screen.fail(&failure),
         };
         cli.operate(async |_, _| {
-            let mut session = Session::open(&target).await?;
+            let mut session = Session::open(cli, flags, &target).await?;
             let result = work(&mut session).await;
             let _ = tokio::time::timeout(CLOSE, session.client.close()).await;
             result.map(|()| 0)
         })
     }
 
-    async fn open(target: &Target) -> Result<Session, Failure> {
+    async fn open(cli: &Invocation, flags: &ClientFlags, target: &Target) -> Result<Session, Failure> {
         let Target { name, list, tls, authentication, .. } = target;
         let options = Options { tls: tls.clone(), ..options(None, false) };
         let (client, events) = Client::open_as(list.clone(), options.clone(), authentication.sasl.clone());
@@ -63,7 +66,13 @@ impl Session {
             client.add_auth(scheme, auth.as_bytes()).await.map_err(session_failure)?;
         }
         client.sync("/").await.map_err(session_failure)?;
-        Ok(Session { client, events, ensemble: name.clone() })
+        Ok(Session {
+            client,
+            events,
+            ensemble: name.clone(),
+            selection: target.selection(cli),
+            has_credentials: flags.has_credentials(),
+        })
     }
 
     /// Explains the error of a request. `permission` is what the request needs, such as "READ on it".

@@ -3,15 +3,22 @@
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Read};
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::time::Duration;
 
 use crate::cli::commands::prelude::*;
+use crate::cli::invocation::stdin::{Sharing, sharing};
+use zkctl_ops::features::data::counted;
 
 /// Longer input is refused before it fills the memory.
 const VALUE_MB_MAX: u64 = 256;
+/// If standard input was not named and has not ended after this long, the command says what it waits for.
+const PATIENCE: Duration = Duration::from_secs(1);
 
 #[derive(Args)]
 pub(super) struct ValueSource {
-    /// The value. Use - to read standard input. With no value and no --file, standard input is read unless it is a terminal
+    /// The value. Use - to read standard input. With no value and no --file, standard input is read unless it is a terminal or
+    /// the shell's script
     #[arg(allow_negative_numbers = true)]
     value: Option<OsString>,
     /// Take the value from this file
@@ -20,19 +27,68 @@ pub(super) struct ValueSource {
 }
 
 impl ValueSource {
-    /// `None` if no source is named, and standard input is a terminal or empty.
-    pub(super) fn read(&self) -> Result<Option<Vec<u8>>, Failure> {
-        let stdin = || read_all("standard input", Ok(io::stdin()));
-        match (&self.value, &self.file) {
-            (Some(value), _) if value != "-" => Ok(Some(value.as_encoded_bytes().to_vec())),
-            (_, Some(file)) if file != Path::new("-") => {
-                read_all(&format!("--file {}", file.display()), File::open(file)).map(Some)
+    /// The value for the znode at `path`. `None` if no source is named, and standard input is a terminal, a script or empty.
+    pub(super) fn read(&self, cli: &Invocation, path: &str) -> Result<Option<Vec<u8>>, Failure> {
+        match (&self.value, self.file(), &self.file) {
+            (Some(value), ..) if value != "-" => Ok(Some(value.as_encoded_bytes().to_vec())),
+            (_, Some(file), _) => read_all(&format!("--file {}", file.display()), File::open(file)).map(Some),
+            (None, _, None) if io::stdin().is_terminal() => Ok(None),
+            (None, _, None) => read_unnamed(cli, path),
+            _ => {
+                if sharing() == Sharing::Script {
+                    cli.warn(&format!(
+                        "standard input is the shell's script, so the rest of the script becomes the value of {path} and does not run"
+                    ));
+                }
+                read_stdin().map(Some)
             }
-            (None, None) if io::stdin().is_terminal() => Ok(None),
-            (None, None) => Ok(Some(stdin()?).filter(|bytes| !bytes.is_empty())),
-            _ => stdin().map(Some),
         }
     }
+
+    /// The file of `--file`, unless that is standard input.
+    pub(super) fn file(&self) -> Option<&Path> {
+        self.file.as_deref().filter(|file| *file != Path::new("-"))
+    }
+}
+
+/// Reads standard input, which the user may not have meant as the value.
+fn read_unnamed(cli: &Invocation, path: &str) -> Result<Option<Vec<u8>>, Failure> {
+    let shares = match sharing() {
+        Sharing::Script => {
+            cli.warn(&format!(
+                "{path} was given no value, and standard input is the shell's script, so it was not read. For an empty value, pass ''"
+            ));
+            return Ok(None);
+        }
+        Sharing::Shared => Some("shares"),
+        Sharing::Unknown => Some("may share"),
+        Sharing::Own => None,
+    };
+    let (reading, ended) = channel::<()>();
+    let value = std::thread::scope(|scope| {
+        scope.spawn(move || {
+            if ended.recv_timeout(PATIENCE) == Err(RecvTimeoutError::Timeout) {
+                err(&format!(
+                    "waiting for the value of {path} on standard input; for an empty value, pass ''\n"
+                ));
+            }
+        });
+        let value = read_stdin();
+        drop(reading);
+        value
+    })?;
+    if let Some(shares) = shares.filter(|_| !value.is_empty()) {
+        cli.warn(&format!(
+            "the value for {path} ({}) was read from standard input, which the calling process {shares}, so it may be the rest of a \
+             loop's input or of a script. Pass '' for an empty value, or - to read standard input without this warning",
+            counted(value.len() as u64, "byte")
+        ));
+    }
+    Ok(Some(value).filter(|value| !value.is_empty()))
+}
+
+fn read_stdin() -> Result<Vec<u8>, Failure> {
+    read_all("standard input", Ok(io::stdin()))
 }
 
 fn read_all(name: &str, input: io::Result<impl Read>) -> Result<Vec<u8>, Failure> {

@@ -56,6 +56,7 @@ fn events_between(before: Option<Stat>, after: Option<Stat>) -> Vec<EventKind> {
 
 impl Run for Watch {
     fn run(self, cli: Invocation) -> u8 {
+        let cli = cli.reading_znodes();
         Session::run(&cli, &self.client, async |session| self.watch(&cli, session).await)
     }
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::session::{Recursion, Session, print_line, print_result};
+use super::undo::{FormerValue, print_undo, recovery};
 use super::value::ValueSource;
 use crate::cli::commands::data::{ApplyFlags, delete_subtree};
 use crate::cli::commands::prelude::*;
@@ -83,12 +84,21 @@ impl Run for Set {
             .state("nothing was changed")
             .next("pass '' for an empty value, or - to accept empty input")
         };
-        let value = match self.source.read().and_then(|value| value.ok_or_else(none)) {
+        let value = match self.source.read(&cli, &self.path).and_then(|value| value.ok_or_else(none)) {
             Ok(value) => value,
             Err(failure) => return cli.screen.fail(&failure),
         };
         let path = &self.path;
+        let has_slash = cli.warn_of_slash("path", "sets");
+        let empty_file = self.source.file().filter(|_| value.is_empty());
+        if let Some(file) = empty_file {
+            cli.warn(&format!("{} is empty, so this command erases the value of {path}", file.display()));
+        }
         Session::run(&cli, &self.client, async |session| {
+            let former = match has_slash || empty_file.is_some() {
+                true => FormerValue::save(&cli, session, path).await,
+                false => None,
+            };
             let stat = session.client.set(path, &value, self.condition.version()).await.map_err(|error| {
                 let failure = write_failure(session, error, (path, value.len()), "WRITE on it");
                 if failure.exit == exit::NO_ZNODE {
@@ -99,6 +109,9 @@ impl Run for Set {
             })?;
             let size = counted(value.len() as u64, "byte");
             cli.note(&format!("{}: set {path} ({size}, version {})", session.ensemble, stat.version));
+            if let Some(former) = former {
+                former.print_undo(&cli, session, path, &stat);
+            }
             if cli.screen.json { print_result(json!({ "stat": stat_json(&stat) })) } else { Ok(()) }
         })
     }
@@ -173,12 +186,13 @@ impl Create {
         }
     }
 
-    /// Returns the path of the znode.
+    /// Returns the path of the znode. `is_doubtful` says whether the command has warned of it.
     async fn create(
         &self,
         cli: &Invocation,
         session: &Session,
         new: NewZnode<'_>,
+        is_doubtful: bool,
     ) -> Result<String, Failure> {
         let (path, len, ensemble) = (new.path, new.data.unwrap_or_default().len(), &session.ensemble);
         let mut created = session.client.create_znode(new).await;
@@ -190,6 +204,9 @@ impl Create {
         match created {
             Ok(path) => {
                 cli.note(&format!("{ensemble}: created {path} ({})", counted(len as u64, "byte")));
+                if is_doubtful {
+                    print_undo(session, &["delete", &path, "--if-version", "0"]);
+                }
                 Ok(path)
             }
             Err(ClientError::Server(ErrorCode::NODEEXISTS)) if may_exist => {
@@ -233,24 +250,27 @@ async fn create_parents(cli: &Invocation, session: &Session, path: &str) -> Resu
 impl Run for Create {
     fn run(self, cli: Invocation) -> u8 {
         let acl: Result<Vec<_>, _> = self.acl.iter().map(|text| acl_entry(text)).collect();
-        let (acl, value) = match acl.and_then(|acl| Ok((acl, self.source.read()?.unwrap_or_default()))) {
-            Ok(both) => both,
-            Err(failure) => return cli.screen.fail(&failure),
-        };
+        let (acl, value) =
+            match acl.and_then(|acl| Ok((acl, self.source.read(&cli, &self.path)?.unwrap_or_default()))) {
+                Ok(both) => both,
+                Err(failure) => return cli.screen.fail(&failure),
+            };
+        // After a slash, the name of a sequential znode is only its number.
+        let keeps_slash = self.sequential || self.path == "/";
+        let has_slash = !keeps_slash && cli.warn_of_slash("path", "creates");
+        let empty_file = self.source.file().filter(|_| value.is_empty());
+        if let Some(file) = empty_file {
+            cli.warn(&format!("{} is empty, so this command gives {} no value", file.display(), self.path));
+        }
         let new = NewZnode {
-            // After a slash, the name of a sequential znode is only its number.
-            path: if self.sequential || self.path == "/" {
-                &self.path
-            } else {
-                self.path.trim_end_matches('/')
-            },
+            path: if keeps_slash { &self.path } else { self.path.trim_end_matches('/') },
             data: Some(&value),
             acl: (!acl.is_empty()).then_some(&acl),
             mode: self.mode(),
             ttl_ms: self.ttl.map_or(0, |ttl| ttl.as_millis() as i64),
         };
         Session::run(&cli, &self.client, async |session| {
-            let path = self.create(&cli, session, new).await?;
+            let path = self.create(&cli, session, new, has_slash || empty_file.is_some()).await?;
             if cli.screen.json { print_result(json!({ "path": path })) } else { print_line(&path).map(drop) }
         })
     }
@@ -295,15 +315,24 @@ impl Run for Delete {
                 .screen
                 .fail(&Failure::new(exit::USAGE, "/ cannot be deleted").next("name a znode below it"));
         }
-        if self.recursion.recursive {
-            return delete_subtree(&cli, self.client, path, &self.apply)
-                .unwrap_or_else(|failure| cli.screen.fail(&failure));
+        let has_slash = cli.warn_of_slash("path", "deletes");
+        // With a saved copy, `delete_subtree` prints the command that imports it.
+        let lacks_copy = !self.recursion.recursive || self.apply.leaves_no_copy();
+        let recovery = recovery(&cli, &self.client, &path).filter(|_| has_slash && lacks_copy);
+        let code = if self.recursion.recursive {
+            delete_subtree(&cli, self.client, path, &self.apply)
+                .unwrap_or_else(|failure| cli.screen.fail(&failure))
+        } else {
+            Session::run(&cli, &self.client, async |session| {
+                let deleted = session.client.delete(&path, self.condition.version()).await;
+                deleted.map_err(|error| write_failure(session, error, (&path, 0), "DELETE on its parent"))?;
+                cli.note(&format!("{}: deleted {path}", session.ensemble));
+                if cli.screen.json { print_result(json!({ "done": true })) } else { Ok(()) }
+            })
+        };
+        if let Some(text) = recovery.filter(|_| code == 0) {
+            err(&text);
         }
-        Session::run(&cli, &self.client, async |session| {
-            let deleted = session.client.delete(&path, self.condition.version()).await;
-            deleted.map_err(|error| write_failure(session, error, (&path, 0), "DELETE on its parent"))?;
-            cli.note(&format!("{}: deleted {path}", session.ensemble));
-            if cli.screen.json { print_result(json!({ "done": true })) } else { Ok(()) }
-        })
+        code
     }
 }

@@ -48,5 +48,5 @@ pub use plan::{
 };
 pub use progress::counted;
 pub use source::Source;
-pub use undo::Undo;
+pub use undo::{Undo, save_value};
 pub use values::value_diff;

@@ -4,7 +4,7 @@
 //! export has it like that too.
 
 use std::fs::DirBuilder;
-use std::io;
+use std::io::{self, Write as _};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -43,13 +43,20 @@ impl Reporter for OnlyProgress {
     }
 }
 
-fn create_file() -> io::Result<(PendingFile, PathBuf)> {
+fn create_file(extension: &str) -> io::Result<(PendingFile, PathBuf)> {
     let dir = state_dir()?.join("undo");
     let named = |error: io::Error| io::Error::other(format!("{}: {error}", dir.display()));
     DirBuilder::new().recursive(true).mode(0o700).create(&dir).map_err(named)?;
     let unique = random_hex::<4>().map_err(|failure| io::Error::other(failure.what.clone()))?;
-    let file = dir.join(format!("{}-{unique}.zk", utc_now().replace([':', '-'], "")));
+    let file = dir.join(format!("{}-{unique}.{extension}", utc_now().replace([':', '-'], "")));
     Ok((PendingFile::new(&file, Access::PRIVATE).map_err(named)?, file))
+}
+
+/// Saves the value of one znode beside the exports. Returns the file.
+pub fn save_value(value: &[u8]) -> io::Result<PathBuf> {
+    let (pending, file) = create_file("value")?;
+    pending.file().write_all(value)?;
+    pending.create().map(|()| file)
 }
 
 impl Undo {
@@ -72,7 +79,7 @@ impl Undo {
                 ADVICE,
             )
         };
-        let (pending, file) = match create_file() {
+        let (pending, file) = match create_file("zk") {
             Ok(_) if is_dry_run => return Ok(None),
             Ok(created) => created,
             Err(why) => {
