@@ -1,7 +1,7 @@
 # `make test` installs what the tests need (Debian packages, as root) and runs everything.
 # `make bench` measures zkctl beside Apache ZooKeeper, and writes the figures of docs/performance.md. BENCH holds its options.
 
-.PHONY: test check check-rust check-others deps dist pgo image bench bench-operator gate soak platforms fuzz mutants mutants-page reliability deny
+.PHONY: test check check-rust check-others deps dist pgo image bench bench-operator gate soak platforms fuzz mutants mutants-page reliability deny site
 
 deps:
 	./tests/install-deps
@@ -65,6 +65,10 @@ mutants-page:
 # Records this checkout's last run of each long test in tests/reliability.jsonl and docs/reliability.md.
 reliability:
 	./tests/soak/run --record
+
+# The manual as a web site with a search, in target/site.
+site:
+	./docs/site/build
 
 # Licences and sources of all dependencies.
 deny:

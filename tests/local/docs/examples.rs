@@ -1,24 +1,31 @@
 //! The manual's commands parse, and its `console` blocks print what they show.
 
-use super::{Page, assert_none, pages, read};
+use super::{assert_none, guide, pages, read};
 use harness::examples::{blocks, commands, fits};
 use harness::paths;
 use harness::project::{INVENTORY, Project};
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpStream;
+use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// The page whose `console` blocks need three hosts. A test in tests/system/operate/hosts runs them.
-const ON_HOSTS: &str = "docs/operating/import-and-migrate.md";
-
+/// The pages whose `console` blocks need three hosts. Tests in tests/system/operate/hosts run them.
+const ON_HOSTS: [&str; 2] = ["docs/guide/deploy.md", "docs/guide/migrate.md"];
 /// The introduction and its translation, which deploy an ensemble of their own.
-const START: [&str; 2] = ["docs/start.md", "docs/start.zh.md"];
-
+const START: [&str; 2] = ["docs/guide/start.md", "docs/guide/start.zh.md"];
+/// The page whose reader has installed another binary.
+const UPGRADE: &str = "docs/guide/upgrade.md";
+/// Pages that run only as a part of the whole guide.
+const SLOW: [&str; 3] = [UPGRADE, "docs/guide/undo.md", "docs/guide/down.md"];
 /// tests/local/data runs this page.
 const RECOVERY: &str = "docs/operating/subtrees.md";
-/// The page that deploys the local ensemble, so its blocks run first.
-const DEPLOY: &str = "docs/operating/deploy.md";
+
+/// The client ports that the manual shows. A server's quorum and election ports follow its client port.
+const PORTS: [u16; 3] = [2181, 2281, 2381];
+/// How the lines begin that the manual leaves out. Only a test's build or a slow machine causes the last two.
+const OMITTED: [&str; 3] =
+    ["inventory: ", "warning: the servers get an unoptimized build", "waiting for an answer from "];
 
 /// A line without the padding of its columns, whose widths vary.
 fn unpadded(line: &str) -> String {
@@ -34,60 +41,101 @@ fn masked(command: &str, line: &str) -> String {
         return "…".into();
     }
     let is_status_row = words.get(2) == Some(&"127.0.0.1");
+    let is_backup = command.starts_with("zkctl backup");
     let varies = |at: usize, word: &str| {
-        (is_number(word) && (is_top || (is_status_row && at > 2)))
+        (is_number(word) && (is_top || is_backup || (is_status_row && at > 2)))
+            || (is_backup && (word.starts_with("zk") || word.contains(".tar.gz")))
             || (["leader", "follower"].contains(&word) && (is_status_row || words[0] == "Mode:"))
             || (words.get(at + 1) == Some(&"leads;") && !command.starts_with("zkctl lead"))
     };
     let kept: Vec<&str> =
         words.iter().enumerate().map(|(at, word)| if varies(at, word) { "…" } else { word }).collect();
-    let ports = [2181, 2281, 2381].into_iter().flat_map(|port| port..port + 3);
-    let masked = ports.fold(kept.join(" "), |line, port| line.replace(&port.to_string(), "…"));
-    // If the node led, the step goes on to announce a new leader.
-    if masked.ends_with(" observes") { masked + "…" } else { masked }
+    let ports = PORTS.into_iter().flat_map(|port| port..port + 3);
+    ports.fold(kept.join(" "), |line, port| line.replace(&port.to_string(), "…"))
 }
 
-/// Runs the `console` blocks of a page, and returns the number of their commands.
-fn follow(project: &Project, page: &str) -> usize {
-    let path = format!("{}:{}", paths::zkctl().parent().unwrap().display(), std::env::var("PATH").unwrap());
+/// A command of the manual with the project's backup, and with the project's ports, since the manual's may belong to another test.
+fn adapted(project: &Project, command: &str) -> String {
+    let words = command.split(' ').map(|word| if word.starts_with("backups/") { "backups/*" } else { word });
+    let mut line = words.collect::<Vec<_>>().join(" ");
+    for (shown, own) in PORTS.into_iter().zip(project.ports) {
+        line = line.replace(&format!(":{shown}"), &format!(":@{own}"));
+    }
+    if line.contains("--host ") {
+        line += &format!(" --client-port {}", project.ports[2] + 10);
+    }
+    line.replace(":@", ":")
+}
+
+/// Gives the inventory of `zkctl init --local` the project's ports.
+fn change_ports(project: &Project) {
+    let ports = |first: u16| format!("{first}, quorum_port: {}, election_port: {} ", first + 1, first + 2);
+    for (shown, own) in PORTS.into_iter().zip(project.ports) {
+        project.edit(&ports(shown), &ports(own));
+    }
+}
+
+/// Runs the `console` blocks of a page with the zkctl in `bin`, and returns the number of their commands.
+fn follow(project: &Project, bin: &Path, page: &str) -> usize {
+    let path = format!("{}:{}", bin.display(), std::env::var("PATH").unwrap());
     let examples: Vec<_> = blocks(&read(page)).iter().flat_map(|block| commands(block)).collect();
     for example in &examples {
-        let mut line = example.command.strip_prefix("$ ").unwrap().to_owned();
-        if line.contains("--host ") {
-            // A new node's default ports may belong to another test.
-            line += &format!(" --client-port {}", project.ports[2] + 10);
-        }
+        let line = adapted(project, example.command.strip_prefix("$ ").unwrap());
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("exec 2>&1; {line}")]).current_dir(&project.path).stdin(Stdio::null());
-        let output = shell.env("PATH", &path).env_remove("ZKCTL_INVENTORY").output().unwrap();
+        shell.env("PATH", &path).env("XDG_STATE_HOME", project.path.join("state"));
+        let output = shell.env_remove("ZKCTL_INVENTORY").output().unwrap();
         let said = String::from_utf8_lossy(&output.stdout);
-        let found: Vec<String> = said.lines().map(unpadded).collect();
+        let is_shown = |line: &&str| !OMITTED.iter().any(|start| line.starts_with(start));
+        let found: Vec<String> = said.lines().filter(is_shown).map(unpadded).collect();
         let mut expected: Vec<String> = example.expected.iter().map(|shown| masked(&line, shown)).collect();
         expected.dedup_by(|a, b| a == "…" && b == "…");
-        let shows_error = expected.iter().any(|shown| shown.starts_with("error: "));
-        let is_true = output.status.success() != shows_error
+        let is_failure =
+            |shown: &String| ["error: ", "degraded: ", "NO QUORUM: "].iter().any(|s| shown.starts_with(s));
+        let is_true = output.status.success() != expected.iter().any(is_failure)
             && fits(&expected, &found.iter().map(String::as_str).collect::<Vec<_>>());
         assert!(is_true, "{page}: {line}\n{}\n--- but it says:\n{said}", expected.join("\n"));
+        if line == "zkctl init --local" {
+            change_ports(project);
+        }
     }
     examples.len()
 }
 
 #[test]
 fn console_blocks_are_true_of_a_local_ensemble() {
-    let project = Project::new("docs-examples");
-    let mut pages: Vec<Page> = pages();
-    pages.retain(|page| ![ON_HOSTS, RECOVERY, START[0], START[1]].contains(&&*page.path));
-    pages.sort_by_key(|page| page.path != DEPLOY);
-    let count: usize = pages.iter().map(|page| follow(&project, &page.path)).sum();
-    assert!(count >= 15, "{count}");
+    let (project, zkctl) = (Project::new("docs-examples"), paths::zkctl());
+    project.expect("deploy --yes", 0);
+    let elsewhere = [&ON_HOSTS[..], &START, &SLOW, &[RECOVERY]].concat();
+    let pages = pages().into_iter().filter(|page| !elsewhere.contains(&&*page.path));
+    let count: usize = pages.map(|page| follow(&project, zkctl.parent().unwrap(), &page.path)).sum();
+    assert!(count >= 20, "{count}");
+}
+
+/// Follows the pages in their order, beginning in an empty directory.
+#[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
+fn the_guide_is_true() {
+    let (project, zkctl) = (Project::empty("docs-guide"), paths::zkctl());
+    // One more byte makes it another build.
+    let mut copy = Command::new("sh");
+    copy.args(["-c", r#"mkdir new && cp "$0" new/zkctl && echo >>new/zkctl"#]).arg(&zkctl);
+    assert!(copy.current_dir(&project.path).status().unwrap().success());
+
+    let mut bin = zkctl.parent().unwrap().to_owned();
+    for page in guide().iter().filter(|page| !ON_HOSTS.contains(&page.as_str())) {
+        if page == UPGRADE {
+            bin = project.path.join("new");
+        }
+        assert!(follow(&project, &bin, page) >= 2, "{page} shows no commands");
+    }
 }
 
 #[test]
-#[ignore = "runs many commands on real servers: make gate-slow"]
-fn getting_started_is_true_in_both_languages() {
-    assert_eq!(blocks(&read(START[0])), blocks(&read(START[1])));
-    let count = follow(&Project::new("docs-start"), START[0]);
-    assert!(count >= 10, "{count}");
+fn the_translation_has_the_same_commands() {
+    let fenced =
+        |path: &str| read(path).split("```").skip(1).step_by(2).map(str::to_owned).collect::<Vec<_>>();
+    assert_eq!(fenced(START[0]), fenced(START[1]));
 }
 
 /// A command without `-i` would act on the ensemble that was deployed last, which may be production.

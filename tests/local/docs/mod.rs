@@ -75,6 +75,20 @@ fn pages() -> Vec<Page> {
     files(&root.join("docs"), "md").into_iter().chain([root.join("README.md")]).map(page).collect()
 }
 
+/// The pages of the site's sidebar, in their order.
+fn contents() -> Vec<String> {
+    let summary = read("docs/SUMMARY.md");
+    summary.split("](").skip(1).map(|rest| format!("docs/{}", rest.split(')').next().unwrap())).collect()
+}
+
+/// The English pages of the guide, in their order.
+fn guide() -> Vec<String> {
+    contents()
+        .into_iter()
+        .filter(|path| path.starts_with("docs/guide/") && !path.ends_with(".zh.md"))
+        .collect()
+}
+
 /// The manual, and the tables that lie beside the tests.
 fn pages_and_test_tables() -> Vec<Page> {
     let tables = [

@@ -1,6 +1,6 @@
 //! Every link, path, test name and quoted message in the manual exists.
 
-use super::{Page, assert_none, code, pages_and_test_tables, read};
+use super::{Page, assert_none, code, contents, pages, pages_and_test_tables, read};
 use harness::paths;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -58,6 +58,18 @@ fn every_link_and_anchor_exists_and_every_page_is_linked() {
     assert_none(&problems);
 }
 
+/// mdBook leaves out a page that the table of contents lacks.
+#[test]
+fn every_page_is_on_the_site() {
+    let not_on_the_site = ["README.md", "docs/SUMMARY.md", FORWARDING_PAGE];
+    let mut expected: Vec<String> = pages().into_iter().map(|page| page.path).collect();
+    expected.retain(|path| !not_on_the_site.contains(&path.as_str()));
+    let mut listed = contents();
+    expected.sort();
+    listed.sort();
+    assert_eq!(listed, expected, "docs/SUMMARY.md must list each page once");
+}
+
 /// A test or file that is renamed must be renamed in the manual too.
 #[test]
 fn the_names_in_the_docs_exist() {
@@ -104,12 +116,10 @@ fn sections_that_released_messages_name_exist() {
 }
 
 #[test]
-fn troubleshooting_quotes_real_messages() {
-    let (code, page) = (code(&["src"]), read("docs/operating/troubleshooting.md"));
-    let tables = page.split("| message | cause | fix |\n").skip(1);
-    let rows = tables.flat_map(|table| table.lines().take_while(|line| line.starts_with('|')));
-    let quotes: Vec<&str> =
-        rows.flat_map(|row| row.split('|').nth(1).unwrap().split('`').skip(1).step_by(2)).collect();
+fn each_entry_of_the_messages_stands_under_a_real_message() {
+    let (code, page) = (code(&["src"]), read("docs/reference/messages.md"));
+    let headings = page.lines().filter(|line| line.starts_with("### "));
+    let quotes: Vec<&str> = headings.flat_map(|heading| heading.split('`').skip(1).step_by(2)).collect();
     assert!(quotes.len() > 20, "{quotes:?}");
     let stale = quotes.iter().filter(|quote| !code.contains(**quote));
     assert_none(&stale.map(|quote| format!("no message has `{quote}`")).collect::<Vec<_>>());

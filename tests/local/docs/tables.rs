@@ -115,7 +115,7 @@ fn the_documented_defaults_are_the_parsers() {
 
 #[test]
 fn every_alert_has_its_line() {
-    let (page, rules) = (read("docs/operating/monitoring.md"), read("templates/prometheus-alerts.yaml"));
+    let (page, rules) = (read("docs/reference/status.md"), read("templates/prometheus-alerts.yaml"));
     let defined: Vec<&str> = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).collect();
     let named: Vec<String> = rows(&page, "Alerts").into_iter().flat_map(|(names, _)| names).collect();
     assert_eq!(named, defined);

@@ -1,28 +1,29 @@
 //! The manual uses the field's own terms, is short, and keeps no diary.
 
-use super::{assert_none, pages, read};
+use super::{assert_none, guide, pages, read};
 use harness::project::Project;
 
-/// What operators search for, and the page of docs/operating that must have it in a heading.
+/// What operators search for, and the page that must have it in a heading.
 const TERMS: &[(&str, &str)] = &[
-    ("CA rotation", "tls"),
-    ("mTLS", "tls"),
-    ("rolling upgrade", "upgrade"),
-    ("downgrade", "upgrade"),
-    ("quorum loss", "troubleshooting"),
-    ("quorum loss", "disaster-recovery"),
-    ("disaster recovery", "disaster-recovery"),
-    ("full disk", "troubleshooting"),
-    ("authentication", "authentication"),
-    ("Kerberos", "authentication"),
-    ("sizing", "tuning"),
-    ("recover a deleted subtree", "subtrees"),
-    ("GitOps", "kubernetes"),
-    ("point-in-time restore", "backup-and-restore"),
-    ("slow writes", "troubleshooting"),
-    ("replace a host", "membership"),
-    ("monitoring", "monitoring"),
-    ("troubleshooting", "troubleshooting"),
+    ("CA rotation", "operating/tls"),
+    ("mTLS", "operating/tls"),
+    ("connect string", "guide/connect"),
+    ("rolling upgrade", "guide/upgrade"),
+    ("downgrade", "guide/upgrade"),
+    ("quorum loss", "guide/down"),
+    ("quorum loss", "operating/disaster-recovery"),
+    ("disaster recovery", "operating/disaster-recovery"),
+    ("full disk", "guide/down"),
+    ("authentication", "operating/authentication"),
+    ("Kerberos", "operating/authentication"),
+    ("sizing", "operating/tuning"),
+    ("recover a deleted subtree", "guide/undo"),
+    ("GitOps", "operating/kubernetes"),
+    ("point-in-time restore", "operating/backup-and-restore"),
+    ("slow writes", "reference/messages"),
+    ("replace a host", "guide/members"),
+    ("monitoring", "guide/monitor"),
+    ("troubleshooting", "guide/down"),
 ];
 
 /// Phrases that no reader would search for, and what to write instead.
@@ -53,7 +54,7 @@ fn private_phrases(place: &str, text: &str) -> Vec<String> {
 fn an_operators_terms_find_their_page() {
     let pages = pages();
     for (term, name) in TERMS {
-        let page = pages.iter().find(|page| page.path == format!("docs/operating/{name}.md")).unwrap();
+        let page = pages.iter().find(|page| page.path == format!("docs/{name}.md")).unwrap();
         let is_found = page.headings().iter().any(|h| h.to_lowercase().contains(&term.to_lowercase()));
         assert!(is_found, "{}: no heading has \"{term}\"", page.path);
     }
@@ -66,6 +67,16 @@ fn pages_stay_short() {
         assert!(lines <= 320 || !page.path.starts_with("docs/operating/"), "{}: {lines} lines", page.path);
     }
     assert!(read("docs/performance.md").lines().count() <= 150);
+}
+
+/// At 200 words a minute, with the commands and their output.
+#[test]
+fn the_guide_takes_half_an_hour() {
+    let words: usize = guide().iter().map(|path| read(path).split_whitespace().count()).sum();
+    assert!(
+        (1..=30 * 200).contains(&words),
+        "{words} words: move the edge cases to a topic or to the reference"
+    );
 }
 
 /// Code spans and blocks are exempt: they quote names and messages.

@@ -37,15 +37,15 @@ fn files(world: &SshHosts) -> Vec<String> {
     HOSTS.iter().map(|(name, _, _)| world.on(name, script)).collect()
 }
 
-/// Runs the examples of docs/operating/import-and-migrate.md.
+/// Runs the examples of docs/guide/migrate.md.
 #[test]
 #[ignore = "restarts JVMs many times: make soak-apache"]
 fn an_apache_ensemble_is_imported_from_one_host() {
     let world = typed_by_hand();
     let before = files(&world);
-    let page = include_str!("../../../../docs/operating/import-and-migrate.md");
+    let page = std::fs::read_to_string(harness::paths::root().join("docs/guide/migrate.md")).unwrap();
     // One is run again if a host answered too late.
-    for shown in blocks(page).iter().flat_map(|block| commands(block)) {
+    for shown in blocks(&page).iter().flat_map(|block| commands(block)) {
         until(&format!("it is as the manual shows it: {}", shown.command), || {
             let begun = Instant::now();
             let said = run(&world, &shown.command);

@@ -502,10 +502,24 @@ fn the_article_s_scripts_go_on_working() {
 #[test]
 #[ignore = "takes a minute or more: make gate-slow"]
 fn the_page_beside_the_article_is_true() {
-    let world = prod();
+    follow(&prod(), include_str!("walkthrough.md"));
+}
+
+#[test]
+#[ignore = "deploys to hosts with sshd: make gate-slow"]
+fn the_guide_deploys_to_three_hosts() {
+    let world = SshHosts::new(&HOSTS);
+    for (name, _, _) in HOSTS {
+        world.add_accounts(name, "deploy", &["zookeeper"]);
+    }
+    follow(&world, &std::fs::read_to_string(harness::paths::root().join("docs/guide/deploy.md")).unwrap());
+}
+
+/// Runs the `console` blocks of a page, which must print what the page shows.
+fn follow(world: &SshHosts, page: &str) {
     let mut wrong = String::new();
-    for shown in examples::blocks(include_str!("walkthrough.md")).iter().flat_map(|b| examples::commands(b)) {
-        let said = doc_examples::run(&world, &shown.command);
+    for shown in examples::blocks(page).iter().flat_map(|b| examples::commands(b)) {
+        let said = doc_examples::run(world, &shown.command);
         let lines: Vec<&str> = said.lines().collect();
         if !examples::fits(&shown.expected, &lines) {
             wrong += &format!("{}\n{}\n--- but it says:\n{said}\n", shown.command, shown.expected.join("\n"));
