@@ -4,6 +4,7 @@ use super::{assert_none, guide, pages, read};
 use harness::examples::{blocks, commands, fits};
 use harness::paths;
 use harness::project::{INVENTORY, Project};
+use harness::wait::until;
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpStream;
@@ -16,8 +17,10 @@ const ON_HOSTS: [&str; 2] = ["docs/guide/deploy.md", "docs/guide/migrate.md"];
 const START: [&str; 2] = ["docs/guide/start.md", "docs/guide/start.zh.md"];
 /// The page whose reader has installed another binary.
 const UPGRADE: &str = "docs/guide/upgrade.md";
-/// Pages that run only as a part of the whole guide.
-const SLOW: [&str; 3] = [UPGRADE, "docs/guide/undo.md", "docs/guide/down.md"];
+/// This page takes too long for every run of the tests.
+const UNDO: &str = "docs/guide/undo.md";
+/// The page whose reader has lost the quorum.
+const DOWN: &str = "docs/guide/down.md";
 /// tests/local/data runs this page.
 const RECOVERY: &str = "docs/operating/subtrees.md";
 
@@ -79,8 +82,14 @@ fn change_ports(project: &Project) {
 fn follow(project: &Project, bin: &Path, page: &str) -> usize {
     let path = format!("{}:{}", bin.display(), std::env::var("PATH").unwrap());
     let examples: Vec<_> = blocks(&read(page)).iter().flat_map(|block| commands(block)).collect();
+    let mut before_last_set = String::new();
     for example in &examples {
         let line = adapted(project, example.command.strip_prefix("$ ").unwrap());
+        if line.starts_with("zkctl set ") {
+            before_last_set = jiff::Timestamp::now().to_string();
+        }
+        // The reader's value is older than ten minutes, and the test's is not.
+        let line = line.replace("--to-time 10m", &format!("--to-time {before_last_set}"));
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("exec 2>&1; {line}")]).current_dir(&project.path).stdin(Stdio::null());
         shell.env("PATH", &path).env("XDG_STATE_HOME", project.path.join("state"));
@@ -106,7 +115,7 @@ fn follow(project: &Project, bin: &Path, page: &str) -> usize {
 fn console_blocks_are_true_of_a_local_ensemble() {
     let (project, zkctl) = (Project::new("docs-examples"), paths::zkctl());
     project.expect("deploy --yes", 0);
-    let elsewhere = [&ON_HOSTS[..], &START, &SLOW, &[RECOVERY]].concat();
+    let elsewhere = [&ON_HOSTS[..], &START, &[UPGRADE, UNDO, DOWN, RECOVERY]].concat();
     let pages = pages().into_iter().filter(|page| !elsewhere.contains(&&*page.path));
     let count: usize = pages.map(|page| follow(&project, zkctl.parent().unwrap(), &page.path)).sum();
     assert!(count >= 20, "{count}");
@@ -126,6 +135,11 @@ fn the_guide_is_true() {
     for page in guide().iter().filter(|page| !ON_HOSTS.contains(&page.as_str())) {
         if page == UPGRADE {
             bin = project.path.join("new");
+        } else if page == DOWN {
+            project.expect("stop zk2 zk3 --force --yes", 0);
+            let has_noticed =
+                || String::from_utf8_lossy(&project.run("status").stdout).contains("0 of 3 voters");
+            until("zk1 has lost its quorum", has_noticed);
         }
         assert!(follow(&project, &bin, page) >= 2, "{page} shows no commands");
     }

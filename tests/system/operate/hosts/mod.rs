@@ -512,7 +512,7 @@ fn the_guide_deploys_to_three_hosts() {
     for (name, _, _) in HOSTS {
         world.add_accounts(name, "deploy", &["zookeeper"]);
     }
-    follow(&world, &std::fs::read_to_string(harness::paths::root().join("docs/guide/deploy.md")).unwrap());
+    follow(&world, &fs::read_to_string(harness::paths::root().join("docs/guide/deploy.md")).unwrap());
 }
 
 /// Runs the `console` blocks of a page, which must print what the page shows.
