@@ -47,6 +47,7 @@ fn masked(command: &str, line: &str) -> String {
     let is_backup = command.starts_with("zkctl backup");
     let varies = |at: usize, word: &str| {
         (is_number(word) && (is_top || is_backup || (is_status_row && at > 2)))
+            || (command == "zkctl recover" && is_number(word) && at > 0)
             || (is_backup && (word.starts_with("zk") || word.contains(".tar.gz")))
             || (["leader", "follower"].contains(&word) && (is_status_row || words[0] == "Mode:"))
             || (words.get(at + 1) == Some(&"leads;") && !command.starts_with("zkctl lead"))

@@ -55,8 +55,11 @@ fn an_apache_ensemble_is_imported_from_one_host() {
             }
             fits(&shown.expected, &said.lines().collect::<Vec<_>>())
         });
+        if shown.command.contains("import") {
+            // An inventory with other content would be refused.
+            world.zkctl("import 192.168.10.126 192.168.10.127 192.168.10.128").expect(0);
+        }
     }
-    world.zkctl("import 192.168.10.126 192.168.10.127 192.168.10.128").expect(0);
 
     // With one of zkctl's servers among them it is imported, too.
     world.zkctl("migrate --to zkctl zk2 --yes").expect(0).says("run `zkctl start zk2` after each reboot");
