@@ -5,6 +5,7 @@ use harness::examples::{blocks, commands, fits};
 use harness::paths;
 use harness::project::{INVENTORY, Project};
 use harness::wait::until;
+use jiff::Timestamp;
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpStream;
@@ -17,7 +18,7 @@ const ON_HOSTS: [&str; 2] = ["docs/guide/deploy.md", "docs/guide/migrate.md"];
 const START: [&str; 2] = ["docs/guide/start.md", "docs/guide/start.zh.md"];
 /// The page whose reader has installed another binary.
 const UPGRADE: &str = "docs/guide/upgrade.md";
-/// This page takes too long for every run of the tests.
+/// The page whose reader goes back to a value of ten minutes ago.
 const UNDO: &str = "docs/guide/undo.md";
 /// The page whose reader has lost the quorum.
 const DOWN: &str = "docs/guide/down.md";
@@ -83,11 +84,13 @@ fn change_ports(project: &Project) {
 fn follow(project: &Project, bin: &Path, page: &str) -> usize {
     let path = format!("{}:{}", bin.display(), std::env::var("PATH").unwrap());
     let examples: Vec<_> = blocks(&read(page)).iter().flat_map(|block| commands(block)).collect();
-    let mut before_last_set = String::new();
+    let mut before_last_set = 0;
     for example in &examples {
         let line = adapted(project, example.command.strip_prefix("$ ").unwrap());
-        if line.starts_with("zkctl set ") {
-            before_last_set = jiff::Timestamp::now().to_string();
+        if page == UNDO && line.starts_with("zkctl set ") {
+            before_last_set = Timestamp::now().as_second();
+            // `--to-time` includes the whole second that it names.
+            until("the next second has begun", || Timestamp::now().as_second() > before_last_set);
         }
         // The reader's value is older than ten minutes, and the test's is not.
         let line = line.replace("--to-time 10m", &format!("--to-time {before_last_set}"));
