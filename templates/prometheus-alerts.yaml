@@ -1,4 +1,5 @@
 # For `rule_files` in prometheus.yml. Each summary says what to do.
+# Apache ZooKeeper 3.10 appends `_total` to the names of counters, so each counter is queried under both names.
 groups:
   - name: zookeeper-@CLUSTER@
     rules:
@@ -10,7 +11,7 @@ groups:
           summary: "{{ $labels.instance }} does not answer. `zkctl status` shows why, `zkctl start` starts what is stopped."
       - alert: ZooKeeperNoLeader
         # A standalone server needs no leader. Unlike a read-only member, it has no quorum size and has never been in an election.
-        expr: absent(learners{job="zookeeper-@CLUSTER@"}) unless on (job) (uptime{job="zookeeper-@CLUSTER@"} unless quorum_size{job="zookeeper-@CLUSTER@"} and looking_count{job="zookeeper-@CLUSTER@"} == 0)
+        expr: absent(learners{job="zookeeper-@CLUSTER@"}) unless on (job) (uptime{job="zookeeper-@CLUSTER@"} unless quorum_size{job="zookeeper-@CLUSTER@"} and (looking_count{job="zookeeper-@CLUSTER@"} or looking_count_total{job="zookeeper-@CLUSTER@"}) == 0)
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -72,7 +73,7 @@ groups:
         annotations:
           summary: "One client address has used up maxClientCnxns at {{ $labels.instance }}, and its further connections are refused. `zkctl status` names the address."
       - alert: ZooKeeperElections
-        expr: increase(looking_count{job="zookeeper-@CLUSTER@"}[15m]) > 3
+        expr: increase(looking_count{job="zookeeper-@CLUSTER@"}[15m]) > 3 or increase(looking_count_total{job="zookeeper-@CLUSTER@"}[15m]) > 3
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has had repeated leader elections. `zkctl logs` says why it lost the last ones: mostly the network, or a slow disk."
@@ -95,7 +96,7 @@ groups:
         annotations:
           summary: "The main loop of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of a core, and cannot use a second one. `zkctl ui` shows the busy clients under Sessions. For reads, add observers, or cores (and raise `zkctl.fronts` if it is set); writes need a faster core."
       - alert: ZooKeeperDatabaseDiffers
-        expr: increase(digest_mismatches_count{job="zookeeper-@CLUSTER@"}[5m]) > 0
+        expr: increase(digest_mismatches_count{job="zookeeper-@CLUSTER@"}[5m]) > 0 or increase(digest_mismatches_count_total{job="zookeeper-@CLUSTER@"}[5m]) > 0
         labels: { severity: critical }
         annotations:
           summary: "The database of {{ $labels.instance }} differs from its leader's. Stop it, delete its data, and start it: it then gets the leader's."

@@ -51,6 +51,26 @@ const ALERTS: &[(&str, &[Series])] = &[
     ("ZooKeeperCertificateEnds", &[("certificate_left_seconds", "8000000x20", "5000000x20")]),
 ];
 
+/// The same with the counters of Apache ZooKeeper 3.10.
+const ALERTS_OF_3_10: &[(&str, &[Series])] = &[
+    ("ZooKeeperElections", &[("looking_count_total", "1x20", "1+1x20")]),
+    ("ZooKeeperDatabaseDiffers", &[("digest_mismatches_count_total", "0x20", "0+1x20")]),
+    // Both servers are upgraded, so each has both names within one range.
+    (
+        "ZooKeeperElections",
+        &[("looking_count", "1x8 stale", "1x8 stale"), ("looking_count_total", "_x9 1x11", "_x9 1+1x11")],
+    ),
+    // The servers are standalone, so neither lacks a leader.
+    (
+        "ZooKeeperRequestsWait",
+        &[
+            ("outstanding_requests", "5x20", "500x20"),
+            ("learners", "stale", "stale"),
+            ("looking_count_total", "0x20", "0x20"),
+        ],
+    ),
+];
+
 /// What is true of a healthy server where an alert's own metrics say nothing else.
 const HEALTHY: &[(&str, &str)] = &[("up", "1x20"), ("uptime", "1+60000x20"), ("learners", "2x20")];
 
@@ -69,7 +89,7 @@ fn every_alert_fires_on_a_real_prometheus() {
     assert_eq!(rules.matches("severity:").count(), ALERTS.len());
 
     let mut tests = String::from("rule_files: [prometheus-alerts.yaml]\nevaluation_interval: 1m\ntests:\n");
-    for (alert, metrics) in ALERTS {
+    for (alert, metrics) in ALERTS.iter().chain(ALERTS_OF_3_10) {
         tests += "- interval: 1m\n  input_series:\n";
         let healthy = HEALTHY.iter().filter(|(name, _)| metrics.iter().all(|(own, ..)| own != name));
         let healthy = healthy.map(|(name, values)| (*name, *values, *values));

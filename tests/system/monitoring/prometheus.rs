@@ -181,6 +181,8 @@ impl Prometheus {
         let rules = job.file("prometheus-alerts.yaml");
         let names =
             rules.match_indices(&selector).filter_map(|(at, _)| rules[..at].rsplit([' ', '(']).next());
+        // Only Apache ZooKeeper 3.10 has these names.
+        let names = names.filter(|name| !name.ends_with("_count_total"));
         names.filter(|name| self.values(&format!("{name}{selector}")).is_empty()).map(Into::into).collect()
     }
 

@@ -91,6 +91,10 @@ mod tests {
         let tables = include_str!("../../../../docs/reference/metrics.md");
         let (_, rows) = tables.split_once("\n## Comparison with Apache ZooKeeper\n").unwrap();
         let rows = rows.lines().filter_map(|line| line.strip_prefix("| ")?.split_once(" | "));
+        let is_counter_of_apache = |name: &str| {
+            let named = |names: &str| names.split(", ").any(|other| other == name);
+            rows.clone().any(|(names, answer)| named(names) && answer.starts_with("same (counter)"))
+        };
         let has = |name: &str| {
             let plain = ["_sum", "_count"].iter().find_map(|end| name.strip_suffix(end)).unwrap_or(name);
             let named = |names: &str| names.split(", ").any(|other| other == name || other == plain);
@@ -104,7 +108,12 @@ mod tests {
                 let is_part = |c: char| c.is_ascii_alphanumeric() || c == '_';
                 let begin = text[..at].rfind(|c| !is_part(c)).unwrap() + 1;
                 let metric = &text[begin..at];
-                assert!(metric == "up" || has(metric), "{name}: {metric}");
+                let is_of_3_10 = metric.strip_suffix("_total").is_some_and(is_counter_of_apache);
+                assert!(metric == "up" || has(metric) || is_of_3_10, "{name}: {metric}");
+                if is_counter_of_apache(metric) {
+                    let uses = |suffix| text.matches(&format!("{metric}{suffix}{{job=")).count();
+                    assert_eq!(uses(""), uses("_total"), "{name}: {metric} has another name in 3.10");
+                }
                 count += 1;
             }
         }
