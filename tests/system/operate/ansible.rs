@@ -2,6 +2,7 @@
 
 use std::process::{Command, Stdio};
 
+use harness::command::{Finished, program};
 use harness::project::Project;
 use serde_json::Value;
 use zkctl_ops::inventory::{Become, load};
@@ -186,5 +187,63 @@ fn templates_get_ansibles_values_or_are_refused() {
             Ok(found) => assert!(*is_known && found == [expected(at)], "{vars}: {found:?}"),
             Err(why) => assert!(!is_known && why.contains("only Ansible can"), "{vars}: {why}"),
         }
+    }
+}
+
+/// Each row adds a place that Ansible prefers to those before it, or one that it ignores.
+#[test]
+#[ignore = "runs Ansible for five seconds: make soak-installations"]
+fn settings_are_taken_from_where_ansible_takes_them() {
+    let project = Project::empty("ansible-config");
+    let config = |user: &str| format!("[defaults]\nremote_user = {user}\n");
+    project.write("hosts", "zk1\n");
+    project.write("etc/ansible/key", "");
+    project.write(
+        "etc/ansible/ansible.cfg",
+        "[defaults]\n# remote_user = root\nRemote_User: system ; a comment\nprivate_key_file = key\nremote_port =\n  2022\n\
+         [paramiko_connection]\nremote_user = paramiko\n",
+    );
+    project.write("work/.keep", "");
+    let run = |setup: &str, line: &str| {
+        let script = format!(
+            "mount -t overlay -o lowerdir=$PWD/etc:/etc etc /etc && export HOME=$PWD LC_ALL=C.UTF-8 && cd work && {setup} && {line}"
+        );
+        let mut command = Command::new("unshare");
+        command.args(["--mount", "sh", "-c", &script]).current_dir(&project.path).stdin(Stdio::null());
+        Finished::of(&mut command, line).expect(0).both()
+    };
+    for (file, setup, user) in [
+        (None, "true", "system"),
+        (Some(".ansible.cfg"), "true", "home"),
+        (Some("work/ansible.cfg"), "true", "project"),
+        (None, "chmod o+w .", "home"),
+        (Some("named/ansible.cfg"), "export ANSIBLE_CONFIG='~/named'", "named"),
+        (None, "export ANSIBLE_REMOTE_USER=variable", "variable"),
+    ] {
+        file.into_iter().for_each(|file| project.write(file, &config(user)));
+        let dump = run(setup, "ansible-config dump --only-changed");
+        let of_ansible = |name: &str| {
+            dump.lines().find_map(|line| Some(line.strip_prefix(name)?.split_once(") = ")?.1.to_owned()))
+        };
+        run(
+            setup,
+            &format!(
+                "rm -f ../new.yaml && PATH=/nowhere {} init c -i ../new.yaml --ansible ../hosts",
+                program()
+            ),
+        );
+        // The key is at that path only where the commands have run.
+        let inventory = std::fs::read_to_string(project.path.join("new.yaml")).unwrap();
+        project.write("new.yaml", &inventory.replace("/etc/ansible/key", "etc/ansible/key"));
+        let ssh = load(&project.path.join("new.yaml")).unwrap().ensemble.nodes.remove(0).ssh;
+        assert_eq!(
+            (ssh.user.as_deref(), of_ansible("DEFAULT_REMOTE_USER").as_deref()),
+            (Some(user), Some(user))
+        );
+        assert_eq!(ssh.port.map(|port| port.to_string()), of_ansible("DEFAULT_REMOTE_PORT"), "{dump}");
+        assert!(
+            of_ansible("DEFAULT_PRIVATE_KEY_FILE").is_none_or(|key| inventory.contains(&key)),
+            "{inventory}"
+        );
     }
 }

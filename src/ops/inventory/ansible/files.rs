@@ -1,4 +1,4 @@
-//! Parses Ansible's files: inventories as INI, YAML or JSON, `group_vars` and `host_vars`, and `ansible.cfg`.
+//! Parses Ansible's files: inventories as INI, YAML or JSON, `group_vars` and `host_vars`.
 //!
 //! They may hold passwords, so a message gives the line and never quotes it.
 
@@ -8,7 +8,6 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use super::groups::{ALL, Groups, UNGROUPED, Vars};
-use crate::inventory::paths::in_home;
 use crate::inventory::spans::{self, line_and_column};
 use crate::inventory::syntax::{Cause, explain};
 use crate::inventory::yaml::{self, Value};
@@ -40,7 +39,7 @@ const SKIPPED: [&str; 16] = [
 /// Directories nested deeper than this are taken for a circle of links.
 const DEPTH_MAX: usize = 16;
 
-fn text_of(path: &Path) -> Result<String, String> {
+pub(super) fn text_of(path: &Path) -> Result<String, String> {
     let text = fs::File::open(path).and_then(|file| Kind::Inventory.read(file));
     text.map(|text| text.into_string()).map_err(|error| format!("{}: {error}", path.display()))
 }
@@ -299,25 +298,4 @@ impl VarFiles {
         }
         Ok(out)
     }
-}
-
-/// The connection settings of the first `ansible.cfg` that Ansible would find, as variables.
-pub(super) fn defaults(project: &Path) -> Vars {
-    let places = [
-        std::env::var_os("ANSIBLE_CONFIG").map(PathBuf::from),
-        Some(project.join("ansible.cfg")),
-        in_home("~/.ansible.cfg"),
-    ];
-    let text = places.iter().flatten().find_map(|path| text_of(path).ok()).unwrap_or_default();
-    let setting = |line: &str| {
-        let (key, value) = line.split(" ;").next()?.split_once(['=', ':'])?;
-        let name = match key.trim() {
-            "remote_user" => "user",
-            "remote_port" => "port",
-            key @ ("private_key_file" | "become" | "become_method" | "ssh_args" | "ssh_common_args") => key,
-            _ => return None,
-        };
-        Some((format!("ansible_{name}"), value.trim().to_owned()))
-    };
-    text.lines().filter_map(setting).collect()
 }

@@ -2,6 +2,7 @@
 //!
 //! An inventory is an INI or YAML file, a directory of such files, or the output of `ansible-inventory --list`.
 
+mod config;
 mod files;
 mod groups;
 mod installed;
@@ -68,7 +69,7 @@ fn group_of(
     user: Option<&str>,
     mut warnings: Vec<String>,
 ) -> Result<Group, String> {
-    let (defaults, mut out) = (files::defaults(project), Group::default());
+    let (defaults, mut out) = (config::defaults(project), Group::default());
     for (name, own) in hosts {
         let mut vars = defaults.clone();
         vars.extend(own);
