@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use super::Findings;
 use super::host::{no_systemd, unwritable};
 use super::kerberos_script::KerberosReport;
+use super::{Findings, Severity};
 use crate::hosts::agent::is_server_file;
 use crate::hosts::facts::NodeView;
 use crate::hosts::facts::named_files::named;
@@ -110,6 +110,18 @@ impl Conditions {
             let what =
                 "SELinux is enforcing, and there is no `chcon` to label the binary for systemd".to_owned();
             out.blocks_start(node, what, "install coreutils");
+        }
+        // The label is read, not the policy, so this is no reason to refuse a deploy.
+        for Condition { value, .. } in self.all(node, "link").filter(|_| node.service.scope == Scope::System)
+        {
+            let what = format!(
+                "SELinux is enforcing, and may forbid systemd to follow the symlink {value}; the server's unit then fails to start"
+            );
+            let fix = format!(
+                "run `chcon -h -t bin_t {}` as root on the host, or name the real directory in `paths` before the first deploy",
+                shell_words::quote(value)
+            );
+            out.add(Severity::Warning, std::slice::from_ref(&node.name), what, fix);
         }
         for (key, path) in named(node) {
             if out.hides(view, path) {

@@ -13,7 +13,9 @@ trap '[ -z "$file" ] || rm -f "$file"; exit 1' HUP INT TERM
 for tool in flock sha256sum; do has "$tool" || echo "missing $tool"; done
 has useradd || has adduser || echo "condition no_useradd"
 [ "$(id -u)" != 0 ] || { [ -w /etc ] && [ -w /etc/passwd ]; } || echo "condition read_only_users"
-has getenforce && ! has chcon && [ "$(getenforce)" = Enforcing ] && echo "condition no_chcon"
+enforcing=
+has getenforce && [ "$(getenforce)" = Enforcing ] && enforcing=yes
+[ -z "$enforcing" ] || has chcon || echo "condition no_chcon"
 # 252 is firewalld's code for "not running". A user who may not ask gets another one.
 has firewall-cmd && { timeout 5 firewall-cmd --state >/dev/null 2>&1; [ $? = 252 ] || echo "condition firewalld"; }
 echo "condition open_ports $(cat /proc/sys/net/ipv4/ip_unprivileged_port_start 2>/dev/null)"
@@ -82,6 +84,18 @@ try_as_user() {
   # shellcheck disable=SC2012 # the names are only compared and shown
   ls -A "$path/" | head -n 1000 | sed "s/^/condition holds $node $what /"
 }
+# Names each symlink on the way to $path that lacks the label with which SELinux lets systemd follow it.
+find_links() {
+  walked='' rest=$path/ hops=0
+  while [ -n "$rest" ] && [ "$hops" -lt 40 ]; do
+    part=${rest%%/*} rest=${rest#*/}
+    [ -n "$part" ] || continue
+    [ -L "$walked/$part" ] || { walked=$walked/$part; continue; }
+    case $(stat -c %C "$walked/$part" 2>/dev/null) in *:bin_t:*) ;; *) echo "condition link $node $what $walked/$part" ;; esac
+    rest=$(readlink "$walked/$part")/$rest hops=$((hops + 1))
+    case $rest in /*) walked= ;; esac
+  done
+}
 timed=" " me=$(id -u)
 while [ $# -gt 0 ]; do
   node=$1 user=$2 dir=$5 entered=
@@ -93,6 +107,7 @@ while [ $# -gt 0 ]; do
   for what in dir data txlog logs; do
     path=$1
     shift
+    [ -z "$enforcing" ] || find_links
     nearest "$path"
     access=no device=-
     is_writable "$place" && access=yes

@@ -145,7 +145,11 @@ exec /usr/bin/setpriv "$@"
 END
 tool getenforce <<<'echo Enforcing'
 tool semanage <<<'echo "$*" >>/run/rules'
-tool chcon <<<'[ "$1 $2 $3 $4" = "-R -h -t bin_t" ] && find "${@:5}" >>/run/labelled'
+tool chcon <<<'[ "$1" != -R ] || shift; [ "$1 $2 $3" = "-h -t bin_t" ] && find "${@:4}" >>/run/labelled'
+tool stat <<'END'
+[ "$2" = %C ] || exec /usr/bin/stat "$@"
+if grep -qxF "$3" /run/labelled; then echo system_u:object_r:bin_t:s0; else echo system_u:object_r:default_t:s0; fi
+END
 tool systemctl <<'END'
 unit=/etc/systemd/system/$2
 value() { cat "$unit" "$unit".d/*.conf 2>/dev/null | sed -n "s/^$1=//p" | tail -n 1; }
@@ -291,6 +295,19 @@ const VARIANTS: &[Variant] = &[
             Run("sed -i 's|/data/server|/home/server|' inventories/*", 0, &[]),
             Run(REFUSED, 8, &["is not readable by its server"]),
             Host("usermod -aG keys zoo"),
+            // The base is a link to a link, and the txn log's directory is a third.
+            Host(
+                "cd /home && mkdir -p real/zk1 txlog && chown zoo txlog && ln -s /home/real 'a b' && ln -s 'a b' server &&
+                ln -s ../../txlog real/zk1/txlog",
+            ),
+            Run(
+                "zkctl check",
+                0,
+                &["-t bin_t /home/server`", "`chcon -h -t bin_t '/home/a b'`", "-t bin_t /home/real/zk1/txlog`"],
+            ),
+            Host("/usr/local/bin/chcon -h -t bin_t /home/server '/home/a b' /home/real/zk1/txlog"),
+            Run("zkctl check", 0, &["ready: ", "!SELinux"]),
+            Host("cd /home && rm -r server 'a b' real txlog /run/labelled"),
             READY,
             DEPLOY,
             // As after `restorecon` on a host without semanage.
