@@ -46,11 +46,12 @@ pub(super) enum RefusalCause {
     Other,
 }
 
-/// Connects to one server and opens the session, or continues it there.
+/// Connects to one server and opens the session, or continues it there. `round` counts the earlier attempts at this server.
 pub(super) async fn handshake(
     server: &(String, u16),
     identity: &Identity,
     options: &Options,
+    round: usize,
 ) -> Result<Handshake, Refusal> {
     let name = name(server);
     let (read_only, within) = (options.read_only, options.connect);
@@ -67,7 +68,7 @@ pub(super) async fn handshake(
         request.encode(out);
     });
     let attempt = async {
-        let mut stream = connect(server, options.tls.as_ref()).await?;
+        let mut stream = connect(server, options.tls.as_ref(), round).await?;
         stream.write_all(&hello).await?;
         let body = read_frame(&mut stream).await?;
         Ok::<_, std::io::Error>((stream, body))

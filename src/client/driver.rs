@@ -212,8 +212,9 @@ impl Driver {
         loop {
             let server = &self.servers[self.next % self.servers.len()].clone();
             let server_name = name(server);
+            let round = self.next / self.servers.len();
             self.next = self.next.wrapping_add(1);
-            match handshake(server, &self.identity, &self.options).await {
+            match handshake(server, &self.identity, &self.options, round).await {
                 Ok(Handshake::Attached(mut stream, response)) => {
                     self.mismatch = None;
                     self.refuses_sessions = false;

@@ -37,7 +37,7 @@ pub use multi::{MultiError, Op, OpResult, advance_zxid};
 pub use operations::{AclItem, CreateMode, NewZnode, WatchMode};
 pub use port::{mismatch, takes_only_tls};
 #[doc(hidden)]
-pub use routes::Route;
+pub use routes::{Route, dial_directly};
 pub use sasl::{Authentication, Sasl};
 pub use servers::ServerList;
 pub use session::{Client, ConnectFailure, Events, Options, connect_with_cause};

@@ -51,7 +51,7 @@ async fn takes_plain(host: &str, port: u16) -> Option<bool> {
 /// Whether a server answers the beginning of a TLS handshake. `None` if it is too slow; one without TLS closes the connection.
 async fn speaks_tls(host: &str, port: u16) -> Option<bool> {
     let ask = async {
-        let mut stream = dial(host, port).await.ok()?;
+        let mut stream = dial(host, port, 0).await.ok()?;
         stream.write_all(&hello()?).await.ok()?;
         stream.read_u8().await.ok()
     };

@@ -5,12 +5,19 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::{TcpStream, UnixStream, lookup_host};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
 
 use super::stream::Stream;
+
+/// How long an address of a name is tried alone. The next one is then tried beside it, as in RFC 8305.
+const HEAD_START: Duration = Duration::from_millis(150);
 
 type Dial = Arc<dyn Fn() -> Pin<Box<dyn Future<Output = io::Result<UnixStream>> + Send>> + Send + Sync>;
 
@@ -41,13 +48,37 @@ pub(crate) fn has_route(host: &str, port: u16) -> bool {
     ROUTES.lock().unwrap_or_else(PoisonError::into_inner).contains_key(&(host.to_owned(), port))
 }
 
-/// Connects to a server by its route, or else directly.
-pub(super) async fn dial(host: &str, port: u16) -> io::Result<Stream> {
+/// Connects to a server by its route, or else directly. See `dial_directly` for `attempt`.
+pub(super) async fn dial(host: &str, port: u16, attempt: usize) -> io::Result<Stream> {
     let route = ROUTES.lock().unwrap_or_else(PoisonError::into_inner).get(&(host.to_owned(), port)).cloned();
     if let Some(dial) = route {
         return Ok(Box::new(dial().await?));
     }
-    let tcp = TcpStream::connect((host, port)).await?;
+    let tcp = dial_directly(host, port, attempt).await?;
     tcp.set_nodelay(true)?;
     Ok(Box::new(tcp))
+}
+
+/// Connects to the first address of `host` that accepts. An address may accept although its server does not serve, so each
+/// `attempt`, counted from 0, begins with another address.
+pub async fn dial_directly(host: &str, port: u16, attempt: usize) -> io::Result<TcpStream> {
+    let mut addresses: Vec<SocketAddr> = lookup_host((host, port)).await?.collect();
+    let first = attempt % addresses.len().max(1);
+    addresses.rotate_left(first);
+    let mut failure = io::Error::new(io::ErrorKind::InvalidInput, "the name has no address");
+    let (mut untried, mut pending) = (addresses.into_iter(), JoinSet::new());
+    loop {
+        if let Some(address) = untried.next() {
+            pending.spawn(TcpStream::connect(address));
+        }
+        tokio::select! {
+            biased;
+            ended = pending.join_next() => match ended.transpose()? {
+                Some(Ok(tcp)) => return Ok(tcp),
+                Some(Err(error)) => failure = error,
+                None => return Err(failure),
+            },
+            () = sleep(HEAD_START), if untried.len() > 0 => {}
+        }
+    }
 }

@@ -47,8 +47,12 @@ impl Tls {
 }
 
 /// Connects to a server; with `tls`, also verifies its certificate.
-pub(super) async fn connect((host, port): &(String, u16), tls: Option<&Tls>) -> io::Result<Stream> {
-    let tcp = super::routes::dial(host, *port).await?;
+pub(super) async fn connect(
+    (host, port): &(String, u16),
+    tls: Option<&Tls>,
+    attempt: usize,
+) -> io::Result<Stream> {
+    let tcp = super::routes::dial(host, *port, attempt).await?;
     let Some(tls) = tls else { return Ok(tcp) };
     let refuse = |why: String| io::Error::new(io::ErrorKind::InvalidData, why);
     let name = ServerName::try_from(host.clone()).map_err(|e| refuse(e.to_string()))?;

@@ -32,7 +32,7 @@ pub async fn four_letter_word(
     within: Duration,
 ) -> Result<String, WordError> {
     let ask = async {
-        let mut stream = connect(&(host.to_owned(), port), tls).await?;
+        let mut stream = connect(&(host.to_owned(), port), tls, 0).await?;
         stream.write_all(word.as_bytes()).await?;
         let mut answer = Vec::new();
         match (&mut stream).take(ANSWER_MAX).read_to_end(&mut answer).await {

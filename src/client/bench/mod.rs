@@ -23,7 +23,7 @@ use load::Load;
 use null_server::NullServer;
 use rustix::process::{Resource, getrlimit};
 use std::io;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -229,11 +229,14 @@ fn check(options: &BenchOptions) -> Result<(), BenchError> {
     Ok(())
 }
 
+/// Of several addresses of a name, the first that accepts a connection is used.
 fn resolve(servers: &[String]) -> Result<Vec<SocketAddr>, BenchError> {
     let one = |server: &String| {
         let address = |error| BenchError::Address { server: server.clone(), error };
-        let mut found = server.to_socket_addrs().map_err(address)?;
-        found.next().ok_or_else(|| address(io::Error::other("the name has no address")))
+        let found: Vec<SocketAddr> = server.to_socket_addrs().map_err(address)?.collect();
+        let accepts = |one: &&SocketAddr| TcpStream::connect_timeout(one, Duration::from_secs(1)).is_ok();
+        let chosen = found.iter().filter(|_| found.len() > 1).find(accepts).or(found.first());
+        chosen.copied().ok_or_else(|| address(io::Error::other("the name has no address")))
     };
     servers.iter().map(one).collect()
 }

@@ -4,7 +4,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -14,7 +13,7 @@ use crate::hosts::transport::Tunnel;
 use crate::inventory::kerberos::CLIENTS;
 use crate::inventory::{Connection, Ensemble, Node};
 use crate::runner::job::{Context, in_order};
-use zkctl_client::{Route, Tls, mismatch};
+use zkctl_client::{Route, Tls, dial_directly, mismatch};
 
 /// How long a client port has to accept a direct connection before ssh is tried.
 const DIRECT: Duration = Duration::from_secs(1);
@@ -136,8 +135,8 @@ fn on_its_host(node: &Node) -> (String, u16) {
 
 async fn any_accepts(servers: Vec<(String, u16)>) -> bool {
     let mut tasks = JoinSet::new();
-    for server in servers {
-        tasks.spawn(async move { matches!(timeout(DIRECT, TcpStream::connect(server)).await, Ok(Ok(_))) });
+    for (host, port) in servers {
+        tasks.spawn(async move { matches!(timeout(DIRECT, dial_directly(&host, port, 0)).await, Ok(Ok(_))) });
     }
     while let Some(accepts) = tasks.join_next().await {
         if matches!(accepts, Ok(true)) {
