@@ -1,5 +1,6 @@
 //! `status` and `top` with `--server`, on three servers of any engine with the default whitelist.
 
+use crate::balancer::Balancer;
 use crate::client::{Client, get_body};
 use crate::engine::Engine;
 use crate::ensemble::Ensemble;
@@ -11,6 +12,7 @@ use crate::top::Top;
 use crate::wait::until;
 use rustix::process::Signal;
 use serde_json::{Value, json};
+use std::net::SocketAddr;
 use std::path::Path;
 use zkctl_proto::wire::opcode::OpCode;
 
@@ -32,7 +34,8 @@ pub fn an_exclusive_leader_is_healthy(engine: Engine) {
     );
 }
 
-fn servers(dir: &Path, engine: Engine, lists_ports: bool, config: &str) -> Vec<Server> {
+/// The servers of `three`, not yet started, with further lines of zoo.cfg.
+pub fn servers(dir: &Path, engine: Engine, lists_ports: bool, config: &str) -> Vec<Server> {
     let ports = [(); 3].map(|()| free_port());
     let line = |(sid, port): (usize, u16)| {
         let client = if lists_ports { format!(";{port}") } else { String::new() };
@@ -106,6 +109,33 @@ pub fn members_are_found(ensemble: &mut Ensemble) {
 
     (0..3).filter(|at| *at != leader).for_each(|at| ensemble.servers[at].kill());
     status(&project, &seed, 4, "none of the queried servers acknowledges a write");
+}
+
+/// Every run at a load balancer shows each member with its own mode.
+pub fn a_load_balancer_leads_to_the_members(ensemble: &Ensemble) {
+    let (project, leader, all) = (Project::empty("direct-balanced"), ensemble.leader(), ensemble.addresses());
+    let balancer = Balancer::start(all.clone());
+    let modes: Value = (0..3).map(|at| if at == leader { "leader" } else { "follower" }).collect();
+    for _ in 0..10 {
+        let found = project.json(&format!("status --server {}", balancer.address));
+        assert_eq!(column(&found, "node"), all.iter().map(SocketAddr::to_string).collect::<Value>());
+        assert_eq!(column(&found, "mode"), modes, "{found}");
+    }
+}
+
+/// If no member can be asked at an address of its own, the load balancer is not taken for one of them.
+pub fn a_load_balancer_is_no_member(ensemble: &Ensemble) {
+    let (project, balancer) = (Project::empty("direct-only-balanced"), Balancer::start(ensemble.addresses()));
+    let summary = "unknown: at least 0 of 3 voters serve; writes are acknowledged";
+    let found = status(&project, &balancer.address.to_string(), 4, summary);
+    assert_eq!(column(&found, "id"), json!([1, 2, 3, 0]));
+    assert!(found["nodes"][3]["remark"].as_str().unwrap().contains("leads to several servers"), "{found}");
+    // A forwarded port leads to one server.
+    let forwarded =
+        Vec::from_iter(ensemble.addresses().into_iter().map(|server| Balancer::start(vec![server])));
+    let named = Vec::from_iter(forwarded.iter().map(|port| port.address.to_string()));
+    let found = status(&project, &named.join(","), 0, "healthy: 3 of 3 voters serve");
+    assert_eq!(column(&found, "node"), json!(named));
 }
 
 /// Servers on one host whose client ports are in no list must all be named.

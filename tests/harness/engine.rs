@@ -14,6 +14,8 @@ pub enum Engine {
     Zkctl,
     /// An earlier release of it, which `ZKCTL_BEFORE` names.
     Before,
+    /// 3.4.6, which tells its clients no member list.
+    Apache34,
     /// Debian's Apache ZooKeeper.
     Apache38,
     /// The newest 3.9, as tests/originals/pom.xml names it. `APACHE_RELEASE` can put another release in its place.
@@ -66,6 +68,7 @@ impl Engine {
                 let jars = ["zookeeper.jar", "slf4j-simple.jar"].map(|j| installed(java.join(j)));
                 jars.map(|j| j.display().to_string()).join(":")
             }
+            Engine::Apache34 => format!("{}/*", jars_of("3.4.6").display()),
             Engine::Apache39 => format!("{}/*", apache_jars().display()),
             Engine::Apache310 => format!("{}/*", jars_of("3.10").display()),
         };

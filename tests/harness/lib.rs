@@ -18,6 +18,7 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a failing test shows what happened")]
 
 pub mod apache;
+pub mod balancer;
 pub mod certificates;
 pub mod client;
 pub mod command;

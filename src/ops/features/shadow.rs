@@ -8,7 +8,7 @@ use super::direct::{Direct, Login};
 use crate::base::failure::{Failure, exit};
 use crate::engine::release_numbers;
 use crate::hosts::agent::protocol::Answer;
-use crate::hosts::agent::{Mode, answer_to_srvr};
+use crate::hosts::agent::{Mntr, Mode, answer_to_srvr};
 use crate::hosts::facts::ANSWER;
 use crate::runner::job::Context;
 use zkctl_client::four_letter_word;
@@ -82,7 +82,7 @@ pub async fn examine(
     Ok(Production {
         quorum_ports,
         release: srvr.version.split('-').next().unwrap_or_default().to_owned(),
-        snapshot: snapshot_size(srvr.znodes, &word("mntr").await.unwrap_or_default()),
+        snapshot: snapshot_size(srvr.znodes, Mntr(&word("mntr").await.unwrap_or_default())),
         obstacles: (!settings.is_empty()).then_some(obstacles),
     })
 }
@@ -114,15 +114,15 @@ fn quorum_ports(list: &MemberList, source: &str) -> Vec<HostPort> {
     places
 }
 
-fn snapshot_size(znodes: u64, mntr: &str) -> String {
-    let data =
-        mntr.lines().find_map(|line| line.strip_prefix("zk_approximate_data_size\t")?.parse::<u64>().ok());
+fn snapshot_size(znodes: u64, mntr: Mntr<'_>) -> String {
+    let data = mntr.number("approximate_data_size");
     let megabytes = (znodes * ZNODE_BYTES + data.unwrap_or(0)).div_ceil(1 << 20);
     match data {
         Some(_) => format!("{znodes} znodes, about {megabytes} MB"),
-        None => format!(
+        None if mntr.is_refused() => format!(
             "{znodes} znodes, {megabytes} MB plus their paths and data (mntr would tell how much, but is not whitelisted)"
         ),
+        None => format!("{znodes} znodes, {megabytes} MB plus their paths and data"),
     }
 }
 

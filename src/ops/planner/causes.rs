@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::divergence::{Divergence, differing_digest};
 use super::status::{Health, Status, add_remark, duration};
-use crate::base::advice::{advice, zkctl};
+use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::{Finding, Severity};
-use crate::hosts::agent::{Mode, Srvr};
+use crate::hosts::agent::{Charset, Mode, Srvr, is_apache};
 use zkctl_proto::limits::JUTE_MAX_BUFFER;
 use zkctl_proto::vitals::{
     CrowdedAddress, FailingClient, HighCounter, LargeItem, LargeKind, Vitals, is_near_buffer,
@@ -25,6 +25,19 @@ pub(crate) struct ExaminedServer {
     pub(crate) name: String,
     pub(crate) srvr: Option<Srvr>,
     pub(crate) vitals: Vitals,
+    /// As an Apache server has reported it.
+    pub(crate) charset: Option<Charset>,
+}
+
+impl ExaminedServer {
+    /// Whether the two are known to compute different digests for a path that is not ASCII.
+    fn has_other_charset_than(&self, other: &ExaminedServer) -> bool {
+        let charset = |server: &ExaminedServer| match is_apache(server.srvr.as_ref()?) {
+            true => server.charset.clone(),
+            false => Some(Charset::utf8()),
+        };
+        charset(self).zip(charset(other)).is_some_and(|(own, other)| own != other)
+    }
 }
 
 /// Adds the faults to the status, and returns the notes. `counted` are the divergences that numbers of znodes have proven.
@@ -34,6 +47,8 @@ pub(crate) fn explain(
     counted: Vec<Divergence>,
 ) -> Vec<String> {
     let divergences = if counted.is_empty() { by_digests(servers) } else { counted };
+    let charsets = unequal_charsets(servers).filter(|_| divergences.is_empty());
+    let are_mismatches_explained = !divergences.is_empty() || charsets.is_some();
     let mut notes = Vec::new();
     for server in servers {
         if let Some(finding) = divergence_of(server, &divergences) {
@@ -45,11 +60,12 @@ pub(crate) fn explain(
             add_fault(status, &server.name, &Finding::warning(what, fix));
         }
         notes.extend(
-            notes_of(server, !divergences.is_empty()).iter().map(|note| format!("{}: {note}", server.name)),
+            notes_of(server, are_mismatches_explained).iter().map(|note| format!("{}: {note}", server.name)),
         );
     }
-    let of_all = large_items(servers)
+    let of_all = charsets
         .into_iter()
+        .chain(large_items(servers))
         .chain(high_counters(servers))
         .chain(unequal_buffers(servers))
         .chain(election(servers));
@@ -81,17 +97,39 @@ pub(crate) fn degrade(status: &mut Status) {
     }
 }
 
+fn pairs(servers: &[ExaminedServer]) -> impl Iterator<Item = (&ExaminedServer, &ExaminedServer)> {
+    servers.iter().enumerate().flat_map(|(at, one)| servers[at + 1..].iter().map(move |other| (one, other)))
+}
+
 fn by_digests(servers: &[ExaminedServer]) -> Vec<Divergence> {
-    let pairs = servers
-        .iter()
-        .enumerate()
-        .flat_map(|(at, one)| servers[at + 1..].iter().map(move |other| (one, other)));
     let divergence = |(one, other): (&ExaminedServer, &ExaminedServer)| {
         let zxid = differing_digest(&one.vitals.digests, &other.vitals.digests)?;
         let proof = format!("at zxid {zxid:#x}, {} and {} have different digests", one.name, other.name);
         Some(Divergence { servers: [one.name.clone(), other.name.clone()], proof })
     };
-    pairs.filter_map(divergence).collect()
+    pairs(servers).filter(|(one, other)| !one.has_other_charset_than(other)).filter_map(divergence).collect()
+}
+
+/// The note for digests that differ between servers whose digests cannot be compared.
+fn unequal_charsets(servers: &[ExaminedServer]) -> Option<Finding> {
+    let differ = |(one, other): &(&ExaminedServer, &ExaminedServer)| {
+        one.vitals.doubtful_mismatches + other.vitals.doubtful_mismatches > 0
+            || differing_digest(&one.vitals.digests, &other.vitals.digests).is_some()
+    };
+    pairs(servers).filter(|(one, other)| one.has_other_charset_than(other)).find(differ)?;
+    let lacks_utf8 =
+        |server: &&ExaminedServer| server.charset.as_ref().is_some_and(|it| *it != Charset::utf8());
+    let names: Vec<&str> = servers.iter().filter(lacks_utf8).map(|server| server.name.as_str()).collect();
+    let what = format!(
+        "the servers' digests differ, but that does not show a divergence: Java runs without a UTF-8 locale on {}, and so \
+         computes another digest for each path that is not ASCII",
+        names.join(", ")
+    );
+    Some(Finding::warning(what, compare_two()))
+}
+
+fn compare_two() -> Advice {
+    advice!("`{}` compares two servers", zkctl!("data", "diff", "zk://ONE:2181/", "zk://OTHER:2181/"))
 }
 
 /// Of two servers that differ, the one that differs from more others gets the finding, or both do.
@@ -107,7 +145,7 @@ fn divergence_of(server: &ExaminedServer, all: &[Divergence]) -> Option<Finding>
     Some(Finding::warning(format!("the servers have diverged: {}", all.iter().find(is_own)?.proof), DIVERGED))
 }
 
-fn notes_of(server: &ExaminedServer, is_divergence_proven: bool) -> Vec<Finding> {
+fn notes_of(server: &ExaminedServer, are_mismatches_explained: bool) -> Vec<Finding> {
     let (vitals, mut notes) = (&server.vitals, Vec::new());
     if vitals.is_disk_full {
         let fix = advice!(
@@ -124,17 +162,13 @@ fn notes_of(server: &ExaminedServer, is_divergence_proven: bool) -> Vec<Finding>
             fix,
         ));
     }
-    if vitals.doubtful_mismatches > 0 && !is_divergence_proven {
+    if vitals.doubtful_mismatches > 0 && !are_mismatches_explained {
         let what = format!(
             "it has counted {} digest mismatches, but Apache ZooKeeper can report \
              mismatches even when all znodes are identical",
             vitals.doubtful_mismatches
         );
-        let fix = advice!(
-            "`{}` compares two servers",
-            zkctl!("data", "diff", "zk://ONE:2181/", "zk://OTHER:2181/")
-        );
-        notes.push(Finding::warning(what, fix));
+        notes.push(Finding::warning(what, compare_two()));
     }
     for CrowdedAddress { address, limit } in &vitals.crowded {
         let address = address.as_deref().unwrap_or("one address");
@@ -275,6 +309,7 @@ fn a_high_sequence_counter_is_named_once() {
         ExaminedServer {
             name: "zk".into(),
             srvr: None,
+            charset: None,
             vitals: Vitals { high_counters, ..Vitals::default() },
         }
     };

@@ -19,6 +19,7 @@ use zkctl_client::{Tls, four_letter_word};
 use zkctl_ops::base::stragglers::{LAG, Requests, SUSPECT};
 use zkctl_ops::features::direct::{Direct, Survey};
 use zkctl_ops::features::{self, Context};
+use zkctl_ops::hosts::agent::Mntr;
 use zkctl_ops::hosts::agent::protocol::{NodeSpec, Request, Response};
 use zkctl_ops::hosts::transport::Fleet;
 use zkctl_ops::inventory::Ensemble;
@@ -233,11 +234,7 @@ pub(super) async fn gauges(State(site): Shared, Query(wanted): Query<GaugesWante
             }
             let mntr =
                 if wanted.mntr { server.word(login.tls.as_ref(), Word::Mntr).await? } else { String::new() };
-            let value = |key: &str| {
-                mntr.lines().find_map(|line| {
-                    line.strip_prefix("zk_")?.strip_prefix(key)?.strip_prefix('\t')?.parse::<f64>().ok()
-                })
-            };
+            let value = |name: &str| Mntr(&mntr).number(name).map(|number| number as f64);
             let Some(znodes) = value("znode_count") else {
                 let srvr = ServerReport::parse(&server.word(login.tls.as_ref(), Word::Srvr).await?);
                 return Ok(json!({ "znodes": srvr.map_err(|why| why.to_string())?.node_count }));

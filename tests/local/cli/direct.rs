@@ -13,7 +13,9 @@ use std::process::Stdio;
 
 #[test]
 fn one_client_port_leads_to_the_whole_ensemble() {
-    direct::members_are_found(&mut direct::three("direct", Engine::Zkctl, true));
+    let mut ensemble = direct::three("direct", Engine::Zkctl, true);
+    direct::a_load_balancer_leads_to_the_members(&ensemble);
+    direct::members_are_found(&mut ensemble);
 }
 
 #[test]
@@ -31,6 +33,7 @@ fn members_without_a_listed_port_are_found_and_other_ensembles_are_no_members() 
             "Curator would adopt client ports"
         );
     }
+    direct::a_load_balancer_is_no_member(&ensemble);
     // The other ensemble's answer may come first; it is never taken for this one's.
     let (other, project) = (Ensemble::standalone("direct-other", ""), Project::empty("direct-two"));
     let both = format!("{},{}", ensemble.connect_string(), other.connect_string());

@@ -7,6 +7,7 @@ use harness::ensemble::Ensemble;
 use harness::ports::free_port;
 use harness::project::Project;
 use harness::server::Server;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 #[test]
 #[ignore = "starts fifteen JVMs: make soak-views"]
@@ -14,8 +15,11 @@ fn apache_s_members_are_found_and_shown() {
     for engine in [Engine::Apache38, Engine::Apache39] {
         let mut ensemble = direct::three("direct-apache", engine, true);
         crate::ui::direct::visit(&ensemble);
+        direct::a_load_balancer_leads_to_the_members(&ensemble);
         direct::members_are_found(&mut ensemble);
-        direct::unlisted_ports_are_asked_for(&direct::three("direct-apache-unlisted", engine, false));
+        let unlisted = direct::three("direct-apache-unlisted", engine, false);
+        direct::unlisted_ports_are_asked_for(&unlisted);
+        direct::a_load_balancer_is_no_member(&unlisted);
     }
     direct::an_exclusive_leader_is_healthy(Engine::Apache39);
 }
@@ -118,4 +122,77 @@ fn large_writes_elections_and_divergence_are_named() {
     ensemble.wait_serving();
     Client::of(name).set_many("/other", b"", 200);
     shows(&project, &status, 10, &["have different digests"]);
+}
+
+/// Each server has run alone before, up to the same zxid. The leader's /zookeeper/config is then empty.
+#[test]
+#[ignore = "starts six JVMs: make soak-views"]
+fn other_numbers_of_znodes_at_one_zxid_degrade_the_ensemble() {
+    // The last server leads.
+    for creates in [[1, 1, 2], [1, 2, 3]] {
+        let project = Project::empty("direct-census");
+        let mut servers =
+            direct::servers(&project.path, Engine::Zkctl, true, "4lw.commands.whitelist=mntr\n");
+        for (server, creates) in servers.iter_mut().zip(creates) {
+            let as_member = server.configuration();
+            server.configure(as_member.split_once("server.1").unwrap().0);
+            server.start();
+            server.wait_serving();
+            let mut client = Client::of(server.address());
+            (0..creates).for_each(|n| client.create(&format!("/own{n}"), b""));
+            (creates..3).for_each(|_| client.set("/own0", b""));
+            client.close();
+            server.stop();
+            server.configure(&as_member);
+            server.engine = Engine::Apache39;
+        }
+        servers[1..].iter_mut().for_each(Server::start);
+        servers[2].wait_serving();
+        servers[0].start();
+        let ensemble = Ensemble::of(project.path.clone(), servers);
+        ensemble.wait_serving();
+        assert_eq!(ensemble.leader(), 2);
+        let [follower, leader] = [0, 2].map(|at| ensemble.servers[at].address());
+        let status = format!("status --server {follower}");
+        let said = project.expect(&status, 10);
+        assert!(said.contains(&format!("{leader}: the servers have diverged: at zxid")), "{said}");
+
+        let is_done = AtomicBool::new(false);
+        let codes = std::thread::scope(|scope| {
+            scope.spawn(|| {
+                let mut client = Client::of(follower);
+                let more = (0..).take_while(|_| !is_done.load(Ordering::Relaxed));
+                more.for_each(|n| client.create(&format!("/load{n}"), b""));
+            });
+            let codes = [(); 10].map(|()| project.run(&status).status.code());
+            is_done.store(true, Ordering::Relaxed);
+            codes
+        });
+        assert_eq!(codes, [Some(10); 10], "while a client creates znodes");
+    }
+}
+
+#[test]
+#[ignore = "starts six JVMs: make soak-views"]
+fn the_named_servers_of_3_4_are_judged() {
+    let project = Project::empty("direct-3-4");
+    let [mut ensemble, other] =
+        ["direct-3-4-own", "direct-3-4-other"].map(|name| direct::three(name, Engine::Apache34, false));
+    let (all, follower) = (ensemble.connect_string(), ensemble.follower());
+    let [leader, one] = [ensemble.leader(), follower].map(|at| ensemble.servers[at].address());
+    let healthy = format!("healthy: 3 of 3 named servers serve, {leader} leads");
+    let found = direct::status(&project, &all, 0, &healthy);
+    assert!(found["summary"].as_str().unwrap().contains("noticed only if --server names it"), "{found}");
+    let alias = format!("localhost:{}", leader.port());
+    direct::status(&project, &format!("{all},{alias}"), 0, &healthy);
+    for some in [format!("{one}"), format!("{leader}"), format!("{leader},{one},{alias}")] {
+        direct::status(&project, &some, 4, "there seem to be more servers");
+    }
+    let stranger = other.servers[other.follower()].address();
+    let found = direct::status(&project, &format!("{leader},{one},{stranger}"), 10, "degraded: 2 of 3");
+    assert!(found["nodes"][2]["remark"].as_str().unwrap().contains("another ensemble"), "{found}");
+
+    ensemble.servers[follower].kill();
+    let found = direct::status(&project, &all, 10, "degraded: 2 of 3 named servers serve");
+    assert_eq!(found["nodes"][follower]["state"], "unreachable");
 }

@@ -1,12 +1,12 @@
 //! The causes that `status` finds at the client ports.
 
-use super::{Asked, Login, ask_word};
+use super::{Asked, Login, Origin, ask_word};
 use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::Answer;
-use crate::hosts::agent::{Mode, Srvr, srvr_answer};
+use crate::hosts::agent::{Charset, Mode, Srvr, srvr_answer};
 use crate::hosts::facts::ANSWER;
 use crate::planner::causes::{self, ExaminedServer};
-use crate::planner::divergence::{Census, Round};
+use crate::planner::divergence::{Census, Round, differing_digest};
 use crate::planner::status::Status;
 use zkctl_proto::wire::words::Word;
 
@@ -14,9 +14,25 @@ fn srvr_of(answer: &Answer) -> Option<Srvr> {
     if let Answer::Serving(srvr) = answer { Some(srvr.clone()) } else { None }
 }
 
+/// Asks for the charsets if they may be why digests differ. The sessions are then good only for closing.
+pub(super) async fn ask_charsets(all: &mut [Asked]) {
+    let vitals = || all.iter().map(|asked| &asked.probe.vitals);
+    if vitals().any(|one| {
+        one.doubtful_mismatches > 0
+            || vitals().any(|other| differing_digest(&one.digests, &other.digests).is_some())
+    }) {
+        for Asked { probe, .. } in all {
+            if let (Some(session), Answer::Serving(srvr)) = (&probe.session, &probe.answer) {
+                probe.charset = Charset::ask(session, srvr, ANSWER).await;
+            }
+        }
+    }
+}
+
 /// Adds the faults to the status, and returns the notes.
 pub(super) async fn explain(status: &mut Status, all: &[Asked], login: &Login) -> Vec<String> {
-    let own: Vec<&Asked> = all.iter().filter(|asked| !asked.probe.is_stranger).collect();
+    let own: Vec<&Asked> =
+        all.iter().filter(|asked| !asked.probe.is_stranger && asked.origin != Origin::Shared).collect();
     let mut servers = Vec::new();
     let (mut members, mut answers) = (Vec::new(), Round::new());
     for asked in &own {
@@ -28,17 +44,18 @@ pub(super) async fn explain(status: &mut Status, all: &[Asked], login: &Login) -
             causes::add_fault(status, &name, &finding);
         }
         let mut vitals = asked.probe.vitals.clone();
-        // Without a member list, nothing shows that the servers should have the same tree.
-        match srvr.clone().filter(|srvr| asked.probe.list.is_some() && srvr.mode != Mode::Standalone) {
+        // Only the members of one ensemble should have the same tree.
+        let is_member = asked.probe.list.is_some() || asked.probe.is_unlisted_member;
+        match srvr.clone().filter(|srvr| is_member && srvr.mode != Mode::Standalone) {
             Some(srvr) => {
                 members.push(asked.address.clone());
                 answers.insert(name.clone(), srvr);
             }
             None => vitals.digests.clear(),
         }
-        servers.push(ExaminedServer { name, srvr, vitals });
+        servers.push(ExaminedServer { name, srvr, vitals, charset: asked.probe.charset.clone() });
     }
-    let mut census = Census::default();
+    let mut census = Census::new(servers.iter().any(|server| server.vitals.doubtful_mismatches > 0));
     while census.add(&answers) {
         let texts = ask_word(&members, login, Word::Srvr, ANSWER).await;
         let named = members.iter().zip(texts);

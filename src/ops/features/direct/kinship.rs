@@ -2,6 +2,7 @@
 
 use tokio::time::timeout;
 
+use super::Asked;
 use super::probe::{Probe, STEP};
 use zkctl_client::{Client, ClientError, advance_zxid};
 use zkctl_proto::config::{Member, MemberList};
@@ -41,9 +42,21 @@ pub(super) async fn are_one_ensemble(one: &Probe, other: &Probe) -> bool {
     let Some((a, b)) = one.list.as_ref().zip(other.list.as_ref()).filter(|(a, b)| are_alike(a, b)) else {
         return false;
     };
-    let shown = match (&one.session, &other.session) {
-        (Some(one), Some(other)) => timeout(STEP, share_zxids(one, other)).await.ok().and_then(Result::ok),
-        _ => None,
-    };
-    shown.unwrap_or_else(|| have_same_hosts(a, b))
+    see_same_writes(one, other).await.unwrap_or_else(|| have_same_hosts(a, b))
+}
+
+/// Gives the member list of `all[source]` to the servers from `first` on that belong to its ensemble and have told none. Apache's
+/// leader has an empty /zookeeper/config if its snapshot is from a standalone server, and a member of 3.4 has none.
+pub(super) async fn lend_list(all: &mut [Asked], source: usize, first: usize) {
+    for at in first..all.len() {
+        let (lender, probe) = (&all[source].probe, &all[at].probe);
+        if probe.list.is_none() && !probe.is_stranger && see_same_writes(lender, probe).await == Some(true) {
+            all[at].probe.list = lender.list.clone();
+        }
+    }
+}
+
+/// `None` if one of the servers takes no write.
+pub(super) async fn see_same_writes(one: &Probe, other: &Probe) -> Option<bool> {
+    timeout(STEP, share_zxids(one.session.as_ref()?, other.session.as_ref()?)).await.ok()?.ok()
 }

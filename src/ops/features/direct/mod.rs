@@ -5,6 +5,8 @@
 mod causes;
 mod kinship;
 mod probe;
+mod shared;
+mod unlisted;
 mod verdict;
 
 use std::collections::BTreeMap;
@@ -49,6 +51,10 @@ pub struct Login {
 enum Origin {
     /// `--server` names it.
     Named,
+    /// `--server` names it, and connections to it reach different servers.
+    Shared,
+    /// Another address behind a named one. It gets a row only as the address of a listed member.
+    Alias,
     /// It is this member's by the member list, or the member has answered there.
     Listed(Sid),
     /// The list has no client port for this member, so that of a named server is tried on its host.
@@ -70,6 +76,8 @@ struct Memory {
     addresses: BTreeMap<Sid, HostPort>,
     /// What zkctl's servers have told of each other, by id.
     ports: BTreeMap<i64, ClientPorts>,
+    /// The named addresses that were shown to lead to one server, with that server's id at the time.
+    unshared: Vec<(HostPort, Option<u8>)>,
 }
 
 /// The state of an ensemble, and where its servers are.
@@ -132,9 +140,13 @@ impl Direct {
         let mut memory = locked(&self.memory).clone();
         let named = self.named.iter().cloned().map(|address| (address, Origin::Named));
         let mut all = Vec::new();
-        self.ask(&mut all, named.chain(self.members(&memory)).collect(), writes).await;
+        let resolved = shared::resolve(&self.named).await;
+        let aliases = resolved.iter().map(|(_, address)| (address.clone(), Origin::Alias));
+        self.ask(&mut all, named.chain(self.members(&memory)).chain(aliases).collect(), writes).await;
+        shared::mark(&mut all, &resolved, &mut memory, &self.login, writes).await;
         if let Some(source) = choose_ensemble(&mut all, &memory).await {
             memory.list = all[source].probe.list.clone().map(|list| (list, all[source].address.clone()));
+            kinship::lend_list(&mut all, source, 0).await;
             memory.learn(&all);
             let known = all.len();
             self.ask(&mut all, self.members(&memory), writes).await;
@@ -142,8 +154,12 @@ impl Direct {
                 all[at].probe.is_stranger = all[at].probe.list.is_some()
                     && !are_one_ensemble(&all[source].probe, &all[at].probe).await;
             }
+            kinship::lend_list(&mut all, source, known).await;
             memory.learn(&all);
+        } else if memory.list.is_none() {
+            unlisted::find_members(&mut all, &resolved).await;
         }
+        causes::ask_charsets(&mut all).await;
         let sessions = all.iter_mut().filter_map(|asked| asked.probe.session.take());
         sessions.map(probe::close).collect::<JoinSet<()>>().join_all().await;
         let list = memory.list.as_ref().map(|(list, _)| list);

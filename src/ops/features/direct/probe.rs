@@ -9,7 +9,7 @@ use crate::base::clock::unix_seconds;
 use crate::base::finding::Finding;
 use crate::hosts::agent::earlier_wording::Silence;
 use crate::hosts::agent::protocol::{Answer, NO_ANSWER};
-use crate::hosts::agent::{FullTree, Mode, answer_to_srvr, ask_vitals};
+use crate::hosts::agent::{Charset, FullTree, Mntr, Mode, answer_to_srvr, ask_vitals};
 use crate::hosts::facts::ANSWER;
 use zkctl_client::{
     Client, ClientError, ConnectFailure, ErrorCode, Options, Stat, connect_with_cause, four_letter_word,
@@ -17,7 +17,7 @@ use zkctl_client::{
 };
 use zkctl_proto::config::{HostPort, MemberList};
 use zkctl_proto::vitals::Vitals;
-use zkctl_proto::wire::words::{Word, refusal};
+use zkctl_proto::wire::words::Word;
 
 const CONFIG: &str = "/zookeeper/config";
 /// Time for each step of a session on a server that has answered `srvr`. It includes TLS and a KDC.
@@ -46,6 +46,12 @@ pub(super) struct Probe {
     pub(super) session: Option<Client>,
     /// It belongs to another ensemble than the one that is shown.
     pub(super) is_stranger: bool,
+    /// It belongs to the ensemble that is shown, which has no member list.
+    pub(super) is_unlisted_member: bool,
+    /// For a leader of ZooKeeper 3.4, the number of its followers and observers.
+    pub(super) learners: Option<u64>,
+    /// Asked only if digests differ.
+    pub(super) charset: Option<Charset>,
 }
 
 pub(super) async fn probe(address: &HostPort, login: &Login, writes: bool) -> Probe {
@@ -59,14 +65,12 @@ pub(super) async fn probe(address: &HostPort, login: &Login, writes: bool) -> Pr
         Answer::Serving(srvr) if srvr.mode != Mode::ReadOnly => {
             // One connection at a time, so that the probe itself does not use up maxClientCnxns.
             let mntr = word(Word::Mntr).await.unwrap_or_default();
-            probe.vitals = ask_vitals(&probe.answer, &mntr, send).await;
-            probe.refuses_mntr = mntr == refusal(Word::Mntr);
-            let metric = |name: &str| {
-                mntr.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('\t')?.parse().ok())
-            };
-            let full_tree = FullTree::reported(metric).filter(|_| probe.vitals.undersized.is_none());
+            let mntr = Mntr(&mntr);
+            probe.vitals = ask_vitals(&probe.answer, mntr, send).await;
+            probe.refuses_mntr = mntr.is_refused();
+            let full_tree = FullTree::reported(mntr).filter(|_| probe.vitals.undersized.is_none());
             probe.findings.extend(full_tree.map(FullTree::finding));
-            probe.uptime_ms = metric("zk_uptime");
+            (probe.uptime_ms, probe.learners) = (mntr.number("uptime"), mntr.number("followers"));
             probe.write = session(&mut probe, server, login, writes).await.transpose();
         }
         Answer::Silent(_) | Answer::Strange(_) if begun.elapsed() < ANSWER => {
@@ -79,7 +83,7 @@ pub(super) async fn probe(address: &HostPort, login: &Login, writes: bool) -> Pr
                 ));
             }
         }
-        answer => probe.vitals = ask_vitals(answer, "", send).await,
+        answer => probe.vitals = ask_vitals(answer, Mntr(""), send).await,
     }
     probe
 }

@@ -1,12 +1,15 @@
 //! Derives a status from what client ports have told. No I/O.
 
 use super::kinship::are_alike;
-use super::{Asked, Origin, Survey, member_of};
+use super::{Asked, Origin, Survey, member_of, unlisted};
 use crate::hosts::agent::Mode;
 use crate::hosts::agent::protocol::Answer;
 use crate::planner::status::{Health, NodeState, Row, Status, add_remark, fill_srvr};
 use zkctl_proto::config::{HostPort, Member, MemberList};
 use zkctl_proto::ids::Sid;
+
+const SHARED: &str = "this address leads to several servers, as a load balancer does, and the row shows an answer of any of \
+                      them; name each server's own address in --server";
 
 /// A row, and the server behind it unless its address is unknown.
 type Line<'a> = (Row, Option<&'a Asked>);
@@ -32,23 +35,9 @@ pub(super) fn survey(
     if others.iter().filter(|asked| asked.probe.id.is_none()).count() >= unplaced {
         lines.retain(|(_, asked)| asked.is_some());
     }
-    for asked in others {
-        let mut row = row(asked);
-        if list.is_some() && asked.probe.id.is_some() && !asked.probe.denies_access {
-            let is_alike =
-                list.zip(asked.probe.list.as_ref()).is_some_and(|(list, own)| are_alike(list, own));
-            let sign = if is_alike && asked.probe.is_stranger {
-                "this server does not see the other servers' writes"
-            } else {
-                "its member list differs from the other servers' list"
-            };
-            add_remark(&mut row, &format!("{sign}; it may belong to another ensemble, and is not counted"));
-        }
-        lines.push((row, Some(asked)));
-    }
-    let addresses =
-        lines.iter().map(|(_, asked)| asked.map(|asked| (asked.address.host.clone(), asked.address.port)));
-    let addresses = addresses.collect();
+    lines.extend(others.into_iter().map(|asked| (other_row(list, asked), Some(asked))));
+    let address = |asked: &Asked| (asked.address.host.clone(), asked.address.port);
+    let mut addresses: Vec<_> = lines.iter().map(|(_, asked)| asked.map(address)).collect();
     let is_exclusive = list.is_some() && recognize_exclusive_leader(&mut lines);
     let is_own: Vec<bool> =
         lines.iter().map(|(_, asked)| !asked.is_some_and(|asked| asked.probe.is_stranger)).collect();
@@ -68,8 +57,24 @@ pub(super) fn survey(
     let counted = |(row, is_own): (&Row, &bool)| {
         if *is_own { row.clone() } else { Row { writes: None, mode: None, ..row.clone() } }
     };
-    let (health, mut summary) =
-        judge(list, &Vec::from_iter(nodes.iter().zip(&is_own).map(counted)), unplaced);
+    let mut counted: Vec<Row> = nodes.iter().zip(&is_own).map(counted).collect();
+    let shared: Vec<&Asked> = all.iter().filter(|asked| asked.origin == Origin::Shared).collect();
+    if !shared.is_empty() && !nodes.iter().any(has_answered) {
+        // The shared addresses are the only way to the servers.
+        addresses.fill(None);
+        for asked in shared {
+            let mut row = row(asked);
+            add_remark(&mut row, SHARED);
+            counted.push(Row { mode: None, ..row.clone() });
+            nodes.push(row);
+            addresses.push(Some(address(asked)));
+        }
+    }
+    let is_whole = unlisted::is_whole(all);
+    let (health, mut summary) = judge(list, &counted, unplaced, is_whole);
+    if is_whole.is_some() {
+        summary += &format!("\nnote: {}", unlisted::NOTE);
+    }
     if is_exclusive {
         summary += "\nnote: the leader does not accept client sessions, perhaps because of leaderServes=no";
     }
@@ -80,6 +85,25 @@ pub(super) fn survey(
         summary += "\nnote: to see uptime, data size and fsync time, add mntr to `4lw.commands.whitelist`";
     }
     Survey { status: Status { schema: 1, cluster, health, summary, tls: None, nodes }, addresses }
+}
+
+/// The row of a named server that has not shown itself to be a listed member.
+fn other_row(list: Option<&MemberList>, asked: &Asked) -> Row {
+    let (mut row, probe) = (row(asked), &asked.probe);
+    if (list.is_some() || probe.is_stranger) && probe.id.is_some() && !probe.denies_access {
+        let is_alike = list.is_none_or(|list| probe.list.as_ref().is_some_and(|own| are_alike(list, own)));
+        let sign = if is_alike && probe.is_stranger {
+            "this server does not see the other servers' writes"
+        } else {
+            "its member list differs from the other servers' list"
+        };
+        add_remark(&mut row, &format!("{sign}; it may belong to another ensemble, and is not counted"));
+    }
+    row
+}
+
+fn has_answered(row: &Row) -> bool {
+    matches!(row.state, NodeState::Serving | NodeState::NoQuorum)
 }
 
 /// Finds a leader that works and takes no clients. Apache's says that it does not serve, so it is known only if all others follow.
@@ -112,6 +136,7 @@ fn member_line<'a>(
     let there = place.and_then(|(address, _)| all.iter().find(|asked| asked.address == *address));
     let is_other = |asked: &Asked| {
         asked.probe.is_stranger
+            || asked.origin == Origin::Shared
             || asked.probe.id.is_some_and(|id| id != sid.0 as u8)
             || asked.probe.list.as_ref().is_some_and(|own| !are_alike(own, list))
     };
@@ -125,6 +150,9 @@ fn member_line<'a>(
     let peer = member.address();
     let unplaced = || {
         let why = match there {
+            Some(there) if there.origin == Origin::Shared => {
+                format!("{} leads to several servers", there.address)
+            }
             Some(there) if is_other(there) => format!("another server answers at {}", there.address),
             Some(there) => format!(
                 "the member list has no client port for this server, and the server does not serve at {}",
@@ -164,9 +192,14 @@ fn row(Asked { address, probe, .. }: &Asked) -> Row {
     row
 }
 
-/// What the answers prove. From here, a server that does not answer may be down or only out of reach.
-fn judge(list: Option<&MemberList>, nodes: &[Row], unplaced: usize) -> (Health, String) {
-    let has_answered = |row: &Row| matches!(row.state, NodeState::Serving | NodeState::NoQuorum);
+/// What the answers prove. From here, a server that does not answer may be down or only out of reach. `is_whole` is set
+/// only for an ensemble without a member list, and tells whether all its servers seem to be named.
+fn judge(
+    list: Option<&MemberList>,
+    nodes: &[Row],
+    unplaced: usize,
+    is_whole: Option<bool>,
+) -> (Health, String) {
     let serves = |row: &Row| row.state == NodeState::Serving;
     let is_written = nodes.iter().any(|row| row.writes == Some(true));
     let is_leader = |row: &Row| row.mode.as_deref() == Some(Mode::Leader.text());
@@ -188,6 +221,19 @@ fn judge(list: Option<&MemberList>, nodes: &[Row], unplaced: usize) -> (Health, 
         (false, true) => "none of the queried servers acknowledges a write",
         (false, false) => "it is not known whether writes are acknowledged",
     };
+    if let Some(is_whole) = is_whole.filter(|_| is_written) {
+        let up = nodes.iter().filter(|row| serves(row) && row.mode.is_some()).count();
+        let counted = format!("{up} of {} named servers serve{leader}; {writes}{unasked}", nodes.len());
+        return match nodes.iter().all(is_well) {
+            true if is_whole => (Health::Healthy, format!("healthy: {counted}")),
+            true => (
+                Health::Unknown,
+                format!("unknown: {counted}; there seem to be more servers, so name all in --server"),
+            ),
+            false if up * 2 > nodes.len() => (Health::Degraded, format!("degraded: {counted}")),
+            false => (Health::Unknown, format!("unknown: at least {counted}")),
+        };
+    }
     let Some(list) = list else {
         let is_standalone = nodes.iter().any(|row| row.mode.as_deref() == Some(Mode::Standalone.text()));
         return match is_standalone && is_written {

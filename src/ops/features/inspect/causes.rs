@@ -23,7 +23,8 @@ pub(super) async fn explain(
     // A host that has not answered would delay each round.
     let serving = views.iter().filter(|view| view.srvr().is_some());
     let serving: Vec<_> = serving.map(|view| view.node.clone()).collect();
-    let (mut census, mut answers) = (Census::default(), round(views));
+    let is_in_doubt = views.iter().any(|view| view.extra.vitals.doubtful_mismatches > 0);
+    let (mut census, mut answers) = (Census::new(is_in_doubt), round(views));
     while census.add(&answers) {
         let found = fleet.survey(ensemble, &serving, false, FactsTimeout::InAll(facts::GLANCE)).await;
         answers = round(&facts::views(ensemble, &serving, &found, true));
@@ -58,7 +59,8 @@ fn examined(view: &NodeView) -> ExaminedServer {
     if Lack::of(view).is_some_and(|lack| lack != Lack::NeverHadOne) {
         (vitals.is_empty, vitals.is_incomplete) = (false, false);
     }
-    ExaminedServer { name: view.node.name.clone(), srvr: view.srvr().cloned(), vitals }
+    let (name, charset) = (view.node.name.clone(), view.extra.charset.clone());
+    ExaminedServer { name, srvr: view.srvr().cloned(), vitals, charset }
 }
 
 /// Apache ZooKeeper reads the setting only from its JVM's properties.

@@ -10,7 +10,7 @@ use super::probe::srvr_answer;
 use super::protocol::{Answer, NO_ANSWER, NodeSpec};
 use super::relay::Relay;
 use super::state::{self, State};
-use super::{apache, read_config};
+use super::{Charset, Srvr, apache, read_config};
 use zkctl_client::{
     Client, ClientError, Options, ServerList, Tls, WordError, connect_with_cause, four_letter_word,
 };
@@ -131,6 +131,15 @@ impl ClientPort {
         let took = begun.elapsed().as_millis() as u64;
         let _ = tokio::time::timeout(within, client.close()).await;
         Ok(took)
+    }
+
+    /// Asks for the server's charset in a session of its own.
+    pub(super) async fn charset(&self, srvr: &Srvr, within: Duration) -> Option<Charset> {
+        let options = Options { open: within, connect: within, ..self.options().ok()? };
+        let client = Client::connect(self.servers().servers, options).await.ok()?;
+        let charset = Charset::ask(&client, srvr, within).await;
+        let _ = tokio::time::timeout(within, client.close()).await;
+        charset
     }
 
     /// Whether the server closes the connection instead of opening a session.

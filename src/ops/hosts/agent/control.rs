@@ -16,7 +16,7 @@ use super::probe::{free_bytes, has_systemd, takes_clients};
 use super::process::Identity;
 use super::protocol::{Answer, AwaitRequest, Awaited, NodeSpec, Started};
 use super::state::{self, Unit};
-use super::{dependants, launcher, owner, process, read_config, selinux, units};
+use super::{Mntr, dependants, launcher, owner, process, read_config, selinux, units};
 
 /// How long a server may take to stop before it is killed.
 const STOP: Duration = Duration::from_secs(30);
@@ -379,7 +379,11 @@ async fn obstacle(
     match answer {
         Answer::NotServing => has_full_disk(node, zoo_cfg).then_some(FULL_DISK),
         Answer::Serving(_) if !node.engine.profile().runs_on_jvm => {
-            if server.word("mntr", PROBE).await.is_ok_and(|mntr| mntr.contains("zk_writes_refused\t1")) {
+            if server
+                .word("mntr", PROBE)
+                .await
+                .is_ok_and(|text| Mntr(&text).number("writes_refused") == Some(1))
+            {
                 return Some(FULL_DISKS);
             }
             // Only the leader knows why it refuses writes. Its learners just close the connection.

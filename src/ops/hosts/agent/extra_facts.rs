@@ -7,8 +7,8 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::protocol::{NodeFacts, NodeSpec};
-use super::static_settings;
 use super::storage_facts::Storage;
+use super::{Charset, Mntr, static_settings};
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
 use crate::base::support::names_in;
@@ -26,6 +26,8 @@ pub(crate) struct ExtraFacts {
     pub(crate) truncated: Vec<String>,
     pub(crate) full_tree: Option<FullTree>,
     pub(crate) vitals: Vitals,
+    /// Known only if the server is Apache's, and reports digests or mismatches.
+    pub(crate) charset: Option<Charset>,
     /// The operator's side adds this fact.
     pub(crate) old_unit: Option<OldUnit>,
     /// The operator's side adds this fact too. `None` if it is unknown.
@@ -69,22 +71,26 @@ impl ExtraFacts {
 }
 
 impl FullTree {
-    /// The tree by the server's own figures. `metric` reads the server's `mntr`.
-    pub(crate) fn reported(metric: impl Fn(&str) -> Option<u64>) -> Option<FullTree> {
-        FullTree { bytes: metric("zk_tree_bytes")?, limit: metric("zk_tree_limit_bytes")?, is_enforced: true }
-            .if_near_limit()
+    /// The tree by the server's own figures.
+    pub(crate) fn reported(mntr: Mntr<'_>) -> Option<FullTree> {
+        FullTree {
+            bytes: mntr.number("tree_bytes")?,
+            limit: mntr.number("tree_limit_bytes")?,
+            is_enforced: true,
+        }
+        .if_near_limit()
     }
 
     /// Like `reported`, with an estimate for an earlier release of zkctl. Runs on the server's host.
-    pub(super) fn find(facts: &NodeFacts, metric: impl Fn(&str) -> Option<u64>) -> Option<FullTree> {
-        if metric("zk_tree_bytes").is_some() && metric("zk_tree_limit_bytes").is_some() {
-            return FullTree::reported(metric);
+    pub(super) fn find(facts: &NodeFacts, mntr: Mntr<'_>) -> Option<FullTree> {
+        if mntr.number("tree_bytes").is_some() && mntr.number("tree_limit_bytes").is_some() {
+            return FullTree::reported(mntr);
         }
         let process = facts.process.as_ref().filter(|process| process.engine == Engine::Zkctl)?;
         let capacity =
             memory::capacity(&process.pid.to_string(), |file: &Path| fs::read_to_string(file).ok());
         let limit = memory::tree_limit(&static_settings(facts.zoo_cfg.as_deref())?, capacity)?;
-        let bytes = metric("zk_approximate_data_size")? + metric("zk_znode_count")? * ZNODE_BYTES;
+        let bytes = mntr.number("approximate_data_size")? + mntr.number("znode_count")? * ZNODE_BYTES;
         FullTree { bytes, limit, is_enforced: false }.if_near_limit()
     }
 
@@ -127,9 +133,8 @@ mod tests {
         let warning = |znodes: u64| {
             let zoo_cfg = Some("dataDir=/d\nclientPort=1\nzkctl.treeLimitMb=100\n".to_owned());
             let facts = NodeFacts { zoo_cfg, process: Some(ProcessFacts::example()), ..NodeFacts::default() };
-            let mntr = [("zk_approximate_data_size", 50 << 20), ("zk_znode_count", znodes)];
-            let full_tree =
-                FullTree::find(&facts, |name| Some(mntr.iter().find(|(known, _)| *known == name)?.1));
+            let mntr = format!("zk_approximate_data_size\t{}\nzk_znode_count\t{znodes}\n", 50 << 20);
+            let full_tree = FullTree::find(&facts, Mntr(&mntr));
             assert_eq!(ExtraFacts { full_tree, ..ExtraFacts::default() }.findings(), []);
             full_tree.map(|tree| tree.finding().what)
         };

@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Charset;
 use super::extra_facts::{ExtraFacts, FullTree, OldUnit};
 use super::storage_facts::Storage;
 use crate::hosts::agent::protocol::NodeFacts;
@@ -23,6 +24,8 @@ struct Record {
     storage: Option<Storage>,
     #[serde(skip_serializing_if = "Option::is_none")]
     vitals: Option<Vitals>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    charset: Option<Charset>,
 }
 
 impl ExtraFacts {
@@ -37,6 +40,7 @@ impl ExtraFacts {
             old_unit: self.old_unit,
             storage: self.storage,
             vitals: Some(self.vitals).filter(|vitals| *vitals != Vitals::default()),
+            charset: self.charset,
         };
         // Serializing strings, numbers and lists cannot fail.
         facts.apache_files.insert(ENTRY.to_owned(), serde_json::to_string(&record).unwrap_or_default());
@@ -45,11 +49,18 @@ impl ExtraFacts {
     /// Decodes and removes the entry. Fails with the reason why the facts are unknown.
     pub(crate) fn take_from(facts: &mut NodeFacts) -> Result<ExtraFacts, String> {
         let Some(json) = facts.apache_files.remove(ENTRY) else { return Ok(ExtraFacts::default()) };
-        let Record { truncated, full_tree, is_unlimited, old_unit, storage, vitals } =
+        let Record { truncated, full_tree, is_unlimited, old_unit, storage, vitals, charset } =
             serde_json::from_str(&json)
                 .map_err(|error| format!("the host's status report cannot be parsed: {error}"))?;
         let full_tree = full_tree.map(|[bytes, limit]| FullTree { bytes, limit, is_enforced: !is_unlimited });
-        Ok(ExtraFacts { truncated, full_tree, old_unit, storage, vitals: vitals.unwrap_or_default() })
+        Ok(ExtraFacts {
+            truncated,
+            full_tree,
+            old_unit,
+            storage,
+            charset,
+            vitals: vitals.unwrap_or_default(),
+        })
     }
 }
 

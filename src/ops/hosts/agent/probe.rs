@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::task::{JoinError, spawn_blocking};
 
+use super::Mntr;
 use super::apply::{account_of, retired};
 use super::client_port::ClientPort;
 use super::extra_facts::{ExtraFacts, FullTree, truncated_copies};
@@ -92,21 +93,23 @@ async fn node_facts(
     {
         facts.session = Some(server.open_session(within).await);
         mntr = server.word("mntr", within).await.unwrap_or_default();
-        let count = |name: &str| {
-            let value = mntr.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('\t'));
-            value.and_then(|count| count.trim().parse::<u64>().ok())
-        };
-        facts.digest_mismatches = count("zk_digest_mismatches_count").unwrap_or(0);
-        extra.full_tree = FullTree::find(&facts, count);
-        let shadows = possible_shadows(&facts, count("zk_synced_observers").unwrap_or(0));
-        facts.learners = count("zk_learners").unwrap_or(0).saturating_sub(shadows);
+        let mntr = Mntr(&mntr);
+        facts.digest_mismatches = mntr.number("digest_mismatches_count").unwrap_or(0);
+        extra.full_tree = FullTree::find(&facts, mntr);
+        let shadows = possible_shadows(&facts, mntr.number("synced_observers").unwrap_or(0));
+        facts.learners = mntr.number("learners").unwrap_or(0).saturating_sub(shadows);
         // The connection on which `mntr` was asked may be one of them.
         let own = u64::from(!server.only_tls());
-        facts.plain_clients = count("zk_connections_without_tls").map(|count| count.saturating_sub(own));
+        facts.plain_clients = mntr.number("connections_without_tls").map(|count| count.saturating_sub(own));
     }
     if session {
-        extra.vitals = vitals::ask_vitals(&facts.answer, &mntr, |word| server.word(word, within)).await;
+        extra.vitals = vitals::ask_vitals(&facts.answer, Mntr(&mntr), |word| server.word(word, within)).await;
         vitals::complete_on_host(&mut extra.vitals, &node, &facts, server.port);
+        if let (Answer::Serving(srvr), Some(Ok(_))) = (&facts.answer, &facts.session)
+            && (!extra.vitals.digests.is_empty() || extra.vitals.doubtful_mismatches > 0)
+        {
+            extra.charset = server.charset(srvr, within).await;
+        }
     }
     extra.encode_into(&mut facts);
     Ok(facts)

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use super::protocol::{Answer, NodeFacts, NodeSpec};
-use super::{Mode, Srvr, process, static_settings};
+use super::{Mntr, Mode, Srvr, process, static_settings};
 use zkctl_client::WordError;
 use zkctl_proto::vitals::{CrowdedAddress, Election, LISTED_MAX, LargeItem, LargeKind, REQUEST, Vitals};
 use zkctl_proto::wire::words::ServerReport;
@@ -13,17 +13,12 @@ use zkctl_reports::sessions;
 /// The newest lines of `hash` that are kept. They span 128 txns each.
 const DIGESTS_KEPT: usize = 64;
 
-/// The number that follows `key` in a line of `mntr` or `conf`.
-fn number(text: &str, key: &str) -> Option<u64> {
-    text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(['\t', '='])?.trim().parse().ok())
-}
-
 pub(crate) fn is_apache(srvr: &Srvr) -> bool {
     !srvr.version.contains("zkctl")
 }
 
 /// `answer` and `mntr` are what the server has said already, and `word` sends it a four-letter word.
-pub(crate) async fn ask_vitals<F>(answer: &Answer, mntr: &str, word: impl Fn(&'static str) -> F) -> Vitals
+pub(crate) async fn ask_vitals<F>(answer: &Answer, mntr: Mntr<'_>, word: impl Fn(&'static str) -> F) -> Vitals
 where
     F: Future<Output = Result<String, WordError>>,
 {
@@ -48,7 +43,9 @@ where
     if is_apache(srvr) {
         vitals.digests = digests(&word("hash").await.unwrap_or_default());
     }
-    let limit = number(&word("conf").await.unwrap_or_default(), "maxClientCnxns").unwrap_or(0);
+    let conf = word("conf").await.unwrap_or_default();
+    let limit = conf.lines().find_map(|line| line.strip_prefix("maxClientCnxns=")?.trim().parse().ok());
+    let limit = limit.unwrap_or(0);
     if (1..srvr.connections).contains(&limit) {
         let stat = word("stat").await.unwrap_or_default();
         let hosts =
@@ -58,15 +55,15 @@ where
     vitals
 }
 
-fn of_metrics(srvr: &Srvr, mntr: &str) -> Vitals {
-    let mismatches = number(mntr, "zk_digest_mismatches_count").unwrap_or(0);
+fn of_metrics(srvr: &Srvr, mntr: Mntr<'_>) -> Vitals {
+    let mismatches = mntr.number("digest_mismatches_count").unwrap_or(0);
     let answer = |bytes| LargeItem { kind: LargeKind::Answer, bytes, path: None };
     Vitals {
-        is_disk_full: mntr.contains("zk_disk_room\tfull"),
+        is_disk_full: mntr.text("disk_room") == Some("full"),
         has_diverged: mismatches > 0 && !is_apache(srvr),
         doubtful_mismatches: if is_apache(srvr) { mismatches } else { 0 },
-        large: Vec::from_iter(number(mntr, "zk_max_client_response_size").map(answer)),
-        election: number(mntr, "zk_leader_uptime").map(|ago_ms| Election { ago_ms, reason: None }),
+        large: Vec::from_iter(mntr.number("max_client_response_size").map(answer)),
+        election: mntr.number("leader_uptime").map(|ago_ms| Election { ago_ms, reason: None }),
         ..Vitals::default()
     }
 }

@@ -58,7 +58,7 @@ pub(crate) fn failed_by_4394(server: &Server) -> usize {
 pub(crate) fn elections(server: &Server) -> usize {
     let begins = match server.engine {
         Engine::Zkctl | Engine::Before => "looking for a leader",
-        Engine::Apache38 | Engine::Apache39 | Engine::Apache310 => "QuorumPeer - LOOKING",
+        Engine::Apache34 | Engine::Apache38 | Engine::Apache39 | Engine::Apache310 => "QuorumPeer - LOOKING",
     };
     server.log().matches(begins).count()
 }
