@@ -10,7 +10,7 @@ use super::probe::srvr_answer;
 use super::protocol::{Answer, NO_ANSWER, NodeSpec};
 use super::relay::Relay;
 use super::state::{self, State};
-use super::{apache, read_config};
+use super::{Charset, Srvr, apache, read_config};
 use zkctl_client::{ClientError, Options, ServerList, Tls, WordError, connect_with_cause, four_letter_word};
 use zkctl_proto::config::{ServerConfig, TlsSettings, TlsUse, escaped};
 use zkctl_proto::text::Kind;
@@ -130,6 +130,15 @@ impl ClientPort {
         let took = begun.elapsed().as_millis() as u64;
         let _ = tokio::time::timeout(within, client.close()).await;
         Ok(took)
+    }
+
+    /// Asks for the server's charset in a session of its own.
+    pub(super) async fn charset(&self, srvr: &Srvr, within: Duration) -> Option<Charset> {
+        let options = Options { open: within, connect: within, ..self.options().ok()? };
+        let client = connect_with_cause(self.servers().servers, options, None).await.ok()?;
+        let charset = Charset::ask(&client, srvr, within).await;
+        let _ = tokio::time::timeout(within, client.close()).await;
+        charset
     }
 
     /// Whether the server closes the connection instead of opening a session.
