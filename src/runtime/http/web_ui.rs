@@ -166,6 +166,7 @@ impl WebUi {
                     "sizes": false,
                     "subtrees": false,
                     "hosts": true,
+                    "inventory": null,
                 }))
             }
             "ensemble" => self.status.with(FRESH, || Ok(self.status()?), |status| json!(status)),

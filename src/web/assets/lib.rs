@@ -37,4 +37,5 @@ pub const FILES: &[File] = &[
     file!("/editor.js", "editor.js", SCRIPT),
     file!("/edits.js", "edits.js", SCRIPT),
     file!("/tree_layout.js", "tree_layout.js", SCRIPT),
+    file!("/recover.js", "recover.js", SCRIPT),
 ];

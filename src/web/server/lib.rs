@@ -210,6 +210,10 @@ fn routes() -> Router<Arc<Site>> {
 }
 
 async fn about(State(site): Shared) -> Json<Value> {
+    let inventory = match &site.observer.way {
+        Way::Hosts(context, ..) => context.argument.as_ref().map(|file| file.to_string_lossy()),
+        Way::Ports(_) => None,
+    };
     Json(json!({
         "cluster": site.name,
         "changes": site.allow_changes,
@@ -219,5 +223,6 @@ async fn about(State(site): Shared) -> Json<Value> {
         "sizes": true,
         "subtrees": true,
         "hosts": matches!(site.observer.way, Way::Hosts(..)),
+        "inventory": inventory,
     }))
 }

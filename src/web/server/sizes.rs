@@ -12,7 +12,7 @@ use super::{Reply, Shared};
 use zkctl_client::subtree::path::relative;
 use zkctl_client::subtree::{DEFAULT_RATE, Usage, measure};
 
-/// A tree with more znodes is walked only when the user asks for that.
+/// `Count::Small` walks no tree with more znodes.
 const SMALL: i32 = 5000;
 /// Deeper znodes count for their ancestors, and have no size of their own.
 const DEPTH: usize = 64;

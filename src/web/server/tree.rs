@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use super::{Refusal, Reply, Shared, Site};
 use zkctl_client::subtree::Size;
 use zkctl_client::{
-    AclItem, Client, ClientError, CreateMode, ErrorCode, Link, NewZnode, Options, ServerList, Stat,
+    AclItem, Client, ClientError, CreateMode, ErrorCode, Events, Link, NewZnode, Options, ServerList, Stat,
 };
 use zkctl_ops::features::data::{Access, Credentials};
 use zkctl_ops::features::direct::Login;
@@ -50,11 +50,28 @@ struct Identity {
     /// The digest user and password that were entered in the web UI.
     user: Option<(String, String)>,
     /// Opened when it is first needed.
-    client: Option<Client>,
-    /// Whether the client has the identities of `--auth`.
-    has_flags: bool,
+    session: Option<Session>,
     /// What this user's last walk of the tree has counted.
     sizes: Arc<Mutex<Option<Sizes>>>,
+}
+
+struct Session {
+    client: Client,
+    events: Events,
+    /// Whether the client has the identities of `--auth`, and the entered one.
+    is_identified: bool,
+}
+
+impl Session {
+    /// Whether the client had a connection, and has none now. It then accepts no server that lacks the last zxid that it saw, as
+    /// those of a new ensemble at the same addresses do.
+    fn is_cut_off(&mut self) -> bool {
+        let mut has_lost = false;
+        while let Ok(event) = self.events.try_recv() {
+            has_lost |= matches!(event, zkctl_client::Event::Disconnected { .. });
+        }
+        has_lost && matches!(self.client.link(), Link::Connecting(_))
+    }
 }
 
 /// The sizes of all subtrees.
@@ -98,11 +115,13 @@ impl Tree {
         }
     }
 
-    fn connect(&self) -> Client {
+    fn connect(&self) -> Session {
         let list = ServerList { servers: self.servers.clone(), chroot: String::new() };
         let options =
             Options { open: PATIENCE, session: SESSION, tls: self.login.tls.clone(), ..Options::default() };
-        Client::open_as(list, options, self.login.sasl.as_ref().map(|(_, sasl)| sasl.clone())).0
+        let (client, events) =
+            Client::open_as(list, options, self.login.sasl.as_ref().map(|(_, sasl)| sasl.clone()));
+        Session { client, events, is_identified: false }
     }
 
     pub(super) async fn client(&self) -> Client {
@@ -113,13 +132,28 @@ impl Tree {
     pub(super) async fn client_and_sizes(&self) -> (Client, Arc<Mutex<Option<Sizes>>>) {
         let mut identity = self.identity.lock().await;
         // A client that was given up, for example because the servers refuse its authentication, does not come back.
-        if identity.client.as_ref().is_some_and(|client| client.link() == Link::Closed) {
+        if identity.session.as_ref().is_some_and(|session| session.client.link() == Link::Closed) {
             *identity = Identity::default();
         }
-        let client = identity.client.get_or_insert_with(|| self.connect()).clone();
+        if identity.session.as_mut().is_some_and(Session::is_cut_off) {
+            *identity = Identity { user: identity.user.take(), ..Identity::default() };
+            *self.names.lock().await = None;
+        }
+        let Identity { user, session, sizes } = &mut *identity;
+        let Session { client, is_identified, .. } = session.get_or_insert_with(|| self.connect());
         // If no server answers, the request that follows says so, and the next one tries again.
-        identity.has_flags = identity.has_flags || self.login.identify(&client).await.is_ok();
-        (client, Arc::clone(&identity.sizes))
+        *is_identified = *is_identified || self.identify(client, user.as_ref()).await.is_ok();
+        (client.clone(), Arc::clone(sizes))
+    }
+
+    async fn identify(&self, client: &Client, entered: Option<&(String, String)>) -> Result<(), ClientError> {
+        self.login.identify(client).await?;
+        match entered {
+            Some((user, password)) => {
+                client.add_auth("digest", format!("{user}:{password}").as_bytes()).await
+            }
+            None => Ok(()),
+        }
     }
 
     /// The paths that the authenticated user may see: those whose parent it may read.
@@ -149,7 +183,7 @@ impl Tree {
     async fn become_user(&self, identity: Identity) {
         let before = std::mem::replace(&mut *self.identity.lock().await, identity);
         *self.names.lock().await = None;
-        if let Some(client) = before.client {
+        if let Some(Session { client, .. }) = before.session {
             tokio::spawn(client.close());
         }
     }
@@ -303,12 +337,10 @@ pub(super) async fn log_in(State(site): Shared, Json(Password { user, password }
     if user.is_empty() || user.contains(':') {
         return Err(Refusal(StatusCode::BAD_REQUEST, "Enter a user name that contains no colon".into()));
     }
-    let client = site.tree.connect();
-    let identity = format!("{user}:{password}");
-    client.add_auth("digest", identity.as_bytes()).await.map_err(|e| explain(&e, "/"))?;
-    site.tree
-        .become_user(Identity { user: Some((user, password)), client: Some(client), ..Identity::default() })
-        .await;
+    let (session, user) = (site.tree.connect(), Some((user, password)));
+    site.tree.identify(&session.client, user.as_ref()).await.map_err(|e| explain(&e, "/"))?;
+    let session = Some(Session { is_identified: true, ..session });
+    site.tree.become_user(Identity { user, session, ..Identity::default() }).await;
     Ok(Json(json!({})))
 }
 

@@ -70,10 +70,14 @@ fn a_person_finds_the_load_and_the_large_subtrees_in_chromium() {
         browser.click("/app");
     });
 
+    // Not even a small tree is walked unasked.
+    browser.sees("Count the sizes of");
+    shows("[data-path=\"/app\"] .size", "title", "");
+    browser.run("document.querySelector('.counted button').click()");
     shows("[data-path=\"/app\"] .size", "title", "4 znodes with 102,437 bytes of paths and data");
     browser.run("document.querySelector('[data-path=\"/app\"] .twist').click()");
     shows("[data-path=\"/app/config\"] .size", "dataset.size", "100 KB");
-    // A large tree is not walked unasked.
+    // The last count is kept.
     let create = |n: usize| (OpCode::Create, create_body(&format!("/queue/{n}"), b""));
     for thousand in 0..5 {
         clients[0]

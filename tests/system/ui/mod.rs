@@ -6,6 +6,7 @@ mod load;
 mod realistic_tree;
 mod sasl_user;
 mod subtrees;
+mod undo;
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -173,6 +174,11 @@ fn the_page_answers_one_browser_and_no_other_site() {
     assert_eq!(status, 403);
     assert!(why["error"].as_str().unwrap().contains("--allow-changes"), "{why}");
     drop(client);
+
+    // The new servers have lower zxids than the last one that the page's client saw.
+    project.expect("destroy --data --confirm local", 0);
+    project.expect("deploy --yes", 0);
+    assert_eq!(page.get("children?path=/")["all"], 1);
 }
 
 /// Checks that the page fits a phone and a wide screen. Writes a screenshot of each into the directory `UI_SCREENSHOTS`, if that is set.

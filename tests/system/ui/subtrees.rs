@@ -46,6 +46,9 @@ fn a_person_sees_limits_and_changes_acls_and_subtrees_in_chromium() {
     assert_eq!(browser.run("return document.querySelectorAll('.chart .server').length"), 9 * 3);
     look(&browser, "ensemble");
 
+    browser.click("Tree");
+    browser.sees("Count the sizes of");
+    browser.run("document.querySelector('.counted button').click()");
     for (path, texts) in [
         ("/app/locks", ["container: deleted after", "no access", "Children"]),
         ("/app/lease", ["TTL of 1 h", "world:anyone", "excluding the contents of 1 unreadable znode"]),

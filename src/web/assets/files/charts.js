@@ -47,9 +47,13 @@ export class Hour {
   /// The servers that have told a history, and whether the others answer `mntr`.
   keepers = new Set();
   mntr = true;
+  /// The leader's epoch, if that server has started within the hour.
+  young_epoch = undefined;
 
   /// Asks for what is new. A server that hangs holds up the lines, and nothing else.
   update(nodes) {
+    const leader = nodes.find((node) => node.mode === "leader" && node.zxid && (node.uptime_ms ?? Infinity) < HOUR * 1000);
+    this.young_epoch = leader && this.keepers.has(leader.node) ? Number(BigInt(leader.zxid) >> 32n) : undefined;
     this.updating ??= this.ask(nodes).catch(() => {}).finally(() => { this.updating = undefined; });
     return Promise.race([this.updating, new Promise((done) => { setTimeout(done, 1000); })]);
   }
@@ -97,7 +101,10 @@ export class Hour {
       begins.set(second[EPOCH], Math.min(second[AT], begins.get(second[EPOCH]) ?? Infinity));
     }
     const first = Math.min(...begins.values());
-    const elections = [...begins.values()].filter((at) => at > first).sort((a, b) => a - b);
+    // After a restart of all servers no history has the epoch before. But a leader is elected after its start, and its history begins
+    // there. The first election founds the ensemble.
+    const is_seen = ([epoch, at]) => at > first || (epoch === this.young_epoch && epoch > 1);
+    const elections = [...begins].filter(is_seen).map(([, at]) => at).sort((a, b) => a - b);
     return { from: Math.min(to - 60, ...all.map((seconds) => seconds[0][AT])), to, elections };
   }
 

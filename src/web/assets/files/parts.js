@@ -29,7 +29,7 @@ export async function fetched(request) {
   const text = await response.text();
   let why = text;
   try { why = JSON.parse(text).error; } catch { /* plain text */ }
-  throw new Error(why);
+  throw Object.assign(new Error(why), { status: response.status });
 }
 
 const answer = async (request) => (await fetched(request)).json();

@@ -1,4 +1,4 @@
-// The sizes of subtrees in the Tree view. They come from one walk of the whole tree, which a large tree gets only on request.
+// The sizes of subtrees in the Tree view. They come from one walk of the whole tree, which is made only on request.
 
 import { share } from "./limits.js";
 import { bytes, el, link, number, order, plural, prose } from "./parts.js";
@@ -34,7 +34,7 @@ export function subtree_sizes(about, signal) {
     label.title = size ? `${plural(size.znodes, "znode")} with ${number(size.bytes)} bytes of paths and data` : "";
   }
 
-  /** @param {"never" | "small" | "always"} count Whether the tree is walked again. */
+  /** @param {"never" | "always"} count Whether the tree is walked again. */
   async function load(count) {
     for (const [path, label] of labels) if (!label.isConnected) labels.delete(path);
     if (count !== "never") sizes.clear();
@@ -45,7 +45,8 @@ export function subtree_sizes(about, signal) {
     /** @type {Answer} */
     const answer = await order("sizes", { paths, count });
     if ("too_many" in answer) {
-      if (count !== "never") status.replaceChildren(again(`Count the sizes of ${plural(answer.too_many, "znode")}`));
+      // The offer stays as it is while the user may be about to click it.
+      if (!status.hasChildNodes()) status.append(again(`Count the sizes of ${plural(answer.too_many, "znode")}`));
       return;
     }
     for (const path of paths) {
@@ -58,7 +59,7 @@ export function subtree_sizes(about, signal) {
     status.replaceChildren(`Sizes at ${new Date(answer.at).toLocaleTimeString("en-GB")}${without}. `, again("Count again"), ...large);
   }
 
-  /** @param {"never" | "small" | "always"} count */
+  /** @param {"never" | "always"} count */
   function enqueue(count) {
     queue = queue.then(() => load(count)).catch((error) => status.replaceChildren(...prose(`No sizes: ${error.message}. `), again("Count again")));
   }
@@ -66,7 +67,6 @@ export function subtree_sizes(about, signal) {
   /** @param {string} text */
   const again = (text) => el("button.link", { onclick: () => enqueue("always") }, text);
 
-  enqueue("small");
   return {
     status,
     label(path) {

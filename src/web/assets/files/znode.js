@@ -3,6 +3,7 @@
 import { ask, bytes, decide, el, field, focus_again, link, notice, number, order, plural, prose, repeat, time } from "./parts.js";
 import { open_editor, shows_editor } from "./editor.js";
 import { limits } from "./limits.js";
+import { recover_advice } from "./recover.js";
 import { delete_all, download } from "./subtree.js";
 
 const EVERY = 3000;
@@ -234,6 +235,7 @@ export function znode(pane, about, signal, changed) {
     form = undefined;
     extra = undefined;
     let [last, limits_due] = [undefined, 0];
+    let [last_error, was_ephemeral] = [undefined, false];
     if (!pane.hasChildNodes()) pane.append(el("p.muted", {}, "Reading …"));
     repeat(own, EVERY, async () => {
       try {
@@ -241,7 +243,7 @@ export function znode(pane, about, signal, changed) {
         const text = JSON.stringify(found);
         if (own.aborted || text === last) return;
         if (last && JSON.parse(last).stat.cversion !== found.stat.cversion) changed(path);
-        last = text;
+        [last, last_error, was_ephemeral] = [text, undefined, Boolean(found.stat.owner)];
         draw(found);
         if (Date.now() < limits_due) return;
         limits_due = Date.now() + LIMITS_EVERY;
@@ -251,9 +253,12 @@ export function znode(pane, about, signal, changed) {
           draw(JSON.parse(last));
         });
       } catch (error) {
-        if (own.aborted || shows_editor(pane, path)) return;
-        last = undefined;
-        pane.replaceChildren(el("a.back", { href: "#/tree" }, "‹ Tree"), crumbs(path), el("p.problem", {}, prose(error.message)));
+        // Drawing the same again would end a selection of the command.
+        if (own.aborted || shows_editor(pane, path) || error.message === last_error) return;
+        [last, last_error] = [undefined, error.message];
+        const is_gone = error.status === 404;
+        pane.replaceChildren(el("a.back", { href: "#/tree" }, "‹ Tree"), crumbs(path), el("p.problem", {}, is_gone ? error.message : prose(error.message)));
+        if (is_gone && !was_ephemeral) pane.append(recover_advice(about, path));
       }
     });
   }
