@@ -70,6 +70,8 @@ const COMMANDS: &[(&str, &str, Fails)] = &[
     ("set /short/lived two", "version 1", Never),
     ("ls /short", "lived", Never),
     ("delete -R /short --yes", "2 deleted", Never),
+    ("recover", "zkctl recover /short", Never),
+    ("recover /kept --to-time now --yes", "nothing to do", Never),
     ("recover /short --yes", "2 created", Never),
     ("get /short/lived", "two", Never),
     ("lead zk1", "leads", First(8)),

@@ -15,6 +15,8 @@ use zkctl_proto::format::contents::{Contents, Digest};
 use zkctl_proto::zxid::Zxid;
 use zkctl_runtime::{Database, Until};
 
+const ONE_FILE: &str = "to get one file with a name of your choice, run `zkctl backup --to - >FILE`";
+
 /// Back up all data from a server without stopping it
 #[derive(Parser)]
 #[command(name = "backup", args = ignores(&["yes"]))]
@@ -81,7 +83,15 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
         return Err(failure.next("send it to a file or a program: `zkctl backup --to - >FILE`"));
     }
     let dir = if to_stdout { std::env::temp_dir() } else { context.directory.join(to) };
+    if dir.is_file() {
+        let what = format!("{} is a file, but --to names a directory", to.display());
+        return Err(Failure::new(exit::FAILED, what).next(ONE_FILE));
+    }
     fs::create_dir_all(&dir).map_err(|e| Failure::new(exit::FAILED, format!("{}: {e}", dir.display())))?;
+    if is_archive_name(to) {
+        let text = format!("{} is a directory, and the backup is a file in it; {ONE_FILE}", to.display());
+        context.reporter.report(&Event::Warning(text));
+    }
     let stage = Stage::new(&dir)?;
     let read = |dir: &Path| Database::read(dir, Until::End).map(|database| database.contents().clone());
     let Copied { manifest, provenance, present } = match container(context).filter(|_| wanted.node.is_none())
@@ -118,6 +128,12 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
         out(&format!("removed {}\n", old.display()));
     }
     Ok(0)
+}
+
+/// Whether the operator has probably meant a file. A slash at the end says otherwise.
+fn is_archive_name(to: &Path) -> bool {
+    let name = to.to_string_lossy().to_ascii_lowercase();
+    [".gz", ".tgz", ".tar", ".zip", ".bz2", ".xz", ".zst"].iter().any(|ending| name.ends_with(ending))
 }
 
 /// The zoo.cfg of the server in this container, and the name for its backups, unless an inventory is named.

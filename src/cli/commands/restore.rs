@@ -8,8 +8,8 @@ use super::snapshot::{rebuild, until};
 use crate::cli::invocation::time;
 use zkctl_ops::features::backup::history::{Moment, missed};
 use zkctl_ops::features::backup::restorable::{self, Restorable};
-use zkctl_ops::features::backup::restore_named;
 use zkctl_ops::features::backup::store::Stage;
+use zkctl_ops::features::backup::{refuse_directory_of_backups, restore_named};
 use zkctl_ops::runner::event::Event;
 use zkctl_proto::zxid::Zxid;
 use zkctl_runtime::Database;
@@ -73,10 +73,20 @@ pub(super) fn announced(flag: &str, time: Option<Timestamp>) -> Option<i64> {
     time.inspect(|instant| time::announce(flag, *instant)).map(|instant| instant.as_millisecond())
 }
 
+impl Restore {
+    /// The flags without which an advised command would change more than the operator has asked for.
+    fn limits(&self) -> Vec<String> {
+        let zxid = self.to_zxid.map(|zxid| ["--to-zxid".into(), zxid.to_string()]);
+        let time = self.to_time.map(|time| ["--to-time".into(), time.to_string()]);
+        zxid.or(time).into_iter().flatten().chain(self.dry.dry_run.then(|| "--dry-run".into())).collect()
+    }
+}
+
 impl Run for Restore {
     fn run(self, mut cli: Invocation) -> u8 {
         cli.confirm.clone_from(&self.confirm);
         cli.change(&self.dry, async |context| {
+            refuse_directory_of_backups(context, &self.file, &self.limits())?;
             let (moment, stage) = (moment(self.to_zxid, self.to_time), Stage::new(&std::env::temp_dir())?);
             let load = |dir: &Path, moment| {
                 Database::read(dir, until(moment)).map(|database| (database.contents().clone(), database))

@@ -3,3 +3,4 @@
 mod audit;
 mod recovery;
 mod scenarios;
+mod undo;

@@ -61,8 +61,10 @@ pub(super) struct Connect {
 }
 
 impl Common {
-    pub(super) fn before_delete(connect: Connect) -> Common {
-        Common { select: Select { before_delete: true, ..Select::default() }, connect }
+    /// Selects a moment, or else the state before the last deletion.
+    pub(super) fn of_past(to_zxid: Option<Zxid>, to_time: Option<Timestamp>, connect: Connect) -> Common {
+        let before_delete = to_zxid.is_none() && to_time.is_none();
+        Common { select: Select { to_zxid, to_time, before_delete, ..Select::default() }, connect }
     }
 
     pub(super) fn of_client(client: ClientFlags) -> Common {

@@ -9,11 +9,14 @@ use crate::cli::output::prompt::Prompt;
 use zkctl_client::ServerList;
 use zkctl_ops::features::confirm;
 use zkctl_ops::features::data::{
-    self, Action, ExtraOptions, Location, Plan, PlanOptions, Reading, Servers, Undo, counted,
+    self, Action, ExtraOptions, Location, Plan, PlanOptions, Reading, Recovery, Servers, Undo, counted,
 };
 use zkctl_ops::inventory;
 use zkctl_ops::runner::event::Event;
 use zkctl_ops::runner::event::Question;
+
+/// Without `--values`, the diff of a recovered value is cut to so many lines of so many characters.
+const DIFF_MAX: (usize, usize) = (20, 200);
 
 #[derive(Args)]
 pub(crate) struct WriteFlags {
@@ -56,16 +59,46 @@ pub(super) fn copy(
     flags: &WriteFlags,
 ) -> Result<u8, Failure> {
     let sides = Sides::new(cli, common, &locations, target_auth)?;
-    Ok(sides.run(cli, EVERYTHING, async |opener| transfer(cli, opener, flags).await))
+    Ok(sides.run(cli, EVERYTHING, async |opener| transfer(cli, opener, flags, None).await))
 }
 
-async fn transfer(cli: &Invocation, opener: &mut Opener<'_>, flags: &WriteFlags) -> Result<u8, Failure> {
+/// Copies the earlier state of a subtree that `common` selects over its current state.
+pub(super) fn recover(
+    cli: &Invocation,
+    common: &Common,
+    path: String,
+    flags: &WriteFlags,
+    recovery: Recovery,
+) -> Result<u8, Failure> {
+    let location = Location::Ensemble { servers: None, path: Some(path) };
+    let sides = Sides::new(cli, common, &[location.clone(), location], &[])?;
+    Ok(sides.run(cli, EVERYTHING, async |opener| transfer(cli, opener, flags, Some(recovery)).await))
+}
+
+async fn transfer(
+    cli: &Invocation,
+    opener: &mut Opener<'_>,
+    flags: &WriteFlags,
+    recovery: Option<Recovery>,
+) -> Result<u8, Failure> {
     let WriteFlags { only_missing, keep_unreadable, .. } = *flags;
     let (target, is_dry_run) = (&opener.location(1), flags.apply.dry.dry_run);
     let options = PlanOptions { prunes: flags.prune, advances_counters: flags.advance_counters, is_dry_run };
-    let extra = ExtraOptions { only_missing, keeps_unreadable: keep_unreadable, shows_values: flags.values };
-    let (reading, mut source) = (opener.reading, opener.source(0).await?);
-    let (context, top) = (reading.context, target.path().unwrap_or(&source.top).to_owned());
+    let is_to_moment = recovery == Some(Recovery::AtMoment);
+    let extra = ExtraOptions {
+        only_missing,
+        keeps_unreadable: keep_unreadable,
+        shows_values: flags.values,
+        // Values may be secret, and a script that recovers a deletion does not expect them in its log.
+        shows_changes: is_to_moment || recovery.is_some() && Prompt::can_ask(cli.globals.yes),
+        recovery,
+    };
+    let (reading, context) = (opener.reading, opener.reading.context);
+    let mut source = match (opener.source(0).await, recovery.and(target.path())) {
+        (Err(failure), Some(top)) => return Err(data::advise_recovery(context, top, failure).await),
+        (source, _) => source?,
+    };
+    let top = target.path().unwrap_or(&source.top).to_owned();
     if flags.prune && top == "/" && source.top != "/" && !flags.prune_root {
         let what =
             format!("--prune would replace all znodes of the ensemble with what is below {}", source.top);
@@ -75,11 +108,13 @@ async fn transfer(cli: &Invocation, opener: &mut Opener<'_>, flags: &WriteFlags)
         );
         return Err(Failure::new(exit::USAGE, what).next(next));
     }
-    let target = WriteTarget::confirmed(opener, 1, &top).await?;
+    let mut target = WriteTarget::confirmed(opener, 1, &top).await?;
     let servers = opener.connect(1).await?;
     data::keep_apart(context, &mut source, (servers, &top), options).await?;
     let plan = data::plan_with(&reading, &mut source, (servers, &top), (options, extra)).await?;
     drop(source);
+    target.must_be_saved = is_to_moment && plan.changes + plan.deletes > 0 && !flags.apply.no_undo;
+    target.cuts_diffs = !flags.values;
     let question = format!("Make {} to {}?", counted(plan.actions(), "change"), target.argument);
     carry_out(cli, reading, (servers, target), (plan, question), &flags.apply).await
 }
@@ -120,6 +155,8 @@ struct WriteTarget {
     has_credentials: bool,
     /// Whether the command stops if it cannot write its undo file.
     must_be_saved: bool,
+    /// Whether the plan shows only the beginning of a long diff.
+    cuts_diffs: bool,
 }
 
 impl WriteTarget {
@@ -136,6 +173,7 @@ impl WriteTarget {
             named,
             has_credentials: opener.has_credentials(at),
             must_be_saved: false,
+            cuts_diffs: false,
         })
     }
 }
@@ -147,7 +185,7 @@ async fn carry_out(
     (mut plan, question): (Plan, String),
     flags: &ApplyFlags,
 ) -> Result<u8, Failure> {
-    let WriteTarget { top, argument, ensemble, named, has_credentials, must_be_saved } = target;
+    let WriteTarget { top, argument, ensemble, named, has_credentials, must_be_saved, cuts_diffs } = target;
     let (context, is_dry_run) = (reading.context, flags.dry.dry_run);
     let refusal = data::refusal_of(&plan);
     let undo = match flags.no_undo || refusal.is_some() {
@@ -157,9 +195,9 @@ async fn carry_out(
     let (mut outcome, actions) = (json(&plan), plan.actions());
     let summary = format!("{} created, {} changed, {} deleted", plan.creates, plan.changes, plan.deletes);
     match is_dry_run {
-        true if !cli.screen.json => out(&text(&plan)),
-        false if Prompt::can_ask(cli.globals.yes) => err(&text(&plan)),
-        false => context.reporter.report(&Event::Note(text(&plan).trim_end().into())),
+        true if !cli.screen.json => out(&text(&plan, cuts_diffs)),
+        false if Prompt::can_ask(cli.globals.yes) => err(&text(&plan, cuts_diffs)),
+        false => context.reporter.report(&Event::Note(text(&plan, cuts_diffs).trim_end().into())),
         true => {}
     }
     plan.warnings.iter().for_each(|text| context.reporter.report(&Event::Warning(text.clone())));
@@ -235,13 +273,21 @@ fn describe(action: Action) -> (&'static str, Option<String>) {
     }
 }
 
-fn text(plan: &Plan) -> String {
+fn cut(diff: &str) -> String {
+    let (lines, width) = DIFF_MAX;
+    let shown: String =
+        diff.lines().take(lines).flat_map(|line| line.chars().take(width).chain(['\n'])).collect();
+    if shown.len() < diff.len() { shown + "(shortened; --values shows all)\n" } else { shown }
+}
+
+fn text(plan: &Plan, cuts_diffs: bool) -> String {
     let mut text = String::new();
     for (at, (action, path)) in plan.listed.iter().enumerate() {
         let (word, detail) = describe(*action);
         text +=
             &format!("  {word} {path}{}\n", detail.map(|detail| format!(" ({detail})")).unwrap_or_default());
-        text += &indented(data::value_diff_of(plan, at).unwrap_or_default());
+        let diff = data::value_diff_of(plan, at).unwrap_or_default();
+        text += &if cuts_diffs { indented(&cut(diff)) } else { indented(diff) };
     }
     if let more @ 1.. = plan.actions() - plan.listed.len() as u64 {
         text += &format!("  and {more} more; --dry-run lists all\n");

@@ -1,5 +1,6 @@
 //! Copies a database from a host while its server keeps writing to it.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, Read as _};
 use std::path::{Path, PathBuf};
@@ -14,12 +15,22 @@ use crate::base::support::keyed_lines;
 use crate::hosts::agent::free_at;
 use crate::hosts::transport::{Command, Fleet};
 use crate::inventory::{Ensemble, Node};
+use zkctl_proto::format::files::parse;
+use zkctl_proto::format::txn_log::{HEADER_LEN, RECORD_OVERHEAD};
+use zkctl_proto::jute::Reader;
+use zkctl_proto::wire::txn::TxnHeader;
 use zkctl_proto::zxid::Epoch;
 
 /// Timeout for copying one file.
 const FILE: Duration = Duration::from_secs(6 * 3600);
 
 const LIST: &str = include_str!("fetch/list.sh");
+
+/// Where a log has the header of its first txn. One byte of a record's overhead is at its end.
+const FIRST_TXN: usize = HEADER_LEN + RECORD_OVERHEAD - 1;
+
+/// The time of the first txn of each log, by the log's name. A log that has no txn yet is left out.
+pub(super) type Starts = BTreeMap<String, i64>;
 
 /// The database files on a host.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -123,7 +134,22 @@ pub(crate) async fn list(fleet: &Fleet, ensemble: &Ensemble, node: &Node) -> Res
     Ok(Listing::of(fleet, ensemble, node).await?.files)
 }
 
-/// Copies one of them to this machine.
+/// Asks a host when its txn logs begin, without copying them.
+pub(super) async fn starts(fleet: &Fleet, ensemble: &Ensemble, node: &Node) -> Result<Starts, String> {
+    let bytes = (FIRST_TXN + TxnHeader::LEN).to_string();
+    let command = Command::host_script(include_str!("fetch/heads.sh"), [&node.paths.txlog, &bytes]);
+    let text = fleet.run(ensemble, node, command).await?.into_text()?;
+    Ok(keyed_lines(&text).filter(|(key, _)| *key == "head").filter_map(|(_, line)| start_of(line)).collect())
+}
+
+fn start_of(line: &str) -> Option<(String, i64)> {
+    let (head, name) = line.split_once(' ')?;
+    let head = STANDARD.decode(head).ok()?;
+    let header = TxnHeader::read(&mut Reader::new(head.get(FIRST_TXN..)?)).ok()?;
+    (header.zxid >= parse(name, "log")? && header.time > 0).then(|| (name.into(), header.time))
+}
+
+/// Copies a snapshot or txn log to this machine.
 pub(crate) async fn copy(
     fleet: &Fleet,
     ensemble: &Ensemble,
@@ -187,6 +213,16 @@ mod tests {
             listing,
             Listing { files: vec![file], epochs: vec![("acceptedEpoch".into(), "5".into())] }
         );
+    }
+
+    #[test]
+    fn the_head_of_a_log_tells_when_it_begins() {
+        let log = include_bytes!("../../../../tests/fixtures/golden/log.200000001");
+        let mut times = Vec::new();
+        crate::features::files::txn_log_file::read(log, |txn| times.push(txn.header.time)).unwrap();
+        let start = |head: &[u8]| start_of(&format!("{} log.200000001", STANDARD.encode(head)));
+        assert_eq!(start(&log[..FIRST_TXN + TxnHeader::LEN]), Some(("log.200000001".into(), times[0])));
+        assert_eq!([start(&log[..HEADER_LEN]), start(&[0; FIRST_TXN + TxnHeader::LEN])], [None, None]);
     }
 
     #[test]

@@ -2,20 +2,21 @@
 //!
 //! The files are only read: a database is rebuilt from copies in a staging directory.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::archive::unpack;
-use super::fetch;
+use super::fetch::{self, Starts};
+use super::shelf::backups_in;
 use super::source::{Listed, choose, last_txn, needed, serves};
 use super::store::Stage;
-use crate::base::advice::{Advice, advice, zkctl};
+use crate::base::advice::Advice;
 use crate::base::failure::{Failure, exit};
 use crate::base::support::names_in;
 use crate::features::files::kind::tail;
-use crate::features::files::subtree_changes::{Removal, SubtreeChanges};
 use crate::features::files::txn_log_file;
 use crate::hosts::facts::NodeView;
 use crate::hosts::transport::FactsTimeout;
@@ -24,13 +25,15 @@ use crate::runner::event::Event;
 use crate::runner::job::{Context, Job};
 use zkctl_proto::format::contents::Contents;
 use zkctl_proto::format::files::{SnapshotName, parse};
-use zkctl_proto::format::txn_log::Follows;
 use zkctl_proto::time::rfc3339;
 use zkctl_proto::wire::txn::TxnHeader;
 use zkctl_proto::zxid::Zxid;
 
 /// How long a host may take to accept the connection, and again to answer. The files of the others are read then.
 const SURVEY: Duration = Duration::from_millis(1800);
+
+/// A rebuild from a host's files gives up after so many failures. Each older snapshot needs more logs to be copied.
+const ATTEMPTS: usize = 3;
 
 /// A moment of the past: the last txn that counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,7 +118,7 @@ pub(super) fn list(dir: &Path) -> io::Result<Vec<Listed>> {
     Ok(files)
 }
 
-fn first_zxid(log: &Listed) -> Option<Zxid> {
+pub(super) fn first_zxid(log: &Listed) -> Option<Zxid> {
     parse(log.name(), "log")
 }
 
@@ -144,7 +147,7 @@ fn stage() -> Result<Stage, String> {
     Stage::new(&std::env::temp_dir()).map_err(|failure| failure.what.clone())
 }
 
-fn time_text(ms: i64) -> String {
+pub(crate) fn time_text(ms: i64) -> String {
     rfc3339(u64::try_from(ms / 1000).unwrap_or(0))
 }
 
@@ -166,7 +169,12 @@ impl<'a> History<'a> {
     pub fn of_directory(data: &Path, log_dir: Option<&Path>) -> Result<History<'static>, String> {
         let listed = |dir: &Path| {
             let none = if dir == data { "it is not a dataDir" } else { "--log-dir is not a dataLogDir" };
-            let none = || format!("{none}: it has no version-2 directory, snapshots or txn logs");
+            let none = || match backups_in(dir).pop() {
+                Some((newest, _)) => {
+                    format!("{none}, but a directory of backups; name one file, such as {}", newest.display())
+                }
+                None => format!("{none}: it has no version-2 directory, snapshots or txn logs"),
+            };
             list(&database_dir(dir).ok_or_else(none)?).map_err(|error| format!("{}: {error}", dir.display()))
         };
         let mut history = History::new(listed(data)?, stage()?);
@@ -206,8 +214,28 @@ impl<'a> History<'a> {
         logs
     }
 
-    /// Where a file is on this machine. It is fetched from its host once.
-    async fn local(&self, file: &Listed) -> Result<PathBuf, String> {
+    /// The zxids in the names of the snapshots.
+    pub(super) fn snapshots(&self) -> impl Iterator<Item = Zxid> {
+        self.files.iter().filter_map(snapshot_zxid)
+    }
+
+    /// When the logs of a host begin. Empty for files on this machine, which cost nothing to look into.
+    pub(super) async fn starts(&self) -> Result<Starts, String> {
+        match self.host {
+            Some((job, node)) => fetch::starts(&job.fleet, &job.ensemble, node).await,
+            None => Ok(Starts::new()),
+        }
+    }
+
+    /// Removes this machine's copy of a host's file.
+    pub(super) fn discard(&self, file: &Listed) {
+        if self.host.is_some() {
+            let _ = fs::remove_file(self.stage.0.join(file.name()));
+        }
+    }
+
+    /// Where a file is on this machine. It is fetched from its host unless there is a copy.
+    pub(super) async fn local(&self, file: &Listed) -> Result<PathBuf, String> {
         let Some((job, node)) = self.host else { return Ok(file.path.clone().into()) };
         let to = self.stage.0.join(file.name());
         if !to.exists() {
@@ -272,7 +300,7 @@ impl<'a> History<'a> {
         let after = after.or_else(|| first_zxid(logs.get(at + 1)?));
         let (Some(before), Some(after)) = (before, after) else { return false };
         // The txns before a snapshot from a leader are in no log.
-        let has_gap = self.files.iter().filter_map(snapshot_zxid).any(|zxid| before < zxid && zxid < after);
+        let has_gap = self.snapshots().any(|zxid| before < zxid && zxid < after);
         other.zxid.counter() > 0 && !has_gap
     }
 
@@ -299,63 +327,28 @@ impl<'a> History<'a> {
 
     /// The database at a moment, or after its last txn. The error names the range of moments.
     pub async fn rebuild(&self, moment: Option<Moment>, rebuild: Rebuild) -> Result<Rebuilt, String> {
-        let mut problem = None;
+        let (mut problem, mut failed) = (None, BTreeSet::new());
+        let starts =
+            if matches!(moment, Some(Moment::Time(_))) { self.starts().await? } else { Starts::new() };
         // A snapshot may be newer than the moment, or hold later changes if an Apache server wrote it.
         for files in (0..).map(|skipped| needed(&self.files, skipped)).take_while(|files| !files.is_empty()) {
-            match self.rebuild_from(&files, moment, rebuild).await {
+            match self.rebuild_from(&files, &starts, moment, rebuild).await {
                 Ok(Some(rebuilt)) => return Ok(rebuilt),
-                Ok(None) => {}
+                Ok(None) => continue,
                 Err(why) if moment.is_none() => _ = problem.get_or_insert(why),
                 Err(why) => problem = Some(why),
+            }
+            self.discard(files[0]);
+            // Snapshots that begin with the same log count once.
+            failed.insert(files.get(1).and_then(|log| first_zxid(log)));
+            if self.host.is_some() && failed.len() == ATTEMPTS {
+                break;
             }
         }
         match moment {
             Some(moment) => Err(self.out_of_reach(moment, problem).await),
             None => Err(problem.unwrap_or_else(|| "there is no complete snapshot".into())),
         }
-    }
-
-    /// The last deletion that removed `top` itself, and the database before it. The logs must reach from there to `newest` without a
-    /// gap, in which a later one might be.
-    pub(crate) async fn before_removal(
-        &self,
-        top: &str,
-        newest: Option<Zxid>,
-        rebuild: Rebuild,
-    ) -> Result<(Removal, Rebuilt), String> {
-        let (mut changes, mut last, logs) = (SubtreeChanges::new(top), None, self.logs());
-        let mut unlogged: Vec<Zxid> = self.files.iter().filter_map(snapshot_zxid).collect();
-        let mut corrupt = None;
-        for (at, log) in logs.iter().enumerate() {
-            let bytes =
-                fs::read(self.local(log).await?).map_err(|error| format!("{}: {error}", log.name()))?;
-            let end = txn_log_file::read(&bytes, |record| {
-                changes.add(&record.header, record.txn);
-                unlogged.retain(|zxid| *zxid != record.header.zxid);
-                last = Some(record.header.zxid);
-            });
-            // The last log of a running server may end within a record.
-            let end = end.ok().filter(|end| at + 1 < logs.len() || end.follows != Follows::Nothing);
-            if let Some(why) = end.as_ref().and_then(txn_log_file::damage) {
-                corrupt = Some((last, format!("{}: {why}", log.name())));
-            }
-        }
-        let first = logs.first().and_then(|log| first_zxid(log)).ok_or("there are no txn logs")?;
-        let removal = changes.removal();
-        let removal = removal.ok_or_else(|| {
-            format!("its txn logs start at zxid {first} and contain no deletion of {top} itself; deletions of znodes \
-                 below it do not count")
-        })?;
-        let gap = unlogged.into_iter().chain(newest.filter(|_| newest > last));
-        if let Some(zxid) = gap.filter(|zxid| zxid.counter() > 0 && *zxid > removal.before()).min() {
-            return Err(format!(
-                "its logs lack txns before zxid {zxid}, so the last deletion of {top} is unknown"
-            ));
-        }
-        if let Some((_, why)) = corrupt.filter(|(after, _)| *after > Some(removal.before())) {
-            return Err(format!("the last deletion of {top} is unknown: {why}"));
-        }
-        Ok((removal, self.rebuild(Some(Moment::Zxid(removal.before())), rebuild).await?))
     }
 
     async fn out_of_reach(&self, moment: Moment, problem: Option<String>) -> String {
@@ -380,6 +373,7 @@ impl<'a> History<'a> {
     async fn rebuild_from(
         &self,
         files: &[&Listed],
+        starts: &Starts,
         moment: Option<Moment>,
         rebuild: Rebuild,
     ) -> Result<Option<Rebuilt>, String> {
@@ -393,9 +387,17 @@ impl<'a> History<'a> {
         }
         if let (Some(Moment::Time(ms)), Some(log), Some(zxid)) =
             (moment, files.get(1), snapshot_zxid(files[0]))
-            && self.ends(log, zxid).await.is_some_and(|(first, _)| first.time > ms)
         {
-            return Ok(None);
+            let is_later = |log: &&Listed| starts.get(log.name()).map(|time| *time > ms);
+            if is_later(log) == Some(true)
+                || self.ends(log, zxid).await.is_some_and(|(first, _)| first.time > ms)
+            {
+                return Ok(None);
+            }
+            // A leader's clock may have been ahead for a moment, so the last log that begins in time counts.
+            let last = files.iter().rposition(|log| is_later(log) == Some(false)).unwrap_or(1);
+            let next = files[last..].iter().position(|log| is_later(log) == Some(true));
+            count = next.map_or(count, |next| last + next + 1);
         }
         let mut copies = Vec::new();
         for file in &files[..count] {
@@ -421,7 +423,7 @@ impl<'a> History<'a> {
         let last = rebuilt.contents.last_zxid;
         let skips =
             |zxid: &Zxid| zxid.counter() > 0 && *zxid > last && rebuilt.next.is_none_or(|next| *zxid < next);
-        match self.files.iter().filter_map(snapshot_zxid).filter(skips).min() {
+        match self.snapshots().filter(skips).min() {
             Some(zxid) if moment != Some(Moment::Zxid(last)) => {
                 Err(format!("the logs lack the txns between {last} and {zxid}"))
             }
@@ -461,29 +463,37 @@ async fn current_nodes(job: &Job<'_>) -> Result<Vec<NodeView>, Failure> {
     Ok(views)
 }
 
+/// Does `work` with the facts of the current nodes, and closes the connections to their hosts.
+pub(super) async fn with_current_nodes<T>(
+    context: &Context,
+    work: impl AsyncFnOnce(&Job<'_>, &[NodeView]) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let (job, _) = Job::open(context, &[])?;
+    let views = current_nodes(&job).await?;
+    let done = work(&job, &views).await;
+    job.fleet.close().await;
+    done
+}
+
 /// What `read` makes of the files of the first node for which it succeeds, with that node's name. It gets the ensemble's last txn.
-async fn of_any_node<T>(
+pub(super) async fn of_any_node<T>(
     context: &Context,
     what: &str,
     next: Advice,
     read: impl AsyncFn(History<'_>, Option<Zxid>) -> Result<T, String>,
 ) -> Result<(String, T), Failure> {
-    let (job, _) = Job::open(context, &[])?;
-    let views = current_nodes(&job).await?;
-    let found = async {
+    with_current_nodes(context, async |job, views| {
         let mut reasons = String::new();
-        for NodeView { node, .. } in candidates(&views) {
-            match async { read(History::of_host(&job, node).await?, last_txn(&views)).await }.await {
+        for NodeView { node, .. } in candidates(views) {
+            match async { read(History::of_host(job, node).await?, last_txn(views)).await }.await {
                 Ok(found) => return Ok((node.name.clone(), found)),
                 Err(why) => reasons += &format!("\n  {}: {why}", node.name),
             }
         }
         Err(Failure::new(exit::FAILED, format!("{what} could not be read from any host{reasons}"))
             .advise(next))
-    };
-    let found = found.await;
-    job.fleet.close().await;
-    found
+    })
+    .await
 }
 
 /// The inventory's ensemble at a moment, from the first node whose files reach it. Returns that node's name too.
@@ -498,20 +508,6 @@ pub(crate) async fn of_ensemble(
         of_node(history, (moment, newest), rebuild).await
     })
     .await
-}
-
-/// The same for the moment before the last deletion of `top`.
-pub(crate) async fn before_removal_in_ensemble(
-    context: &Context,
-    top: &str,
-    rebuild: Rebuild,
-) -> Result<(String, (Removal, Rebuilt)), Failure> {
-    let next = advice!(
-        "`{}` lists the changes. `zkctl data copy` accepts a point in time with --to-zxid, or a backup as its source",
-        zkctl!("txnlog", "dump", "--path"; "/PATH")
-    );
-    let read = async |history: History<'_>, newest| history.before_removal(top, newest, rebuild).await;
-    of_any_node(context, "the subtree before its deletion", next, read).await
 }
 
 /// `newest` is the last txn of the ensemble. A node that lacks it cannot tell that nothing was written before the moment.
@@ -531,26 +527,37 @@ async fn of_node(
     }
 }
 
+pub(super) fn no_log(reasons: &str) -> Failure {
+    Failure::new(exit::FAILED, format!("no txn log could be read{reasons}"))
+}
+
+/// The serving nodes that have txn logs, or else one other node. The first one has the logs that reach back furthest.
+pub(super) async fn longest_first<'a>(
+    job: &'a Job<'a>,
+    views: &'a [NodeView],
+) -> Result<Vec<(&'a Node, History<'a>)>, Failure> {
+    let (mut histories, mut reasons) = (Vec::new(), String::new());
+    for view @ NodeView { node, .. } in candidates(views) {
+        if !serves(view) && !histories.is_empty() {
+            break;
+        }
+        match History::of_host(job, node).await {
+            Ok(history) if history.has_logs() => histories.push((node, history)),
+            Ok(_) => reasons += &format!("\n  {}: there is none", node.name),
+            Err(why) => reasons += &format!("\n  {}: {why}", node.name),
+        }
+    }
+    histories.sort_by_key(|(_, history)| first_zxid(history.logs()[0]));
+    if histories.is_empty() { Err(no_log(&reasons)) } else { Ok(histories) }
+}
+
 /// Copies the txn logs of the serving node whose logs reach back furthest, without those that end before `since`
 /// (milliseconds since 1970).
 pub async fn logs_of_ensemble(context: &Context, since: Option<i64>) -> Result<History<'static>, Failure> {
     let (job, _) = Job::open(context, &[])?;
     let views = current_nodes(&job).await?;
     let copied = async {
-        let (mut histories, mut reasons) = (Vec::new(), String::new());
-        for view @ NodeView { node, .. } in candidates(&views) {
-            if !serves(view) && !histories.is_empty() {
-                break;
-            }
-            match History::of_host(&job, node).await {
-                Ok(history) if history.has_logs() => histories.push((node, history)),
-                Ok(_) => reasons += &format!("\n  {}: there is none", node.name),
-                Err(why) => reasons += &format!("\n  {}: {why}", node.name),
-            }
-        }
-        let best = histories.into_iter().min_by_key(|(_, history)| first_zxid(history.logs()[0]));
-        let (node, history) =
-            best.ok_or_else(|| Failure::new(exit::FAILED, format!("no txn log could be read{reasons}")))?;
+        let (node, history) = longest_first(&job, &views).await?.remove(0);
         let mut files = Vec::new();
         for log in history.logs().into_iter().rev() {
             let local = history.local(log).await;

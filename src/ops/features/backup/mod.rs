@@ -3,13 +3,18 @@
 //! This crate cannot read a database: the caller passes functions that read and write one.
 
 pub mod archive;
+pub(crate) mod command;
 pub mod fetch;
 pub mod history;
 mod local;
 pub mod manifest;
+pub mod recent;
+pub(crate) mod removal;
 pub mod restorable;
 mod restore;
 pub mod retention;
+mod scan;
+mod shelf;
 pub mod source;
 pub mod store;
 mod take;
@@ -19,4 +24,5 @@ mod tests;
 pub use crate::planner::step::WriteSnapshot as Write;
 pub use local::{backup_here, backup_here_with};
 pub use restore::{restore, restore_named};
+pub use shelf::refuse_directory_of_backups;
 pub use take::{Copied, Read, backup, backup_with};

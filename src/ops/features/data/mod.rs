@@ -9,6 +9,7 @@
 //! | `plan`, `spool`, `apply` | `import` and `copy`: what to write, where it waits for consent, and writing it |
 //! | `overlap`, `checks` | whether their sides are one ensemble; what the target would refuse, or nobody can have meant |
 //! | `undo` | the export of the target that they save first |
+//! | `recovery` | the warnings and advice of `recover` |
 //! | `values` | changes of values as text |
 //! | `audited` | their entry in the audit log |
 
@@ -24,6 +25,7 @@ mod open;
 mod overlap;
 mod plan;
 mod progress;
+mod recovery;
 mod source;
 mod spool;
 mod undo;
@@ -47,6 +49,7 @@ pub use plan::{
     value_diff_of,
 };
 pub use progress::counted;
+pub use recovery::{Recovery, advise_recovery};
 pub use source::Source;
 pub use undo::Undo;
 pub use values::value_diff;

@@ -8,9 +8,9 @@ use super::export_reader::Export;
 use super::source::{Input, Source};
 use crate::base::failure::{Failure, exit};
 use crate::features::backup::history::{
-    History, Moment, Rebuild, Rebuilt, before_removal_in_ensemble, beyond_end, missed, of_ensemble,
-    only_one_moment,
+    History, Moment, Rebuild, Rebuilt, beyond_end, missed, of_ensemble, only_one_moment,
 };
+use crate::features::backup::removal::{before_removal, before_removal_in_ensemble};
 use crate::features::backup::store::in_background;
 use crate::features::files::kind::{FileKind, expand, name_of, sniff};
 use crate::features::files::snapshot_file;
@@ -116,7 +116,8 @@ impl Reading<'_> {
             }
         };
         if before_delete {
-            let (removal, rebuilt) = history.before_removal(top, None, self.rebuild).await.map_err(failed)?;
+            let (removal, rebuilt) =
+                before_removal(&history, top, None, self.rebuild).await.map_err(failed)?;
             return self.before(&removal, rebuilt, &name, top).await;
         }
         let rebuilt = history.rebuild(selection.moment, self.rebuild).await.map_err(failed)?;

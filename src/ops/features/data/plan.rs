@@ -11,6 +11,7 @@ use super::access::{IdentityNeed, Servers, failure};
 use super::checks::{Checks, LISTED};
 use super::open::Reading;
 use super::progress::counted;
+use super::recovery::{Recovery, Replaced, diff_heading};
 use super::source::{Source, is_ephemeral, next_pair};
 use super::spool::{Phase, Spool, Stage};
 use super::values::value_diff;
@@ -48,6 +49,10 @@ pub struct ExtraOptions {
     /// Pruning leaves the subtrees alone that an export marks as unreadable, instead of failing.
     pub keeps_unreadable: bool,
     pub shows_values: bool,
+    /// The values of changed znodes are shown, with the times at which they were written.
+    pub shows_changes: bool,
+    /// Set if the source is an earlier state of the target.
+    pub recovery: Option<Recovery>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,6 +86,8 @@ pub struct Plan {
     pub(super) top: String,
     pub(super) spool: Spool,
     pub(super) identity: IdentityNeed,
+    /// Whether the target is saved for an undo even if znodes are only created.
+    pub(super) saves_before_creates: bool,
 }
 
 impl Plan {
@@ -139,6 +146,7 @@ struct Tally {
     counter_steps: u64,
     /// The first znode whose new ACL may take READ or ADMIN from the importer.
     locked: Option<String>,
+    replaced: Replaced,
 }
 
 struct Planner {
@@ -183,9 +191,9 @@ pub async fn plan_with(
         let fix = "let the application that owns the znode create it again";
         return Err(Finding::error(what, fix).into_failure(exit::FAILED));
     }
-    if target.peek().await?.is_none()
-        && let Some(first) = source.peek().await?.filter(|first| first.hidden.is_none())
-    {
+    let has_top = target.peek().await?.is_some();
+    planner.plan.saves_before_creates = has_top && extra.recovery == Some(Recovery::AtMoment);
+    if !has_top && let Some(first) = source.peek().await?.filter(|first| first.hidden.is_none()) {
         planner.create_ancestors(servers, &first.acl).await?;
     }
     loop {
@@ -297,6 +305,7 @@ impl Planner {
             top: top.into(),
             spool: Spool::new(!options.is_dry_run)?,
             identity: IdentityNeed::None,
+            saves_before_creates: false,
         };
         let is_super = identities.iter().any(|(scheme, _)| scheme == "super");
         let (tally, checks) = (Tally::default(), Checks::new(options.is_dry_run));
@@ -362,7 +371,9 @@ impl Planner {
         };
         *count += 1;
         if self.options.is_dry_run || *count <= LISTED {
-            if self.extra.shows_values {
+            if self.extra.shows_values
+                || self.extra.shows_changes && matches!(action, Action::Change { data: true, .. })
+            {
                 self.plan.value_diffs.insert(self.plan.listed.len(), value_diff(old, new));
             }
             self.plan.listed.push((action, path.into()));
@@ -556,7 +567,14 @@ impl Planner {
         }
         let data = data && !self.extra.only_missing;
         let values = [found, wanted].map(|znode| znode.data.as_deref().filter(|_| data));
+        let at = self.plan.listed.len();
         self.record(Action::Change { data, acl }, &path, values);
+        if data {
+            self.tally.replaced.add(&path, &wanted.stat, stat);
+            if let Some(diff) = self.plan.value_diffs.get_mut(&at).filter(|_| self.extra.shows_changes) {
+                diff.insert_str(0, &diff_heading(&wanted.stat, stat));
+            }
+        }
         self.push_verify(Phase::Copy, &path, stat)?;
         if acl {
             self.check_acl(&path, &wanted.acl);
@@ -648,6 +666,10 @@ impl Planner {
                     "the undo then needs an identity that has both permissions, or a super user",
                 ),
             );
+        }
+        let discarded = |recovery| self.tally.replaced.warning(recovery, self.plan.actions());
+        if let Some(finding) = self.extra.recovery.and_then(discarded) {
+            self.checks.add("newer values", finding);
         }
         let Tally { ephemerals, extra, different, lower_counters, counter_steps, .. } = self.tally;
         let (writes, rate) =

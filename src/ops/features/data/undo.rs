@@ -33,7 +33,7 @@ pub struct Undo {
 }
 
 /// Leaves out the notes and warnings of an export, which would seem to be about the plan.
-struct OnlyProgress(Arc<dyn Reporter>);
+pub(super) struct OnlyProgress(pub(super) Arc<dyn Reporter>);
 
 impl Reporter for OnlyProgress {
     fn report(&self, event: &Event<'_>) {
@@ -53,7 +53,7 @@ fn create_file() -> io::Result<(PendingFile, PathBuf)> {
 }
 
 impl Undo {
-    /// Reads the target, if the plan changes or deletes znodes. What cannot be saved becomes a warning of the plan. A dry run
+    /// Reads the target, if the plan needs that. What cannot be saved becomes a warning of the plan. A dry run
     /// only tries to create the file.
     pub async fn prepare(
         reading: &Reading<'_>,
@@ -61,7 +61,7 @@ impl Undo {
         plan: &mut Plan,
         is_dry_run: bool,
     ) -> Result<Option<Undo>, Failure> {
-        if plan.changes + plan.deletes == 0 {
+        if plan.changes + plan.deletes == 0 && !(plan.saves_before_creates && plan.creates > 0) {
             return Ok(None);
         }
         let unsaved = |why: &str| {

@@ -1,5 +1,6 @@
 //! Offline tools for snapshot and txn log files: inspection, repair and purging.
 
+pub(crate) mod deletions;
 pub mod kind;
 pub mod purge;
 pub mod snapshot_file;

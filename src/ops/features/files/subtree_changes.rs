@@ -11,7 +11,7 @@ use zkctl_proto::wire::txn::{CreateKind, Txn, TxnHeader};
 use zkctl_proto::zxid::Zxid;
 
 /// A session's deletes count as one deletion while none comes later than this after the one before.
-const PAUSE_MS: i64 = 60_000;
+pub(super) const PAUSE_MS: i64 = 60_000;
 
 /// Other deletes within this time before a removal may have been a first attempt at it.
 const ATTEMPT_MS: i64 = 600_000;
@@ -64,6 +64,12 @@ impl Removal {
         before(self.deletion.first.zxid)
     }
 
+    /// Whether txns before `time` could move the beginning of the deletion, or add a doubt.
+    pub(crate) fn depends_on_txns_before(&self, time: i64) -> bool {
+        let Deletion { first, writes_before, .. } = self.deletion;
+        first.time - time <= ATTEMPT_MS || first.op == OpCode::DeleteContainer && writes_before == 0
+    }
+
     /// Why the subtree of that moment may not be the wanted one.
     pub(crate) fn doubts(&self) -> impl Iterator<Item = String> {
         let advice = "`zkctl txnlog dump --path` lists all changes, and `zkctl data copy --to-zxid` chooses another point in time";
@@ -106,8 +112,91 @@ pub struct SubtreeChanges {
 }
 
 /// The zxid that `--to-zxid` takes for the moment before a txn.
-fn before(zxid: Zxid) -> Zxid {
+pub(crate) fn before(zxid: Zxid) -> Zxid {
     Zxid(zxid.0.saturating_sub(1))
+}
+
+/// The parts of a txn that change the subtree at `top`. A closed session counts for its ephemerals.
+pub(crate) fn changes_of<'a>(top: &str, header: &TxnHeader, txn: Txn<'a>) -> Vec<(OpCode, Txn<'a>)> {
+    let mut parts: Vec<(OpCode, Txn<'a>)> = match txn {
+        Txn::Multi(multi) if multi.failed() => Vec::new(),
+        Txn::Multi(multi) => multi.iter().collect(),
+        Txn::CloseSession { paths: Some(paths) } => {
+            paths.iter().map(|path| (OpCode::Delete, Txn::Delete { path })).collect()
+        }
+        other => vec![(header.op, other)],
+    };
+    parts.retain(|(_, part)| {
+        let path = match part {
+            Txn::Create(create) => create.path,
+            Txn::Delete { path } | Txn::SetData { path, .. } | Txn::SetAcl { path, .. } => path,
+            _ => return false,
+        };
+        relative(top, path).is_some()
+    });
+    parts
+}
+
+/// What one txn does to the subtree, as far as deletions are concerned.
+#[derive(Clone, Copy)]
+pub(crate) struct Step {
+    header: TxnHeader,
+    /// The number of deleted znodes.
+    znodes: u64,
+    /// Whether it creates or changes znodes, except ephemerals' creation.
+    writes: bool,
+    deletes_top: bool,
+}
+
+impl Step {
+    /// `None` if the txn does not count. `parts` are its changes of the subtree.
+    fn of(top: &str, header: &TxnHeader, parts: &[(OpCode, Txn<'_>)]) -> Option<Step> {
+        let is_write = |part: &Txn<'_>| match part {
+            Txn::Create(create) => create.kind != CreateKind::Plain { ephemeral: true },
+            other => !matches!(other, Txn::Delete { .. }),
+        };
+        (!parts.is_empty() && header.op != OpCode::CloseSession).then(|| Step {
+            header: *header,
+            znodes: parts.iter().filter(|(_, part)| matches!(part, Txn::Delete { .. })).count() as u64,
+            writes: parts.iter().any(|(_, part)| is_write(part)),
+            deletes_top: parts.iter().any(|(_, part)| matches!(part, Txn::Delete { path } if *path == top)),
+        })
+    }
+}
+
+/// Finds the last removal of a subtree's top in txn logs that are read from the newest to the oldest.
+pub(crate) struct RemovalSearch<'a> {
+    top: &'a str,
+    /// The steps of the log with the removal, and of the older logs so far.
+    steps: Vec<Step>,
+    /// The largest deletion in the logs after that one.
+    later: Option<Deletion>,
+}
+
+impl<'a> RemovalSearch<'a> {
+    pub(crate) fn new(top: &'a str) -> RemovalSearch<'a> {
+        RemovalSearch { top, steps: Vec::new(), later: None }
+    }
+
+    pub(crate) fn step(&self, header: &TxnHeader, txn: Txn<'_>) -> Option<Step> {
+        Step::of(self.top, header, &changes_of(self.top, header, txn))
+    }
+
+    /// Takes the steps of the next older log. Returns the removal as the logs so far show it.
+    pub(crate) fn prepend(&mut self, mut steps: Vec<Step>) -> Option<Removal> {
+        steps.append(&mut self.steps);
+        let mut changes = SubtreeChanges::new(self.top);
+        steps.iter().for_each(|step| changes.count(*step));
+        let with_later =
+            |other: Option<Deletion>| other.into_iter().chain(self.later).max_by_key(|it| it.znodes);
+        let Some(removal) = changes.removal else {
+            self.later = with_later(changes.largest);
+            return None;
+        };
+        let later = with_later(removal.later);
+        self.steps = steps;
+        Some(Removal { later, ..removal })
+    }
 }
 
 impl SubtreeChanges {
@@ -116,41 +205,20 @@ impl SubtreeChanges {
         SubtreeChanges { top: top.into(), first, txns, open, largest, latest, writes, removal }
     }
 
-    /// The last deletion that removed the top itself.
-    pub(crate) fn removal(&self) -> Option<Removal> {
-        self.removal
-    }
-
     /// Takes the next txn, and returns its parts that change the subtree. A closed session counts for its ephemerals.
     pub fn add<'a>(&mut self, header: &TxnHeader, txn: Txn<'a>) -> Vec<(OpCode, Txn<'a>)> {
-        let mut parts: Vec<(OpCode, Txn<'a>)> = match txn {
-            Txn::Multi(multi) if multi.failed() => Vec::new(),
-            Txn::Multi(multi) => multi.iter().collect(),
-            Txn::CloseSession { paths: Some(paths) } => {
-                paths.iter().map(|path| (OpCode::Delete, Txn::Delete { path })).collect()
-            }
-            other => vec![(header.op, other)],
-        };
-        parts.retain(|(_, part)| {
-            let path = match part {
-                Txn::Create(create) => create.path,
-                Txn::Delete { path } | Txn::SetData { path, .. } | Txn::SetAcl { path, .. } => path,
-                _ => return false,
-            };
-            relative(&self.top, path).is_some()
-        });
+        let parts = changes_of(&self.top, header, txn);
         if !parts.is_empty() {
             self.first.get_or_insert(header.zxid);
             self.txns += 1;
-            if header.op != OpCode::CloseSession {
-                self.count(header, &parts);
-            }
+        }
+        if let Some(step) = Step::of(&self.top, header, &parts) {
+            self.count(step);
         }
         parts
     }
 
-    fn count(&mut self, header: &TxnHeader, parts: &[(OpCode, Txn<'_>)]) {
-        let znodes = parts.iter().filter(|(_, part)| matches!(part, Txn::Delete { .. })).count() as u64;
+    fn count(&mut self, Step { header, znodes, writes, deletes_top }: Step) {
         let earlier = match header.op {
             // The servers delete a container or TTL znode some time after a client has deleted its children.
             OpCode::DeleteContainer => {
@@ -158,13 +226,6 @@ impl SubtreeChanges {
             }
             _ => self.open.remove(&header.session.0).filter(|open| header.time - open.last_time <= PAUSE_MS),
         };
-        let is_write = |part: &Txn<'_>| match part {
-            Txn::Create(create) => create.kind != CreateKind::Plain { ephemeral: true },
-            other => !matches!(other, Txn::Delete { .. }),
-        };
-        let writes = parts.iter().any(|(_, part)| is_write(part));
-        let deletes_top =
-            parts.iter().any(|(_, part)| matches!(part, Txn::Delete { path } if *path == self.top));
         self.writes += u64::from(writes && !deletes_top);
         // A multi that also writes, such as one that moves an item of a queue, is no step of a deletion.
         if znodes == 0 || (writes && !deletes_top) {
@@ -172,7 +233,7 @@ impl SubtreeChanges {
         }
         let earlier_delete = self.latest.map(|(latest, _)| latest.last_time);
         let new =
-            Deletion { first: *header, last_time: 0, znodes: 0, writes_before: self.writes, earlier_delete };
+            Deletion { first: header, last_time: 0, znodes: 0, writes_before: self.writes, earlier_delete };
         let earlier = earlier.unwrap_or(new);
         let deletion = Deletion { last_time: header.time, znodes: earlier.znodes + znodes, ..earlier };
         self.open.insert(deletion.first.session.0, deletion);
@@ -219,9 +280,8 @@ mod tests {
     use super::*;
 
     /// Each txn has its session and second. Session 0 is the servers'.
-    fn changes(txns: &[(i64, i64, Txn<'_>)]) -> SubtreeChanges {
-        let mut changes = SubtreeChanges::new("/a");
-        for (zxid, &(session, seconds, txn)) in (1..).zip(txns) {
+    fn with_headers<'a>(txns: &[(i64, i64, Txn<'a>)]) -> impl Iterator<Item = (TxnHeader, Txn<'a>)> {
+        (1..).zip(txns).map(|(zxid, &(session, seconds, txn))| {
             let op = match txn {
                 Txn::SetData { .. } => OpCode::SetData,
                 _ if session == 0 => OpCode::DeleteContainer,
@@ -234,8 +294,13 @@ mod tests {
                 time: seconds * 1000,
                 op,
             };
-            changes.add(&header, txn);
-        }
+            (header, txn)
+        })
+    }
+
+    fn changes(txns: &[(i64, i64, Txn<'_>)]) -> SubtreeChanges {
+        let mut changes = SubtreeChanges::new("/a");
+        with_headers(txns).for_each(|(header, txn)| _ = changes.add(&header, txn));
         changes
     }
 
@@ -255,7 +320,7 @@ mod tests {
             (&[(1, 0, child), (1, 0, set), (0, 900, top)], 2, 0),
         ] {
             let changes = changes(txns);
-            let removal = changes.removal().unwrap();
+            let removal = changes.removal.unwrap();
             assert_eq!((removal.before(), removal.doubts().count()), (Zxid(before), doubts), "{txns:?}");
             assert!(changes.summary().ends_with(&format!("the preceding zxid is {before:#x}\n")));
         }
@@ -265,11 +330,29 @@ mod tests {
     fn a_later_deletion_that_left_the_top_puts_the_removal_in_doubt() {
         let [top, child] = ["/a", "/a/1"].map(|path| Txn::Delete { path });
         let changes = changes(&[(1, 0, child), (1, 0, top), (2, 9000, child), (2, 9000, child)]);
-        let doubts: Vec<String> = changes.removal().unwrap().doubts().collect();
+        let doubts: Vec<String> = changes.removal.unwrap().doubts().collect();
         assert!(
             matches!(&doubts[..], [doubt] if doubt.contains("may have stopped half way: 2 znodes")),
             "{doubts:?}"
         );
+    }
+
+    #[test]
+    fn a_search_from_the_newest_log_back_finds_the_same_removal() {
+        let set = Txn::SetData { path: "/a", data: None, version: 1 };
+        let [top, child] = ["/a", "/a/1"].map(|path| Txn::Delete { path });
+        let txns =
+            [(3, 0, top), (2, 1, child), (1, 2, child), (2, 2, set), (1, 3, top), (2, 4, set), (2, 5, child)];
+        let shown = |removal: Removal| (removal.to_string(), removal.doubts().collect::<Vec<_>>());
+        let expected = shown(changes(&txns).removal.unwrap());
+        assert_eq!(expected.1.len(), 3);
+        for txns_per_log in 1..=txns.len() {
+            let mut search = RemovalSearch::new("/a");
+            let steps: Vec<Step> =
+                with_headers(&txns).filter_map(|(header, txn)| search.step(&header, txn)).collect();
+            let found = steps.chunks(txns_per_log).rev().fold(None, |_, log| search.prepend(log.to_vec()));
+            assert_eq!(shown(found.unwrap()), expected, "{txns_per_log}");
+        }
     }
 
     #[test]
@@ -289,9 +372,9 @@ mod tests {
                     time: 0,
                     op: OpCode::Multi,
                 };
-                changes.count(&header, parts);
+                changes.count(Step::of("/a", &header, parts).unwrap());
             }
-            let removal = changes.removal().unwrap();
+            let removal = changes.removal.unwrap();
             assert_eq!((removal.before(), removal.writes), (Zxid(before), writes));
         }
     }

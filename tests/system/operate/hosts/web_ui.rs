@@ -1,7 +1,8 @@
-//! `zkctl ui` where hosts are reached over ssh, and clients must use TLS.
+//! `zkctl ui` and `zkctl recover` where hosts are reached over ssh, and clients must use TLS.
 
 use crate::rigs::load::Operator;
 use std::io::{BufRead as _, BufReader};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::operate::hosts::{HOSTS, json, shipped};
 use crate::rigs::ssh_hosts::SshHosts;
@@ -48,6 +49,30 @@ fn the_page_reaches_hosts_over_ssh_and_servers_that_demand_tls() {
     let seconds = get("history?after=0");
     assert_eq!(seconds.as_object().unwrap().len(), 3, "{seconds}");
     assert_eq!(get("changes")["changes"].as_array().unwrap().last().unwrap()["path"], "/seen");
+
+    mistakes_are_undone(&world);
+    world.zkctl("destroy --data --confirm prod").expect(0);
+    world.zkctl("deploy --yes").expect(0);
+    until("the web UI reads the new ensemble", || get("children?path=/")["all"] == 1);
+    until("the web UI asks the new agents", || {
+        get("history?after=0").as_object().is_some_and(|all| all.len() == 3)
+    });
     page.kill().unwrap();
     page.wait().unwrap();
+}
+
+fn mistakes_are_undone(world: &SshHosts) {
+    world.zkctl("create -p /app/config right").expect(0);
+    let second = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
+    let before = second();
+    until("the next second", || second() > before);
+    world.zkctl("set /app/config wrong").expect(0);
+    world.zkctl("delete /seen").expect(0);
+    world.zkctl("recover").expect(0).says("  zkctl recover /seen\n");
+    world.zkctl("recover /seen --yes").expect(0).says("1 created");
+    world
+        .zkctl(&format!("recover /app --to-time @{before} --yes --no-undo"))
+        .expect(0)
+        .says("-wrong\n    +right\n");
+    world.zkctl("get /app/config").expect(0).says("right");
 }
