@@ -98,6 +98,12 @@ fn load(file: &Path) -> Result<Vec<u8>, u8> {
 /// Lets the operator's half read a database.
 pub(super) fn rebuild(dir: &Path, moment: Option<Moment>) -> Result<Rebuilt, String> {
     let database = Database::read(dir, until(moment))?;
+    if let Some(charset) = database.digest_charset() {
+        err(&format!(
+            "note: the digests in these files are those of a JVM without a UTF-8 locale, which encodes paths as {charset}; \
+             the data is not affected\n"
+        ));
+    }
     let (contents, next) = (database.contents().clone(), database.next_zxid());
     Ok(Rebuilt { snapshot: database.into_snapshot().map_err(|e| e.to_string())?, contents, next })
 }

@@ -81,6 +81,7 @@ impl Run for Recover {
             return cli.screen.fail(&failure);
         }
         let Some(path) = self.path else { return list(&cli, self.since) };
+        cli.warn_of_slash("path", "recovers");
         let has_moment = self.to_zxid.is_some() || self.to_time.is_some();
         let recovery = if has_moment { Recovery::AtMoment } else { Recovery::BeforeDeletion };
         recover(&cli, &Common::of_past(self.to_zxid, self.to_time, self.connect), path, &self.write, recovery)

@@ -53,6 +53,12 @@ pub(super) fn apache_s_wrong_digests_are_excused(ensemble: &Ensemble, project: &
     let needed = report["needed_settings"].as_array().unwrap().iter();
     let needed: Vec<_> = needed.map(|setting| format!("{}={}", setting["key"], setting["value"])).collect();
     assert_eq!(needed, [r#""jute.maxbuffer"="3145728""#, r#""extendedTypesEnabled"="true""#]);
+
+    // `recover` replays the logs as this command does.
+    let (data, server) = (ensemble.servers[0].data(), ensemble.addresses()[0]);
+    let said = project
+        .expect(&format!("data copy {} zk://{server}/größe/名 --before-delete --yes", data.display()), 0);
+    assert!(said.contains("1 created") && said.contains("without a UTF-8 locale"), "{said}");
 }
 
 pub(super) fn a_lost_link_is_inconclusive(ensemble: &Ensemble, project: &Project) {
