@@ -126,6 +126,11 @@ impl Process {
             && self.saved_inputs(input).is_some_and(|count| count > open_scripts)
     }
 
+    fn has_inherited(&self, fd: u32) -> bool {
+        let target = |process: &Process| fs::read_link(process.dir.join(format!("fd/{fd}"))).ok();
+        self.parent().is_some_and(|parent| target(&parent) == target(self))
+    }
+
     /// How many readable descriptors other than `input` a shell holds for itself.
     fn saved_inputs(&self, input: Stream) -> Option<usize> {
         let mut count = 0;
@@ -138,8 +143,9 @@ impl Process {
             let info = fs::read_to_string(entry.path()).ok()?;
             let flags = info.lines().find_map(|line| line.strip_prefix("flags:"))?;
             let flags = OFlags::from_bits_retain(u32::from_str_radix(flags.trim(), 8).ok()?);
-            // A descriptor that the shell passes on was inherited. zsh closes its own ones without the flag.
+            // zsh closes its own descriptors without the flag, and bash passes on the one that it saves for `lastpipe`.
             let is_private = flags.contains(OFlags::CLOEXEC)
+                || !self.has_inherited(fd)
                 || self.name() == "zsh" && !Path::new(&format!("/proc/self/fd/{fd}")).exists();
             let is_readable = !flags.contains(OFlags::WRONLY);
             count += usize::from(is_private && is_readable && self.stream(fd).ok()? != Some(input));

@@ -114,6 +114,7 @@ fn other_input_is_read_with_a_warning_if_it_is_shared(s: &Setup, shell: &str) {
     let value = format!("value-{shell}");
     s.elsewhere.write(&value, "v\n");
     let rows = [
+        ("shopt -s lastpipe 2>/dev/null; f() { zkctl create -p @; true; }; echo v | f", true),
         ("echo v | zkctl create -p @", false),
         ("echo v | timeout 60 zkctl create -p @", false),
         ("zkctl create -p @ <FILE", false),
@@ -131,6 +132,7 @@ fn other_input_is_read_with_a_warning_if_it_is_shared(s: &Setup, shell: &str) {
         let done = Finished::of(s.shell(shell).stdin(script), line).expect(0);
         assert_eq!(done.stderr.contains("warning"), is_shared, "{shell}: {line}\n{}", done.stderr);
         assert_eq!(done.stderr.contains(SHARED), is_shared, "{shell}: {line}\n{}", done.stderr);
+        assert_eq!(done.stderr.contains("  zkctl delete "), is_shared, "{shell}: {line}\n{}", done.stderr);
         assert_eq!(client.get(&path).0, b"v\n", "{shell}: {line}");
     }
 }

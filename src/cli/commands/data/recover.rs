@@ -103,7 +103,7 @@ fn list(cli: &Invocation, since: Option<Timestamp>) -> u8 {
         } else {
             out(&table(&list));
             cli.note(
-                "--since chooses another period. To bring back an overwritten value, run `zkctl recover /PATH --to-time 10m`",
+                "--since chooses another period. To undo all deletions and overwrites in a subtree at once, run `zkctl recover /PATH --to-time 10m`",
             );
         }
         Ok(0)

@@ -85,7 +85,7 @@ impl Session {
                 failure(exit::CONFLICT, "exists already").next("`zkctl set` replaces its value")
             }
             ErrorCode::BADVERSION => failure(exit::CONFLICT, "does not have the expected version, and was not changed")
-                .next("`zkctl get -o json` shows its value and version"),
+                .next("`zkctl get -o json` shows its value and version; without --if-version, any version is changed"),
             ErrorCode::NOAUTH => {
                 failure(exit::FAILED, &format!("is protected: this client lacks the permission {permission}"))
                     .next("pass an identity with --auth, --user, --kerberos or --cert; check any digest password \

@@ -18,7 +18,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 #[derive(Args)]
 pub(super) struct ValueSource {
     /// The value. Use - to read standard input. With no value and no --file, standard input is read unless it is a terminal or
-    /// the shell's script
+    /// known to be the shell's script
     #[arg(allow_negative_numbers = true)]
     value: Option<OsString>,
     /// Take the value from this file
@@ -43,6 +43,11 @@ impl ValueSource {
                 read_stdin().map(Some)
             }
         }
+    }
+
+    /// Whether `read` will take the value from an input that may be meant for another program.
+    pub(super) fn is_doubtful(&self) -> bool {
+        self.value.is_none() && self.file.is_none() && matches!(sharing(), Sharing::Shared | Sharing::Unknown)
     }
 
     /// The file of `--file`, unless that is standard input.

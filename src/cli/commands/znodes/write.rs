@@ -84,6 +84,7 @@ impl Run for Set {
             .state("nothing was changed")
             .next("pass '' for an empty value, or - to accept empty input")
         };
+        let is_doubtful = self.source.is_doubtful();
         let value = match self.source.read(&cli, &self.path).and_then(|value| value.ok_or_else(none)) {
             Ok(value) => value,
             Err(failure) => return cli.screen.fail(&failure),
@@ -95,7 +96,7 @@ impl Run for Set {
             cli.warn(&format!("{} is empty, so this command erases the value of {path}", file.display()));
         }
         Session::run(&cli, &self.client, async |session| {
-            let former = match has_slash || empty_file.is_some() {
+            let former = match has_slash || empty_file.is_some() || is_doubtful {
                 true => FormerValue::save(&cli, session, path).await,
                 false => None,
             };
@@ -250,6 +251,7 @@ async fn create_parents(cli: &Invocation, session: &Session, path: &str) -> Resu
 impl Run for Create {
     fn run(self, cli: Invocation) -> u8 {
         let acl: Result<Vec<_>, _> = self.acl.iter().map(|text| acl_entry(text)).collect();
+        let is_doubtful = self.source.is_doubtful();
         let (acl, value) =
             match acl.and_then(|acl| Ok((acl, self.source.read(&cli, &self.path)?.unwrap_or_default()))) {
                 Ok(both) => both,
@@ -270,7 +272,8 @@ impl Run for Create {
             ttl_ms: self.ttl.map_or(0, |ttl| ttl.as_millis() as i64),
         };
         Session::run(&cli, &self.client, async |session| {
-            let path = self.create(&cli, session, new, has_slash || empty_file.is_some()).await?;
+            let has_warned = has_slash || empty_file.is_some() || (is_doubtful && !value.is_empty());
+            let path = self.create(&cli, session, new, has_warned).await?;
             if cli.screen.json { print_result(json!({ "path": path })) } else { print_line(&path).map(drop) }
         })
     }

@@ -693,7 +693,10 @@ impl Planner {
         );
         note(
             different > 0,
-            format!("kept: {} whose value or ACL differs from the source", counted(different, "znode")),
+            format!(
+                "kept: {} whose value or ACL differs from the source; without --only-missing, such znodes are changed too",
+                counted(different, "znode")
+            ),
         );
         note(
             loses_counters,

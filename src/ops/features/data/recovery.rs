@@ -80,7 +80,9 @@ pub async fn advise_recovery(context: &Context, top: &str, failure: Failure) -> 
     let Ok(overwrites) = last_overwrites(&quiet, top).await else { return failure };
     let mut advice = Advice::default();
     let mut text = String::from(match overwrites.is_empty() {
-        true => "--to-time brings back overwritten values.",
+        true => {
+            "with --to-time, name a moment at which the subtree had the values and children that you want back."
+        }
         false => "to bring back an overwritten value, run its command:",
     });
     for (time, command) in overwrites {

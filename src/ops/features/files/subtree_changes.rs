@@ -72,7 +72,7 @@ impl Removal {
 
     /// Why the subtree of that moment may not be the wanted one.
     pub(crate) fn doubts(&self) -> impl Iterator<Item = String> {
-        let advice = "`zkctl txnlog dump --path` lists all changes, and `zkctl data copy --to-zxid` chooses another point in time";
+        let advice = "`zkctl txnlog dump --path` lists all changes, and --to-zxid or --to-time chooses another point in time";
         let Deletion { first, earlier_delete, .. } = self.deletion;
         let writes = (self.writes > 0).then(|| {
             format!("other sessions wrote to the subtree during the deletion, in {} of the txns; those writes are not recovered", self.writes)

@@ -233,8 +233,8 @@ fn refuse(nodes: &[Node], engine: Engine) -> Result<(), Failure> {
     let Some(node) = nodes.iter().find(|node| !node.has_apache()) else { return Ok(()) };
     let what = format!("{}: the inventory does not say how to run Apache ZooKeeper on this node", node.name);
     let fix = "to have zkctl install Apache ZooKeeper, name the archive in the inventory: `apache: { archive: \
-               apache-zookeeper-VERSION-bin.tar.gz }`. If Apache ZooKeeper is already installed, set either `service: { \
-               unit: ... }` or `service: { script: ... }`, and also set `paths: { zoo_cfg: ... }`";
+               apache-zookeeper-VERSION-bin.tar.gz }`. If Apache ZooKeeper is already installed, set `unit`, `script` or \
+               `start` in `service`, and also set `paths: { zoo_cfg: ... }`";
     Err(Failure::new(exit::PREFLIGHT, what).next(fix).state("nothing was changed"))
 }
 
