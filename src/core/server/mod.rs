@@ -395,7 +395,7 @@ impl Server {
         let due = self.zab().next_deadline().into_iter().chain(self.connections.next_idle_check()).min();
         let is_late_by = |ms: u64| due.is_some_and(|due| now.mono > due + ms);
         if is_late_by(PAUSE_MS.min(self.settings.tick_ms / 2)) {
-            self.sessions.postpone_expiry(now.mono + self.settings.tick_ms);
+            self.sessions.postpone_expiry(now, due.unwrap_or(now.mono), now.mono + self.settings.tick_ms);
             self.replica.drive(|zab, _| zab.on_pause(now.mono));
         }
         // Without the pre-vote, learners may have left and closed their clients. These get a whole timeout to return, as from a new leader

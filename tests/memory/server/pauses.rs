@@ -5,6 +5,7 @@ use harness::memory::cluster::MemoryCluster;
 use harness::memory::settings::TICK_MS;
 use zkctl_core::server::{Event, Server, ServerParts};
 use zkctl_core::zab::Service;
+use zkctl_proto::ids::ConnId;
 
 /// A server that had been suspended for half a second closed the connections on which it had read nothing meanwhile. A
 /// client with a short timeout could then lose its session before it had reconnected.
@@ -54,6 +55,22 @@ fn a_session_survives_a_pause_that_ends_with(first: Event<'_>) {
     assert!(!stage.clients[&(learner, 1)].closed);
     stage.pass(10_000);
     assert!(stage.clients[&(learner, 1)].closed, "since then it has been silent");
+}
+
+/// Each pause began another tick in which no session expired, so a server that never ran for a whole tick kept all locks.
+#[test]
+fn frequent_pauses_do_not_keep_the_session_of_a_dead_client() {
+    let mut stage = MemoryCluster::ensemble(&[1, 2], None);
+    stage.pass(3000);
+    connect(&mut stage, 1, 1);
+    stage.give(1, Event::ClientClosed(ConnId(1)));
+    let (timeout, began) = (8000, stage.clock().mono.0);
+    while stage.server(2).sessions().len() == 1 {
+        assert!(stage.clock().mono.0 < began + timeout + 12 * TICK_MS, "the session has not expired");
+        stage.suspend(TICK_MS + 20);
+        stage.pass(TICK_MS / 2);
+    }
+    assert!(stage.clock().mono.0 >= began + timeout);
 }
 
 fn impatient(mut parts: ServerParts) -> Server {

@@ -56,6 +56,9 @@ pub(crate) struct Sessions {
     /// No session expires, and no idle client is closed, before this time. It is set after this server was suspended,
     /// when bytes from clients are still unread.
     expire_from: Millis,
+    /// When the last three suspensions ended, the oldest first. A global session that was due at the end of the oldest has been
+    /// silent while this server ran twice, so it is not postponed again. Otherwise frequent pauses would keep it for ever.
+    pause_ends: [Millis; 3],
     log: ClientLog,
 }
 
@@ -76,6 +79,7 @@ impl Sessions {
             recheck_ms: (settings.tick_ms / 8).max(1),
             pending_closes: BTreeMap::new(),
             expire_from: Millis(0),
+            pause_ends: [Millis(0); 3],
             log: ClientLog::default(),
         }
     }
@@ -204,9 +208,14 @@ impl Sessions {
         self.forget_decided_close(&record.header);
     }
 
-    /// This server was suspended: no session expires before `until`.
-    pub(crate) fn postpone_expiry(&mut self, until: Millis) {
+    /// This server was suspended, and has missed the deadline `missed`: sessions do not expire before `until`.
+    pub(crate) fn postpone_expiry(&mut self, now: Now, missed: Millis, until: Millis) {
         self.expire_from = until;
+        // Each event reports the pause, until the deadline has been handled.
+        let [_, second, last] = self.pause_ends;
+        if missed >= last {
+            self.pause_ends = [second, last, now.mono];
+        }
     }
 
     pub(crate) fn is_expiry_postponed(&self, now: Now) -> bool {
@@ -221,8 +230,10 @@ impl Sessions {
     /// When the next session expires, of those that this server may expire now.
     pub(crate) fn next_deadline(&self, replica: &Replica) -> Option<Millis> {
         let global = self.global.as_ref().filter(|_| replica.may_expire_sessions());
-        let trackers = global.into_iter().chain(replica.serves().then_some(&self.local));
-        trackers.filter_map(SessionTracker::next_deadline).min().map(|at| at.max(self.expire_from))
+        let global = global.and_then(SessionTracker::next_deadline);
+        let local = self.local.next_deadline().filter(|_| replica.serves());
+        let postponed = global.into_iter().chain(local).min().map(|at| at.max(self.expire_from));
+        global.filter(|at| *at <= self.pause_ends[0]).or(postponed)
     }
 
     /// The global sessions that have expired. The caller must propose their closeSession.
@@ -234,14 +245,15 @@ impl Sessions {
         metrics: &mut Metrics,
         out: &mut Vec<Action>,
     ) -> Vec<SessionId> {
-        if !replica.may_expire_sessions() || self.is_expiry_postponed(now) {
+        if !replica.may_expire_sessions() {
             return Vec::new();
         }
+        let due_by = if self.is_expiry_postponed(now) { self.pause_ends[0] } else { now.mono };
         let Some(global) = &mut self.global else { return Vec::new() };
         let mut expired = Vec::new();
         let mut ephemerals = 0;
         for _ in 0..DUE_PER_TURN {
-            let Some(due) = global.next_due(now.mono) else { break };
+            let Some(due) = global.next_due(due_by) else { break };
             let protected_until = self.expiry_delay.protects_until(due, global.timeout_ms(due).unwrap_or(0));
             if !global.is_alive(due) {
                 global.unschedule(due);
