@@ -214,7 +214,7 @@ impl Tree {
         };
         let acl = self.acls.intern(create.acl);
         if let Some(existing) = existing {
-            self.save_before_image(existing);
+            self.save_for_cursors(existing);
             let old = self.arena.replace_acl(existing, acl);
             self.acls.release(old);
             self.raise_cversion(parent, create.parent_cversion, header.zxid);
@@ -251,7 +251,7 @@ impl Tree {
         let stat = self.arena.node(parent).stat();
         let cversion = if cversion == -1 { stat.cversion.wrapping_add(1) } else { cversion };
         if cversion > stat.cversion {
-            self.save_before_image(parent);
+            self.save_for_cursors(parent);
             self.change_stat(parent, &StoredStat { cversion, pzxid: zxid.wire(), ..stat });
         }
     }
@@ -278,7 +278,7 @@ impl Tree {
             self.arena.find_parent(parent_path.as_bytes(), hint.parent_hash).ok_or(ErrorCode::NONODE)?;
         let stat = self.arena.node(parent).stat();
         if mutant!(zxid.wire() > stat.pzxid, DeleteKeepsPzxid => false) {
-            self.save_before_image(parent);
+            self.save_for_cursors(parent);
             self.change_stat(parent, &StoredStat { pzxid: zxid.wire(), ..stat });
         }
         let index = self.arena.child(parent, name.as_bytes(), hint.hash).ok_or(ErrorCode::NONODE)?;
@@ -351,7 +351,7 @@ impl Tree {
 
     fn apply_set_acl(&mut self, path: &str, acl: AclList<'_>, version: i32) -> Change {
         let index = self.arena.find(path.as_bytes()).ok_or(ErrorCode::NONODE)?;
-        self.save_before_image(index);
+        self.save_for_cursors(index);
         let slot = self.acls.intern(acl);
         let old = self.arena.replace_acl(index, slot);
         let node = self.arena.node(index);

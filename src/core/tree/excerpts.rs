@@ -408,6 +408,33 @@ mod tests {
     use zkctl_proto::zxid::Zxid;
 
     #[test]
+    fn data_is_saved_only_when_it_changes() {
+        let mut tree = Tree::new(TreeOptions::default());
+        let apply = |tree: &mut Tree, op, txn: Txn<'_>| {
+            let zxid = Zxid(tree.last_zxid().0 + 1);
+            tree.apply(
+                &TxnHeader { session: SessionId(1), cxid: 1, zxid, time: 1, op },
+                &txn,
+                None,
+                &mut |_| {},
+            );
+        };
+        apply(&mut tree, OpCode::SetData, Txn::SetData { path: "/", data: Some(&[7; 100_000]), version: 1 });
+        let (id, gap, mut out) = (ExcerptId(1), Gap::of_data(0, tree.find("/").unwrap()), Vec::new());
+        tree.limit_excerpts(usize::MAX);
+        tree.open_excerpt(id, Vec::new(), vec![gap]);
+        let kind = CreateKind::Plain { ephemeral: false };
+        let child = CreateTxn { path: "/a", data: None, acl: AclList::OPEN, kind, parent_cversion: -1 };
+        apply(&mut tree, OpCode::Create, Txn::Create(child));
+        apply(&mut tree, OpCode::Delete, Txn::Delete { path: "/a" });
+        apply(&mut tree, OpCode::SetAcl, Txn::SetAcl { path: "/", acl: AclList::OPEN, version: 1 });
+        assert!(tree.excerpt_bytes() < 1000);
+        apply(&mut tree, OpCode::SetData, Txn::SetData { path: "/", data: None, version: 2 });
+        assert_eq!(tree.read_excerpt(id, usize::MAX, &mut out), Some(true));
+        assert_eq!(out, [7; 100_000]);
+    }
+
+    #[test]
     fn children_are_visited_only_as_they_are_copied() {
         let mut tree = Tree::new(TreeOptions::default());
         for number in 1..=64_000 {

@@ -178,6 +178,11 @@ impl Tree {
     /// Must precede any change or removal of the znode.
     pub(super) fn save_before_image(&mut self, index: u32) {
         self.excerpts.save_data(&self.arena, index);
+        self.save_for_cursors(index);
+    }
+
+    /// Like `save_before_image`, for a change that leaves the data as it is. An excerpt has its own copy of the stat and the ACL.
+    pub(super) fn save_for_cursors(&mut self, index: u32) {
         if self.cursors.open.is_empty() || !self.cursors.open.values().any(|c| c.needs_before_image(index)) {
             return;
         }
