@@ -61,6 +61,8 @@ fn one(seed: u64, totals: &Mutex<Totals>) {
 
 /// A run that has found so many violations ends early.
 const VIOLATIONS_MAX: usize = 20;
+/// The world recurses once for each slice of a transfer, and some seeds send thousands of tiny slices.
+const STACK_BYTES: usize = 256 << 20;
 
 /// Runs the seeds; panics with the story of the smallest that failed, at the end.
 pub(crate) fn range(from: u64, to: u64) {
@@ -75,7 +77,7 @@ pub(crate) fn range(from: u64, to: u64) {
     };
     thread::scope(|scope| {
         for _ in 0..thread::available_parallelism().map_or(1, |n| n.get()) {
-            scope.spawn(worker);
+            thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, worker).unwrap();
         }
     });
     let totals = totals.into_inner().unwrap();
