@@ -84,6 +84,11 @@ impl Zab {
         self.own_learners().is_some_and(|learners| learners.has(link))
     }
 
+    /// On a leader: whether this voter is connected to it.
+    pub(crate) fn has_follower(&self, sid: Sid) -> bool {
+        matches!(&self.role, Role::Leading(leader) if leader.followers().any(|follower| follower == sid))
+    }
+
     /// `None` until the learner on this link has answered a PING that followed its UPTODATE.
     pub(crate) fn last_report(&self, link: LinkId) -> Option<LastReport> {
         let learner = self.own_learners()?.by_link.get(&link)?;

@@ -3,6 +3,7 @@
 use crate::client::{connect, create, request, take};
 use harness::client::delete_body;
 use harness::memory::cluster::MemoryCluster;
+use harness::memory::settings::TICK_MS;
 use zkctl_core::server::{Event, MemoryLimit, Server, ServerParts, limit_memory};
 use zkctl_core::storage::DiskSpaceMarks;
 use zkctl_core::zab::Service;
@@ -122,6 +123,20 @@ fn its_limit_binds_while_the_quorum_needs_it() {
     assert_eq!(ensemble.grow(3), ErrorCode::OK);
     ensemble.restart(2, with_capacity::<SMALL>);
     assert_eq!(ensemble.grow(3), ErrorCode::BADARGUMENTS);
+}
+
+#[test]
+fn its_limit_binds_long_before_sync_limit_once_a_larger_voter_is_gone() {
+    for (gone, left) in [(2, 3), (3, 2)] {
+        let mut ensemble = Ensemble::new();
+        ensemble.restart(1, with_capacity::<SMALL>);
+        ensemble.stage.kill(gone);
+        while !ensemble.leads(left) {
+            ensemble.stage.pass(10);
+        }
+        ensemble.stage.pass(TICK_MS / 2);
+        assert_eq!(ensemble.grow(left), ErrorCode::BADARGUMENTS);
+    }
 }
 
 #[test]

@@ -154,17 +154,33 @@ impl Database {
         (has_outgrown(tree_bytes, start_tree, limit_bytes) && own_tree + incoming_tree > trees_max?).then(
             || {
                 let undersized = Undersized { tree_bytes, limit_bytes };
-                format!("this server exits because its memory is nearly used up: {undersized}. {ADVICE}")
+                let rest = if incoming_tree > own_tree {
+                    ", and the rest of the leader's tree has not arrived yet"
+                } else {
+                    ""
+                };
+                format!(
+                    "this server exits because its memory is nearly used up: {undersized}{rest}. {ADVICE}"
+                )
             },
         )
     }
 
-    /// On a leader: decides whether the limits of undersized voters bind. Another voter counts for the quorum if it has reported
-    /// within `silence_ms`, or if this leadership is younger than that.
-    pub(crate) fn review_undersized(&mut self, now: Millis, quorum: &Majority, silence_ms: u64) {
+    /// On a leader: decides whether the limits of undersized voters bind. The tree can outgrow them within seconds, so another
+    /// voter counts for the quorum only if it is connected, and has not been silent towards this leader for `silence_ms`.
+    pub(crate) fn review_undersized(
+        &mut self,
+        now: Millis,
+        quorum: &Majority,
+        is_connected: impl Fn(Sid) -> bool,
+        silence_ms: u64,
+    ) {
         let Some((_, since)) = self.memory.leader else { return };
-        let present =
-            self.memory.voters.well_sized().filter(|(_, heard)| now <= heard.unwrap_or(since) + silence_ms);
+        let present = self
+            .memory
+            .voters
+            .well_sized()
+            .filter(|(sid, heard)| is_connected(*sid) && now <= heard.unwrap_or(since) + silence_ms);
         self.memory.skips_undersized = quorum.is_quorum(present.map(|(sid, _)| sid));
         self.memory.find_lower_limit();
     }

@@ -71,7 +71,8 @@ impl Ctx<'_> {
             limits.on_report(now, self.settings.me, limit, fit);
             limits.retain(quorum.voters());
         });
-        self.db.review_undersized(now, quorum, self.settings.zab.sync_ms());
+        let is_connected = |sid| sid == self.settings.me || self.replica.zab().has_follower(sid);
+        self.db.review_undersized(now, quorum, is_connected, self.settings.tick_ms);
     }
 
     fn report_refused_growth(&mut self, request: &WriteRequest<'_>) {
