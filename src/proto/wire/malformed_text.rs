@@ -41,8 +41,15 @@ fn fields_of(op: OpCode) -> &'static [Field] {
 /// The body as Apache ZooKeeper reads it. `None` if that is the same, if the body cannot be read, or if it would grow beyond
 /// `len_max` bytes: an Apache leader drops a follower that forwards too long a request.
 pub fn repaired(op: OpCode, body: &[u8], len_max: usize) -> Option<Vec<u8>> {
+    let fields = fields_of(op);
+    // The path is the only string of most requests.
+    if let [Field::Text, Field::Fixed(_)] | [Field::Text, Field::Data, Field::Fixed(_)] = fields
+        && Reader::new(body).buffer().ok()??.is_ascii()
+    {
+        return None;
+    }
     let mut repair = Repair { body, reader: Reader::new(body), copied: 0, out: Vec::new() };
-    repair.read(fields_of(op)).ok()?;
+    repair.read(fields).ok()?;
     if repair.copied == 0 {
         return None;
     }
