@@ -84,8 +84,10 @@ class Relayed(Ensemble):
         for sid, own in ports.items():
             members = "".join(f"server.{other}=127.0.0.1:{quorum if other == sid else self.open_relay(sid, quorum)}:{election}\n"
                               for other, (_, quorum, election) in ports.items())
-            # Apache's leader gives up a follower whose snapshot takes longer than initLimit.
-            self.servers.append(Server(self, sid, own, members + "initLimit=150\n"))
+            # Apache's leader gives up a follower whose snapshot takes longer than initLimit, or whose backlog then takes
+            # longer than syncLimit.
+            limits = "initLimit=150\n" + ("syncLimit=50\n" if apache else "")
+            self.servers.append(Server(self, sid, own, members + limits))
 
     def open_relay(self, sid: int, port: int) -> int:
         """The port through which server `sid` reaches `port`."""

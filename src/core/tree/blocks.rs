@@ -66,14 +66,13 @@ impl<H: Copy> Blocks<H> {
         Blocks { blocks: Pool::new(), segments: Vec::new(), free_segments: Vec::new(), classes: Vec::new() }
     }
 
-    // Each comparison of a name comes through here, and the call would cost as much as the lookup.
-    #[inline(always)]
+    #[inline]
     pub(super) fn get(&self, number: u32) -> (&H, &[u8]) {
         let Block { segment, offset, len, header } = &self.blocks[number];
         (header, &self.segments[*segment as usize].bytes[*offset as usize..][..*len as usize])
     }
 
-    #[inline(always)]
+    #[inline]
     pub(super) fn get_mut(&mut self, number: u32) -> (&mut H, &mut [u8]) {
         let Block { segment, offset, len, header } = &mut self.blocks[number];
         (header, &mut self.segments[*segment as usize].bytes[*offset as usize..][..*len as usize])
