@@ -162,6 +162,15 @@ fn a_client_that_no_server_serves_may_lose_its_session() {
     }
 }
 
+/// The only voter finds itself undersized just after it has begun to lead, and then applied no limit at all.
+#[test]
+fn a_leader_that_becomes_undersized_keeps_its_limit() {
+    let seed = 1_009_311;
+    if let Err((error, world)) = run(seed) {
+        panic!("{}", report(seed, &error, &world));
+    }
+}
+
 /// In these seeds, the held writes of a deep session use up an epoch in the step in which it begins.
 #[test]
 fn an_epoch_may_begin_and_end_in_one_step() {

@@ -138,6 +138,9 @@ impl Database {
         self.memory.fit =
             self.memory.fit.judged(self.tree.memory_bytes(), self.budget().tree_max(), is_current);
         if let Some(undersized) = self.undersized().filter(|_| !was_undersized) {
+            // If this server leads, it has counted itself for the quorum of the voters with enough memory.
+            self.memory.skips_undersized = false;
+            self.memory.find_lower_limit();
             let text = format!(
                 "this server has too little memory: {undersized}. If the other voters form a quorum, the tree can \
                  grow further, and this server exits before its memory runs out. {ADVICE}"
