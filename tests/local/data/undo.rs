@@ -12,6 +12,7 @@ use harness::project::Project;
 use harness::wait::until;
 use serde_json::json;
 use zkctl::wire::opcode::OpCode;
+use zkctl_proto::format::files::SnapshotName;
 
 /// One server that begins a new txn log every few txns, and purges none.
 struct Operator {
@@ -128,6 +129,34 @@ fn mistakes_are_undone_by_the_printed_commands() {
     deletions_are_listed(&mut operator);
     overwritten_values_come_back(&mut operator);
     newer_values_are_not_replaced_in_silence(&mut operator);
+}
+
+#[test]
+#[ignore = "runs many commands on a real server: make gate-slow"]
+fn a_recovery_goes_back_to_the_last_snapshot_that_is_whole() {
+    let mut o = Operator::new("undo-damaged");
+    let snapshots = |o: &Operator| -> Vec<_> {
+        let entries = fs::read_dir(o.project.node("zk1").join("data/version-2")).unwrap().flatten();
+        entries
+            .filter(|entry| SnapshotName::parse(&entry.file_name().to_string_lossy()).is_some())
+            .map(|entry| entry.path())
+            .collect()
+    };
+    o.client.create("/gone", b"value");
+    o.fill_logs(2);
+    let whole = snapshots(&o);
+    o.fill_logs(8);
+    o.run("zkctl delete /gone", 0);
+    let later: Vec<_> = snapshots(&o).into_iter().filter(|path| !whole.contains(path)).collect();
+    assert!(later.len() > 4, "{later:?}");
+    for path in later {
+        let mut bytes = fs::read(&path).unwrap();
+        let middle = bytes.len() / 2;
+        bytes[middle] ^= 1;
+        fs::write(path, bytes).unwrap();
+    }
+    o.run("zkctl recover /gone -y", 0);
+    assert_eq!(o.value("/gone"), "value");
 }
 
 fn only_the_needed_logs_are_read(o: &mut Operator) {

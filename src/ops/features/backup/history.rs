@@ -2,7 +2,6 @@
 //!
 //! The files are only read: a database is rebuilt from copies in a staging directory.
 
-use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -31,9 +30,6 @@ use zkctl_proto::zxid::Zxid;
 
 /// How long a host may take to accept the connection, and again to answer. The files of the others are read then.
 const SURVEY: Duration = Duration::from_millis(1800);
-
-/// A rebuild from a host's files gives up after so many failures. Each older snapshot needs more logs to be copied.
-const ATTEMPTS: usize = 3;
 
 /// A moment of the past: the last txn that counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -327,23 +323,27 @@ impl<'a> History<'a> {
 
     /// The database at a moment, or after its last txn. The error names the range of moments.
     pub async fn rebuild(&self, moment: Option<Moment>, rebuild: Rebuild) -> Result<Rebuilt, String> {
-        let (mut problem, mut failed) = (None, BTreeSet::new());
+        let mut problem = None;
         let starts =
             if matches!(moment, Some(Moment::Time(_))) { self.starts().await? } else { Starts::new() };
         // A snapshot may be newer than the moment, or hold later changes if an Apache server wrote it.
         for files in (0..).map(|skipped| needed(&self.files, skipped)).take_while(|files| !files.is_empty()) {
-            match self.rebuild_from(&files, &starts, moment, rebuild).await {
-                Ok(Some(rebuilt)) => return Ok(rebuilt),
+            let (why, is_gap) = match self.rebuild_from(&files, &starts, moment, rebuild).await {
+                Ok(Some(rebuilt)) => match self.check_for_gap(&rebuilt, moment) {
+                    Ok(()) => return Ok(rebuilt),
+                    Err(why) => (why, true),
+                },
                 Ok(None) => continue,
-                Err(why) if moment.is_none() => _ = problem.get_or_insert(why),
-                Err(why) => problem = Some(why),
+                Err(why) => (why, false),
+            };
+            if moment.is_some() || problem.is_none() {
+                problem = Some(why);
             }
-            self.discard(files[0]);
-            // Snapshots that begin with the same log count once.
-            failed.insert(files.get(1).and_then(|log| first_zxid(log)));
-            if self.host.is_some() && failed.len() == ATTEMPTS {
+            // An older snapshot needs more logs, and would meet the same gap.
+            if is_gap {
                 break;
             }
+            self.discard(files[0]);
         }
         match moment {
             Some(moment) => Err(self.out_of_reach(moment, problem).await),
@@ -414,8 +414,7 @@ impl<'a> History<'a> {
             }
             rebuild(&work.0, moment)
         });
-        let rebuilt = rebuilt.await.map_err(|error| error.to_string())??;
-        self.check_for_gap(&rebuilt, moment).map(|()| Some(rebuilt))
+        rebuilt.await.map_err(|error| error.to_string())?.map(Some)
     }
 
     /// A server that got a snapshot from its leader has no log of the txns before it.
