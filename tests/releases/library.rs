@@ -50,6 +50,7 @@ record!(release_81ba01f, "81ba01f/library.rs", check);
 record!(release_5e5bc183, "5e5bc183/library.rs", check);
 record!(release_ea156115, "ea156115/library.rs", check);
 record!(release_d0432f88, "d0432f88/library.rs", check);
+record!(release_4620135a, "4620135a/library.rs", check);
 
 /// The records leave out this function and the next two: their signatures name a type without a public path.
 fn majority_of(voters: std::collections::BTreeSet<zkctl::ids::Sid>) -> zkctl::zab::Majority {
