@@ -10,8 +10,11 @@ pub(crate) mod git;
 pub mod git_ignore;
 pub(crate) mod operator;
 pub mod pem;
+pub(crate) mod pinned;
 #[cfg(test)]
 pub(crate) mod scratch;
 pub mod stragglers;
 pub(crate) mod support;
 pub(crate) mod template;
+pub(crate) mod trust;
+pub(crate) mod walk;

@@ -1,6 +1,7 @@
 //! Apache ZooKeeper, run through its zkServer.sh.
 
 use std::fs;
+use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -10,9 +11,11 @@ use std::time::Duration;
 use uzers::os::unix::UserExt as _;
 
 use super::{Driver, Installation, Layout, Profile};
-use crate::base::durable;
+use crate::base::durable::{self, Access};
 use crate::base::finding::Finding;
+use crate::base::pinned::{self, Name};
 use crate::base::support::names_in;
+use crate::base::trust;
 use zkctl_proto::config::{Properties, text_of};
 use zkctl_proto::format::files::{TRUNCATED, UNTRUSTED};
 
@@ -66,7 +69,12 @@ pub(crate) const JVM_OPTIONS: &str = "zkctl-jvm.env";
 
 fn jvm_options(node: &Layout<'_>) -> Option<String> {
     Some(format!("{}/conf/{JVM_OPTIONS}", node.dir))
-        .filter(|file| node.is_adopted && Path::new(file).is_file())
+        .filter(|file| node.is_adopted && read_record(node, file).is_ok())
+}
+
+/// The text of a file in which zkctl keeps how the server is started. Fails if a stranger has written it.
+fn read_record(node: &Layout<'_>, file: &str) -> io::Result<String> {
+    trust::read_record(file, |uid| node.user.is_some_and(|user| trust::is_named(uid, user)))
 }
 
 /// Lets a foreign unit read the file of `jvm_options`, also at boot. The unit still starts once that file is gone.
@@ -137,7 +145,7 @@ fn working_directory(node: &Layout<'_>) -> Result<Option<String>, String> {
             || format!("{key} is the relative path {path}; `zkctl deploy` replaces it with {meant}");
         return base_of(meant, path).map(Some).ok_or_else(unknown);
     }
-    Ok(fs::read_to_string(saved_directory(node)).ok().filter(|dir| Path::new(dir).is_dir()))
+    Ok(read_record(node, &saved_directory(node)).ok().filter(|dir| Path::new(dir).is_dir()))
 }
 
 /// The directory in which `relative` means `absolute`, if their ends show it.
@@ -172,7 +180,7 @@ impl Driver for Apache {
         command.env("ZOO_LOG_DIR", node.logs).process_group(0);
         // The java.env of zkctl's own installation is complete; saved flags would bring back what was removed from it.
         if node.is_adopted {
-            command.envs(fs::read_to_string(saved_flags(node)).map(|settings| (JVM_FLAGS, settings)));
+            command.envs(read_record(node, &saved_flags(node)).map(|settings| (JVM_FLAGS, settings)));
             if let Some(directory) = working_directory(node)? {
                 command.current_dir(directory);
             }
@@ -217,9 +225,7 @@ impl Driver for Apache {
                     name.starts_with("zkctl.") && !SET_ASIDE.iter().any(|aside| name.starts_with(aside));
                 if is_mark {
                     let path = entry.path();
-                    let is_dir = entry.file_type().is_ok_and(|kind| kind.is_dir());
-                    let removed = if is_dir { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
-                    removed.map_err(|error| format!("removing {}: {error}", path.display()))?;
+                    pinned::remove(&path).map_err(|error| format!("removing {}: {error}", path.display()))?;
                 }
             }
         }
@@ -230,8 +236,8 @@ impl Driver for Apache {
     /// as the heap size or jute.maxbuffer; the process's environment has them as the script completed them.
     fn before_signal(&self, node: &Layout<'_>, pid: i32) -> Result<(), String> {
         let save = |path: String, text: &[u8]| {
-            fs::create_dir_all(format!("{}/run", node.dir))
-                .and_then(|()| durable::rewrite(path.as_ref(), text))
+            Name::with_directory(&path)
+                .and_then(|name| durable::replace(name.path(), text, Access::Default))
                 .map_err(|error| format!("writing {path}: {error}"))
         };
         if let Some(directory) = fs::read_link(format!("/proc/{pid}/cwd")).ok().filter(|_| node.is_adopted) {

@@ -4,6 +4,7 @@
 //! compare engines, except where the engine itself is the subject: detecting it, and `migrate`.
 
 mod apache;
+mod launch_files;
 mod zkctl;
 
 use std::path::{Path, PathBuf};
@@ -17,6 +18,7 @@ pub use apache::{APACHE_RELEASE, ARCHIVE};
 pub(crate) use apache::{
     INCOMPLETE, JVM_OPTIONS, base_of, is_side_log, release_in_name, release_numbers, script_of,
 };
+pub(crate) use launch_files::{files_of_command, files_of_program};
 
 /// The comment above the JVM properties in a java.env that `deploy` writes.
 pub(crate) const JAVA_ENV_HEADING: &str = "# Settings that Apache ZooKeeper does not read from zoo.cfg.";

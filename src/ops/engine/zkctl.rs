@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::JAVA_ENV_HEADING;
 use super::{Driver, Installation, Layout, Profile};
+use crate::base::pinned;
 
 pub(super) static PROFILE: Profile = Profile {
     word: "zkctl",
@@ -48,7 +49,7 @@ impl Driver for Zkctl {
         let file = format!("{}/conf/java.env", node.dir);
         if fs::read_to_string(&file).is_ok_and(|text| text.contains(JAVA_ENV_HEADING)) {
             // The server's own user may not do this; its settings in zoo.cfg win anyway.
-            let _ = fs::remove_file(file);
+            let _ = pinned::remove(file);
         }
         Ok(())
     }

@@ -97,7 +97,7 @@ impl Inquiry<'_> {
         let has_its_port = |view: &&NodeView| view.node.quorum_port == suspect.quorum_port;
         for view in views.iter().filter(|view| is_member(view) && view.says_it_leads()).filter(has_its_port) {
             let command =
-                search::command(false, &BTreeSet::from([suspect.address.clone()]), &BTreeSet::new());
+                search::command(false, &BTreeSet::from([suspect.address.clone()]), &[], &BTreeSet::new());
             let output = self.fleet.run(self.ensemble, &view.node, command).await.and_then(Output::into_text);
             if output.is_ok_and(|text| SearchReport::read("", &text).leads_here(&suspect.address, is_local)) {
                 return true;

@@ -101,8 +101,10 @@ impl Inquiry<'_> {
         let (is_local, mut tasks) = (self.ensemble.connection == Connection::Local, JoinSet::new());
         let is_shared = !is_local || nodes.iter().any(|node| !self.project.contains(&node.paths.dir));
         for (target, here) in by_host(self.ensemble, &nodes) {
+            let users = Vec::from_iter(here.iter().filter_map(|node| node.service.user.as_deref()));
             let names: BTreeSet<String> = here.into_iter().filter_map(addresses).flatten().collect();
-            let (fleet, command) = (Arc::clone(self.fleet), search::command(is_shared, &names, &dirs));
+            let (fleet, command) =
+                (Arc::clone(self.fleet), search::command(is_shared, &names, &users, &dirs));
             tasks.spawn(async move {
                 (fleet.run_on(&target, command).await.and_then(Output::into_text), target, names)
             });

@@ -165,6 +165,13 @@ impl Ownership<'_> {
         if !directory.has_txns && !directory.has_epoch() {
             return None;
         }
+        // Any user of a host can read the cluster's id, and write it into a mark.
+        if let Some(user) = &directory.marked_by
+            && self.has_own_mark(directory)
+            && !self.is_peers_copy(view, directory)
+        {
+            return Some(format!("{path} holds a database that belongs to the user {user}"));
+        }
         if let Some(owner) = directory.owner.as_ref().filter(|owner| !self.is_outdated(view, storage, owner))
         {
             return (!self.is_own(owner))

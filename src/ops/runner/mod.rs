@@ -16,6 +16,7 @@ mod final_check;
 pub(crate) mod job;
 mod lock;
 mod operation;
+pub(crate) mod other_users;
 pub(crate) mod restartable;
 mod steps;
 
@@ -26,6 +27,7 @@ pub(crate) use steps::execute;
 
 use std::sync::Arc;
 
+use self::other_users::Extent;
 use self::steps::Completion;
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Verdict;
@@ -116,6 +118,13 @@ async fn checked_plan<O: Operation>(job: &Job<'_>, operation: &O, facts: &O::Fac
         });
         job.context.report_all(unfinished.map(|finding| finding.to_string()), Event::Warning);
     }
+    // Once the ensemble exists, one host cannot keep the others from being deployed.
+    if operation.intent() == Intent::Deploy && !facts.views().iter().any(NodeView::is_deployed) {
+        let refusals = Verdict::refusing(exit::PREFLIGHT, other_users::occupied(facts.views())).refusals();
+        if !refusals.is_empty() {
+            return Ok(Plan { refusals, ..Plan::default() });
+        }
+    }
     let mut verdict = operation.check(facts).await?;
     if matches!(operation.intent(), Intent::Stop | Intent::Destroy | Intent::DestroyData) {
         // A node that cannot be reached fails by itself, after the others have been stopped.
@@ -129,6 +138,7 @@ async fn checked_plan<O: Operation>(job: &Job<'_>, operation: &O, facts: &O::Fac
         plan.refusals.clear();
     }
     verdict.append(restartable::check(job, &plan, facts.views()).await);
+    verdict.append(other_users::check(job, &plan, facts.views(), Extent::Plan).await);
     verdict.append(check_start(job, &plan, facts.views()).await);
     plan.refusals.extend(verdict.refusals());
     job.context.report_all(verdict.warnings(), Event::Warning);

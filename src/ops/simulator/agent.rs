@@ -139,6 +139,7 @@ fn directory(machine: &Machine, spec: &NodeSpec, path: &str) -> Directory {
     let user =
         machine.user_of(path).filter(|server| Some(server.pid) != machine.server_of(spec).map(|own| own.pid));
     Directory {
+        marked_by: None,
         has_files: true,
         has_snapshot: directory.snapshot.is_some(),
         has_txns: directory.has_txns(),

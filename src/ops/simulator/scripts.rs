@@ -49,10 +49,11 @@ const SCRIPTS: &[(&str, Script)] = &[
     (include_str!("../hosts/database/mark.sh"), Script::Changes(mark)),
     (include_str!("../hosts/database/set_aside.sh"), Script::Changes(set_aside)),
     (include_str!("../hosts/database/adopt.sh"), Script::Changes(adopt)),
-    (r#">"$1/run/joined""#, Script::Changes(note_joined)),
+    (r#""$1/run/joined" "${#2}" 644"#, Script::Changes(note_joined)),
     (include_str!("../runner/launcher.sh"), Script::FindsNothing),
     (include_str!("../hosts/facts/launcher.sh"), Script::FindsNothing),
     (include_str!("../hosts/facts/named_files.sh"), Script::FindsNothing),
+    (include_str!("../hosts/facts/other_users.sh"), Script::FindsNothing),
     (include_str!("../hosts/facts/surface.sh"), Script::FindsNothing),
     (include_str!("../features/lifecycle/downgrade.sh"), Script::FindsNothing),
     (include_str!("../features/check/other_engine/host_files.sh"), Script::FindsNothing),
@@ -125,7 +126,7 @@ fn update_index(machine: &mut Machine, values: &[String]) -> Result<(), String> 
 }
 
 fn search(network: &Network, at: usize, values: &[String]) -> Printed {
-    let (machine, [whole_host, names, dirs @ ..]) = (&network.machines[at], values) else {
+    let (machine, [whole_host, names, _, dirs @ ..]) = (&network.machines[at], values) else {
         panic!("{values:?}")
     };
     let parent = |dir: &str| Path::new(dir).parent().unwrap().to_owned();

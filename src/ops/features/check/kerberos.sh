@@ -4,6 +4,7 @@
 export LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"
 user=$1 address=$2 conf=${3:-${KRB5_CONFIG:-/etc/krb5.conf}}
 shift 3
+trust_server "$user" '' ''
 has_library() {
   name=libgssapi_krb5.so.2
   for file in $(ldconfig -p 2>/dev/null | awk -v name="$name" '$1 == name { print $NF }'); do [ ! -f "$file" ] || return 0; done
@@ -41,7 +42,7 @@ print_conf() (
 case $conf in /*:*) ;; /*) echo "conf_path $conf" && print_conf "$conf" 4 ;; esac
 # Unless a property names a file, Java prefers the one in its own directory.
 for pid in $(processes_with '^org[.]apache[.]zookeeper[.]server[.].*Main$'); do
-  java=$(readlink "/proc/$pid/exe") || continue
+  is_trusted_process "$pid" && java=$(readlink "/proc/$pid/exe") || continue
   for file in "${java%/bin/*}"/conf/security/krb5.conf "${java%/bin/*}"/lib/security/krb5.conf; do
     [ ! -f "$file" ] || cmp -s "$file" "$conf" || echo "conf_of_java $file"
   done
@@ -50,7 +51,7 @@ done
 if has getent && ip=$(timeout 3 getent ahosts "$address" | awk 'NR == 1 || (ip ~ /:/ && $1 !~ /:/) { ip = $1 } END { print ip }') &&
   [ -n "$ip" ]; then
   names=$(timeout 3 getent hosts "$ip")
-  case $? in 0) echo "$names" | awk 'NR == 1 { print "canonical", $2 }' ;; 2) echo "canonical $address" ;; esac
+  case $? in 0) printf '%s\n' "$names" | awk 'NR == 1 { print "canonical", $2 }' ;; 2) echo "canonical $address" ;; esac
 fi
 # A keytab of version 2 has entries with a length, which is negative for a hole. Each begins with its principal.
 principals() {
@@ -97,7 +98,8 @@ while [ $# -gt 0 ]; do
     echo "keytab $login other"
   elif [ -r "$1" ]; then
     has od && principals "$1" "$login"
-    [ -z "$3" ] || { said=$(try "$1" "$2"); echo "kinit $login $? $(echo "$said" | tail -n 1)"; }
+    # A krb5.conf can name libraries for kinit to load.
+    [ -z "$3" ] || ! is_protected "$conf" || { said=$(try "$1" "$2"); echo "kinit $login $? $(printf '%s\n' "$said" | tail -n 1)"; }
   fi
   shift 3
   login=$((login + 1))

@@ -18,6 +18,7 @@ use crate::inventory::{Ensemble, Node};
 use crate::planner::goal::AllowedChanges;
 use crate::runner::event::Event;
 use crate::runner::job::{Context, chosen, in_order};
+use crate::runner::other_users::{self, Extent};
 use crate::runner::{check_start, restartable};
 
 #[derive(Clone, Debug)]
@@ -52,6 +53,8 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     let mut verdict = preflight.verdict(&views).await;
     let plan = goal.plan(&inventory, &views, None).plan;
     verdict.append(restartable::check(job, &plan, &views).await);
+    verdict.append(other_users::check(job, &plan, &views, Extent::Everything).await);
+    verdict.refuse(exit::PREFLIGHT, other_users::occupied(&views));
     verdict.append(check_start(job, &plan, &views).await);
     verdict.warn(job.inquiry().second_ensemble(&views).await);
     job.fleet.close().await;

@@ -1,12 +1,12 @@
 //! What `import` learns in a second look at a server: what supervises it, who issued its certificate, and whether zkctl's server
 //! could use the files that its settings name.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use super::{Found, Imported, Server};
+use super::{Asked, Found, Imported, Server};
 use crate::base::finding::{Finding, Severity};
 use crate::engine::Engine;
 use crate::features::check::other_engine::host_files::HostFiles;
@@ -22,11 +22,24 @@ pub(super) struct Checked {
     pub(super) findings: Vec<Finding>,
     /// The nodes whose servers run under a supervisor, with its commands as far as they are known.
     pub(super) supervised: BTreeMap<String, Commands>,
+    /// The nodes whose servers run as neither root nor the ssh user, with their users.
+    pub(super) accounts: BTreeMap<String, String>,
 }
 
-pub(super) async fn check(fleet: &Fleet, imported: &Imported, target: impl Fn(&str) -> Target) -> Checked {
+pub(super) async fn check(
+    fleet: &Fleet,
+    imported: &Imported,
+    asked: &[Asked],
+    target: impl Fn(&str) -> Target,
+) -> Checked {
     let mut out = Checked { has_own_authority: true, ..Checked::default() };
+    out.findings.extend(of_users(imported));
     for (found, server) in imported.servers() {
+        let user = &server.process.user;
+        let mut hosts = asked.iter().filter_map(|host| host.answer.as_ref().ok());
+        if user != "root" && !hosts.any(|seen| seen.report.login == *user) {
+            out.accounts.insert(found.name.clone(), user.clone());
+        }
         let mut files = HostFiles::new(fleet, target(&found.host));
         files.directory = Some(server.process.cwd.clone());
         if server.process.is_apache() && server.process.unit.is_none() {
@@ -48,6 +61,16 @@ pub(super) async fn check(fleet: &Fleet, imported: &Imported, target: impl Fn(&s
         }
     }
     out
+}
+
+/// The finding if the servers run as different users. One of them may be an imitation, which would get the ensemble's secrets.
+fn of_users(imported: &Imported) -> Option<Finding> {
+    let users: BTreeSet<&String> = imported.servers().map(|(_, server)| &server.process.user).collect();
+    let each = imported.servers().map(|(found, server)| format!("{} as {}", found.name, server.process.user));
+    let what = format!("the servers run as different users: {}", Vec::from_iter(each).join(", "));
+    let fix =
+        "check each node's `service` in the inventory, since zkctl trusts these users with the ensemble";
+    (users.len() > 1).then(|| Finding::warning(what, fix))
 }
 
 /// The finding if zkctl would not know how to start a server that has no unit of its own.

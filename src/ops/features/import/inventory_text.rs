@@ -53,6 +53,12 @@ pub(super) fn text_with(
 ) -> String {
     let mut nodes: Vec<Node<'_>> = imported.members.iter().map(Node::of).collect();
     for node in &mut nodes {
+        // The server's user may have written its record. If that named no account, the user's programs would run as root.
+        if let Some(user) =
+            checked.accounts.get(&node.found.name).filter(|_| !node.service.contains_key("scope"))
+        {
+            node.service.insert("user".into(), user.clone());
+        }
         let Some(commands) = checked.supervised.get(&node.found.name) else { continue };
         node.service.retain(|key, _| !["unit", "script"].contains(&key.as_str()));
         node.service.extend(commands.entries().map(|(key, line)| (key.into(), line.into())));

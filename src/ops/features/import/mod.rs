@@ -285,10 +285,14 @@ type Located<'a> = (&'a Asked, &'a Server);
 pub fn assemble(asked: &[Asked], port: Option<u16>) -> Option<(Imported, BTreeSet<String>)> {
     let is_wanted = |server: &Server| port.is_none_or(|port| client_port(server) == port);
     let home = asked.iter().find(|host| host.servers().any(is_wanted))?;
-    let first = home.servers().filter(|server| is_wanted(server)).min_by_key(|server| client_port(server))?;
-    let all = asked.iter().flat_map(|host| host.servers().map(move |server| (host, server)));
+    let first = home
+        .servers()
+        .filter(|server| is_wanted(server))
+        .min_by_key(|server| (client_port(server), rank(server, "root")))?;
+    let all = || asked.iter().flat_map(|host| host.servers().map(move |server| (host, server)));
+    let alike: Vec<Located<'_>> = all().filter(|at| is_same_ensemble((home, first), *at)).collect();
     let (ours, others): (Vec<Located<'_>>, Vec<Located<'_>>) =
-        all.partition(|at| is_same_ensemble((home, first), *at));
+        all().partition(|at| is_same_ensemble((home, first), *at) && !is_imitation(first, *at, &alike));
     let lists: Vec<MemberList> = ours.iter().map(|(host, server)| server.members(host)).collect();
     let mut unasked = BTreeSet::new();
     let list = &most_frequent(&lists, member_lines)?.members;
@@ -306,6 +310,23 @@ pub fn assemble(asked: &[Asked], port: Option<u16>) -> Option<(Imported, BTreeSe
     name_hosts_as_deployed(&mut members);
     let others = others.iter().map(|(host, server)| (host.host.clone(), client_port(server))).collect();
     Some((Imported { name: deployed.map(|file| file.name), members, others, cron }, unasked))
+}
+
+/// Orders the servers that claim one place, most credible first: those of `user`, those in root's units, and then the oldest.
+fn rank(server: &Server, user: &str) -> (bool, bool, u64) {
+    let process = &server.process;
+    (process.user != user, process.unit.is_none() || process.user_unit, process.started)
+}
+
+/// Whether a server runs as another user than `first`, and has an id that the ensemble lacks, or that a more credible server among
+/// `alike` has on its host. Any user can start a server with the ensemble's member list.
+fn is_imitation(first: &Server, (host, server): Located<'_>, alike: &[Located<'_>]) -> bool {
+    let user = &first.process.user;
+    let is_outranked = |(other_host, other): &Located<'_>| {
+        other_host.host == host.host && other.sid() == server.sid() && rank(other, user) < rank(server, user)
+    };
+    let is_listed = server.sid().is_some_and(|sid| first.config.members.get(sid).is_some());
+    server.process.user != *user && (!is_listed || alike.iter().any(is_outranked))
 }
 
 /// Gives each node the host under which zkctl deployed it, with the user and port that the `ssh` section cannot hold.

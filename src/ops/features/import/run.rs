@@ -70,7 +70,7 @@ pub async fn import(context: &Context, options: &ImportOptions) -> Result<Import
     let cluster = options.name.clone().or(imported.name.clone()).unwrap_or_else(|| "zookeeper".into());
     let dir = if context.directory.ends_with("inventories") { "" } else { "inventories/" };
     let file = options.file.clone().unwrap_or_else(|| format!("{dir}{cluster}.yaml").into());
-    let checked = host_checks::check(&fleet, &imported, |host| target(host, &options.login)).await;
+    let checked = host_checks::check(&fleet, &imported, &asked, |host| target(host, &options.login)).await;
     let text = text_with(&imported, &cluster, &file.display().to_string(), &options.login, &checked);
     working("comparing the inventory with the hosts".into());
     let plan = plan(context, &fleet, &file, &text).await;

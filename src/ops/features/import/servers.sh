@@ -21,10 +21,11 @@ for pid in $(processes_with '^org[.]apache[.]zookeeper[.]server[.].*Main$|^serv[
     continue
   fi
   stat=$(sed 's/.*) //' "$at/stat" 2>/dev/null) || continue
+  find_process_uid "$pid" || continue
   found=yes
   echo "process $pid"
   echo "command $(jvm_words "$pid")"
-  echo "user $(stat -c %U "$at")"
+  echo "user $(name_of "$process_uid")"
   cwd=$(readlink "$at/cwd") && echo "cwd $cwd"
   echo "started $((boot + $(echo "$stat" | cut -d ' ' -f 20) / 100))"
   awk '/^Max open files/ { print "files " $4 }' "$at/limits"

@@ -835,6 +835,13 @@ impl Host for SimHost {
             {
                 return Ok(Output::example(0, &format!("zkctl-file ={}\n", STANDARD.encode(JAAS)), ""));
             }
+            if command
+                .words
+                .iter()
+                .any(|word| word.ends_with(include_str!("../../hosts/facts/other_users.sh")))
+            {
+                return Ok(Output::example(0, "", ""));
+            }
             if command.words.iter().any(|word| word.contains(LAUNCHER)) {
                 let has_launcher = command.words.iter().any(|word| word == "program" || word == "unit");
                 let said = if has_launcher && self.hosts.state().lacks_launchers {

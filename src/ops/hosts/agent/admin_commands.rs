@@ -64,7 +64,7 @@ pub(super) async fn reconfigure(node: &NodeSpec, members: String) -> Result<Stri
     let said = give(node, &Order::Members(members).to_string()).await?;
     let version = order::members_version(&said);
     let is_noted = || {
-        let noted = state::last_members(&node.state_file());
+        let noted = state::last_members(node);
         let noted = noted.and_then(|text| MemberList::from_dynamic_text("members", &text).ok());
         noted.map(|list| list.version) >= version
     };

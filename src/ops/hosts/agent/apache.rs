@@ -12,7 +12,7 @@ use flate2::read::GzDecoder;
 
 use super::protocol::{Answer, NodeFacts, NodeSpec, ProcessFacts};
 use super::state::{State, Unit, settings_sha256, sha256};
-use super::{process, read_config, units};
+use super::{accounts, process, read_config, units};
 use crate::engine::{JVM_OPTIONS, release_numbers};
 use crate::inventory::jvm_settings;
 use crate::inventory::{Apache, Engine};
@@ -34,8 +34,8 @@ pub(super) fn running(node: &NodeSpec) -> Option<State> {
     }
     let zoo_cfg = fs::canonicalize(node.zoo_cfg()).ok()?;
     let is_main = |word: &[u8]| MAIN.iter().any(|main| main.as_bytes() == word);
-    let pid =
-        process::pids().find(|pid| process::file_after(*pid, is_main).is_some_and(|file| file == zoo_cfg))?;
+    let has_zoo_cfg = |pid: &i32| process::file_after(*pid, is_main).is_some_and(|file| file == zoo_cfg);
+    let pid = process::pids().filter(has_zoo_cfg).find(|pid| accounts::may_be_server(node, *pid))?;
     let text = read_config(&zoo_cfg).unwrap_or_default();
     let dynamic = dynamic_file(&text).and_then(|file| Some((file.clone(), read_config(file).ok()?)));
     let units = [unit(node), Some(units::of_node(node)).filter(|unit| !unit.name.is_empty())];

@@ -3,15 +3,18 @@
 use std::fs;
 use std::io;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::earlier_wording::missing_user;
-use super::probe::{is_whole, linked};
+use super::probe::{is_protected_release, is_whole, linked, own_uploads};
 use super::protocol::{ApplyRequest, FileSpec, NodeSpec};
-use super::{apache, launcher, marks, owner, read_config, selinux, units};
+use super::{accounts, apache, launcher, marks, owner, read_config, selinux, units};
 use crate::base::durable::{self, Access};
 use crate::base::finding::Finding;
+use crate::base::pinned::{self, Name};
 use crate::base::support::names_in;
+use crate::base::trust::is_administrator;
+use crate::base::walk::Entry;
 use crate::engine::ARCHIVE;
 use crate::inventory::kerberos::JAAS_FILE;
 use zkctl_proto::config::{Properties, bytes_like};
@@ -84,7 +87,7 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
             changed.push(format!("wrote {}", spec.path));
         }
         if let Some(account) = reader {
-            at(&spec.path, "giving", chown(&spec.path, None, Some(account.gid)))?;
+            give_to_group(&spec.path, account)?;
         }
     }
     if let Some(id) = marks::marked_id(node) {
@@ -93,7 +96,7 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
     // `service.user` may have changed since the key was written.
     let key = node.certificate();
     if let Some(account) = owner.filter(|_| Path::new(&key).exists()) {
-        at(&key, "giving", chown(&key, None, Some(account.gid)))?;
+        give_to_group(&key, account)?;
     }
     changed.extend(remove_unused_files(wanted)?);
     if wanted.forget_members {
@@ -134,7 +137,7 @@ fn remove_unused_files(wanted: &ApplyRequest) -> Done<Vec<String>> {
         if !is_sent && !lines.entries.iter().any(|entry| entry.value == path) && remove(Path::new(&path))? {
             changed.push(format!("removed {path}"));
             // This fails if the directory holds other files, which are not zkctl's.
-            let _ = Path::new(&path).parent().map(fs::remove_dir);
+            pinned::remove_if_empty(durable::directory(Path::new(&path)));
         }
     }
     Ok(changed)
@@ -154,7 +157,7 @@ fn forget_members(node: &NodeSpec) -> Done<Option<String>> {
     if !Path::new(&path).exists() || marks::has_foreign_mark(node, &cluster_files) {
         return Ok(None);
     }
-    at(&path, "renaming", durable::rename(&path, format!("{path}.before")))?;
+    at(&path, "renaming", pinned::rename(&path, format!("{path}.before")))?;
     Ok(Some(format!("renamed {path}, so that zoo.cfg defines the members")))
 }
 
@@ -172,7 +175,7 @@ fn has_stale_data(wanted: &ApplyRequest) -> bool {
     };
     let since = joined(zoo_cfg, id);
     let present = read_config(node.zoo_cfg()).ok();
-    let deployed = fs::read_to_string(node.node_file()).ok().and_then(|text| NodeSpec::from_node_file(&text));
+    let deployed = accounts::deployed(node);
     let lacks_line =
         present.is_some() && deployed.is_some_and(|old| !old.engine.profile().reads_zkctl_settings);
     let before = present.or_else(|| read_config(retired(&node.zoo_cfg())).ok());
@@ -206,11 +209,11 @@ fn directory(
         }
         return Ok(());
     }
-    at(path, "creating", fs::create_dir_all(path))?;
+    let created = at(path, "creating", pinned::create_dir(path))?;
     let mode = fs::Permissions::from_mode(mode);
-    at(path, "setting the mode of", if_supported(fs::set_permissions(path, mode)))?;
+    at(path, "setting the mode of", if_supported(fs::set_permissions(created.path(), mode)))?;
     if let Some(Account { uid, gid }) = owner.filter(|_| rustix::process::geteuid().is_root()) {
-        at(path, "changing the owner of", chown(path, Some(uid), Some(gid)))?;
+        at(path, "changing the owner of", chown(created.path(), Some(uid), Some(gid)))?;
     }
     changed.push(format!("created {path}"));
     Ok(())
@@ -220,42 +223,48 @@ fn directory(
 pub(super) fn write(name: &str, bytes: impl AsRef<[u8]>, mode: u32, owner: Option<Account>) -> Done<bool> {
     let path = Path::new(name);
     // A symlink is always replaced: its target may be removed with another installation.
-    if !path.is_symlink() && fs::read(path).is_ok_and(|old| old == bytes.as_ref()) {
+    if fs::symlink_metadata(path).is_ok_and(|meta| meta.is_file())
+        && fs::read(path).is_ok_and(|old| old == bytes.as_ref())
+    {
         return Ok(false);
     }
     let parent = durable::directory(path);
-    at(&parent.display().to_string(), "creating", fs::create_dir_all(parent))?;
+    let pinned = at(&parent.display().to_string(), "creating", Name::with_directory(path))?;
     let access = match owner.filter(|_| rustix::process::geteuid().is_root()) {
         Some(Account { uid, gid }) => Access::Owned { mode, uid, gid },
         None => Access::Mode(mode),
     };
-    at(name, "writing", durable::replace(path, bytes, access))?;
+    at(name, "writing", durable::replace(pinned.path(), bytes, access))?;
     Ok(true)
 }
 
-/// Rewrites a file that zkctl did not create. Follows symlinks, and keeps the owner, the mode and the encoding.
+/// Rewrites a file that zkctl did not create. Follows safe links, and keeps the owner, the mode and the encoding.
 fn replace(spec: &FileSpec, node: &NodeSpec) -> Done<bool> {
-    let path = at(&spec.path, "reading", fs::canonicalize(&spec.path))?;
-    let meta = at(&spec.path, "reading", fs::metadata(&path))?;
-    let old = at(&spec.path, "reading", fs::read(&path))?;
+    let old = at(&spec.path, "reading", fs::read(&spec.path))?;
     // Apache ZooKeeper cannot read UTF-16.
     let can_stay = node.engine.profile().reads_zkctl_settings || Encoding::detect(&old).0 == Encoding::Utf8;
     let bytes = bytes_like(if can_stay { &old } else { &[] }, &spec.content);
-    write(
-        &path.display().to_string(),
-        bytes,
-        meta.mode() & 0o7777,
-        Some(Account { uid: meta.uid(), gid: meta.gid() }),
-    )
+    if bytes == old {
+        return Ok(false);
+    }
+    let Entry { location, meta, .. } = at(&spec.path, "writing", pinned::open(&spec.path))?;
+    let owner = Account { uid: meta.uid(), gid: meta.gid() };
+    write(&location.display().to_string(), bytes, meta.mode() & 0o7777, Some(owner))
+}
+
+/// Lets the server read a file through its group.
+fn give_to_group(path: &str, account: Account) -> Done<()> {
+    at(path, "giving", pinned::open(path).and_then(|file| chown(file.path(), None, Some(account.gid))))
 }
 
 /// Makes a file that zkctl did not create unreadable for others, before it gets a secret. The server's group can read it.
 fn hide(path: &str, owner: Option<Account>) -> Done<()> {
-    let mode = at(path, "reading", fs::metadata(path))?.mode() & 0o770;
+    let file = at(path, "hiding", pinned::open(path))?;
     if let Some(account) = owner {
-        at(path, "giving", chown(path, None, Some(account.gid)))?;
+        give_to_group(path, account)?;
     }
-    at(path, "hiding", fs::set_permissions(path, fs::Permissions::from_mode(mode | 0o040)))
+    let mode = fs::Permissions::from_mode(file.meta.mode() & 0o770 | 0o040);
+    at(path, "hiding", fs::set_permissions(file.path(), mode))
 }
 
 /// Points `bin` at a release, and `previous` at the old one. A rollback removes `previous`, so that it cannot be rolled back to
@@ -285,31 +294,48 @@ const RELEASES_KEPT: usize = 3;
 /// Creates the node's release directory from the copy that was uploaded to this host.
 fn install(node: &NodeSpec, programs: &str, release: &str, changed: &mut Vec<String>) -> Done<()> {
     let releases = format!("{}/releases", node.dir);
-    at(&releases, "creating", fs::create_dir_all(&releases))?;
-    let (from, to) = (format!("{programs}/{release}"), format!("{releases}/{release}"));
+    at(&releases, "creating", pinned::create_dir(&releases))?;
+    let to = format!("{releases}/{release}");
     if is_whole(Path::new(&to)) {
         return Ok(());
     }
+    let from = uploaded(programs, release)?;
     let part = format!("{releases}/.{release}.part");
-    let _ = fs::remove_dir_all(&part);
-    at(&part, "creating", fs::create_dir(&part))?;
+    let _ = pinned::remove(&part);
+    let new = at(&part, "creating", pinned::create_dir(&part))?;
     let archive = format!("{from}/{ARCHIVE}");
     if Path::new(&archive).is_file() {
-        at(&archive, "unpacking", apache::unpack(Path::new(&archive), Path::new(&part)))?;
+        at(&archive, "unpacking", apache::unpack(Path::new(&archive), &new.path()))?;
     } else {
         for entry in at(&from, "reading", fs::read_dir(&from))?.flatten() {
-            let (from, to) = (entry.path(), Path::new(&part).join(entry.file_name()));
-            // The nodes of a host share one file if they are on one file system.
-            let copied = fs::hard_link(&from, &to)
-                .or_else(|_| fs::copy(&from, &to).and_then(|_| durable::sync(&fs::File::open(&to)?)));
-            at(&to.display().to_string(), "copying to", copied)?;
+            let (from, to) = (entry.path(), new.path().join(entry.file_name()));
+            at(&format!("{part}/{}", entry.file_name().display()), "copying to", link_or_copy(&from, &to))?;
         }
     }
-    at(&part, "syncing", durable::sync_dir(Path::new(&part)))?;
+    at(&part, "syncing", durable::sync_dir(&new.path()))?;
     remove(Path::new(&to))?;
-    at(&to, "renaming into", durable::rename(&part, &to))?;
+    at(&to, "renaming into", pinned::rename(&part, &to))?;
     changed.push(format!("installed release {release}"));
     Ok(())
+}
+
+/// The directory of an uploaded release: in `programs`, or beside the agent if other users can change `programs`.
+fn uploaded(programs: &str, release: &str) -> Done<String> {
+    let mut places =
+        [Some(programs.into()), own_uploads()].into_iter().flatten().map(|dir| dir.join(release));
+    let missing =
+        || format!("{programs}/{release} is missing, or other users can change it; run the command again");
+    Ok(places.find(|dir| is_protected_release(dir)).ok_or_else(missing)?.display().to_string())
+}
+
+/// The nodes of a host share one file if they are on one file system.
+fn link_or_copy(from: &Path, to: &Path) -> io::Result<()> {
+    fs::hard_link(from, to).or_else(|_| {
+        let (mut source, mut copy) = (fs::File::open(from)?, fs::File::create_new(to)?);
+        io::copy(&mut source, &mut copy)?;
+        if_supported(copy.set_permissions(source.metadata()?.permissions()))?;
+        durable::sync(&copy)
+    })
 }
 
 /// Removes the oldest releases, except the current and the previous one. Errors are ignored.
@@ -327,7 +353,7 @@ fn prune(node: &NodeSpec, in_use: &str) {
     old.sort();
     let surplus = (old.len() + 1 + usize::from(before.file_name().is_some())).saturating_sub(RELEASES_KEPT);
     for (_, path) in old.into_iter().take(surplus) {
-        let _ = fs::remove_dir_all(path);
+        let _ = pinned::remove(path);
     }
 }
 
@@ -345,7 +371,7 @@ pub(super) fn retire(node: &NodeSpec) -> Done<Vec<String>> {
     for file in [node.zoo_cfg(), node.node_file(), node.cluster_file()] {
         if Path::new(&file).exists() {
             let to = retired(&file);
-            let renamed = durable::rename(&file, &to);
+            let renamed = pinned::rename(&file, &to);
             if renamed.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::ReadOnlyFilesystem) {
                 return Err(format!(
                     "{file} is on a disk that has become read-only; power the host off; zkctl then \
@@ -392,24 +418,31 @@ pub(super) fn destroy(node: &NodeSpec, data: bool) -> Done<Vec<String>> {
             _ => changed.push(format!("removed zkctl's files in {dir}; {left} other files were kept")),
         }
     }
-    // This fails for a directory that holds other files.
-    let _ = fs::remove_dir(&node.dir);
-    let base = Path::new(&node.dir).parent().unwrap_or(Path::new("/"));
-    if names_in(base).unwrap_or_default().iter().all(|name| name == ".zkctl") {
-        let _ = fs::remove_dir_all(base.join(".zkctl"));
-    }
+    pinned::remove_if_empty(&node.dir);
+    remove_uploads(Path::new(&node.dir).parent().unwrap_or(Path::new("/")));
     Ok(changed)
+}
+
+/// Removes the uploads and the audit log of a base that holds nothing else, and their twin in a private directory.
+fn remove_uploads(base: &Path) {
+    if names_in(base).unwrap_or_default().iter().any(|name| name != ".zkctl") {
+        return;
+    }
+    let shared = base.join(".zkctl");
+    let own = own_uploads().and_then(|programs| Some(programs.parent()?.to_owned()));
+    let twin = own.filter(|own| shared.strip_prefix("/").is_ok_and(|end| own.ends_with(end)));
+    let has_other_owner = |dir: &PathBuf| {
+        let owner = |path: &Path| fs::symlink_metadata(path).map(|meta| meta.uid()).ok();
+        owner(dir).is_some_and(|uid| !is_administrator(uid) && Some(uid) != owner(base))
+    };
+    for dir in [shared].into_iter().chain(twin).filter(|dir| !has_other_owner(dir)) {
+        let _ = pinned::remove(dir);
+    }
 }
 
 /// Removes a file or a directory tree. Returns whether it existed.
 pub(super) fn remove(path: &Path) -> Done<bool> {
-    let removed = match fs::symlink_metadata(path) {
-        Ok(meta) if meta.is_dir() => fs::remove_dir_all(path),
-        Ok(_) => fs::remove_file(path),
-        Err(_) => return Ok(false),
-    };
-    at(&path.display().to_string(), "removing", removed)?;
-    Ok(true)
+    at(&path.display().to_string(), "removing", pinned::remove(path))
 }
 
 /// Atomically points a link in the node's directory at a release. Returns whether it changed.
@@ -427,9 +460,9 @@ fn link(node: &NodeSpec, name: &str, release: &str, changed: &mut Vec<String>) -
         return Err(format!("{link} is a directory that zkctl did not make; move it away"));
     }
     let part = format!("{link}.part");
-    let _ = fs::remove_file(&part);
-    at(&part, "linking", symlink(&target, &part))?;
-    at(&link, "renaming into", durable::rename(&part, &link))?;
+    let _ = pinned::remove(&part);
+    at(&part, "linking", Name::of(&part).and_then(|name| symlink(&target, name.path())))?;
+    at(&link, "renaming into", pinned::rename(&part, &link))?;
     changed.push(format!("{link} -> {target}"));
     Ok(true)
 }

@@ -2,12 +2,14 @@
 
 use std::collections::HashMap;
 use std::fs;
+use std::io;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
-use rustix::fs::{FlockOperation, flock};
+use rustix::fs::{FlockOperation, OFlags, flock};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -15,8 +17,11 @@ use super::client_port::ClientPort;
 use super::probe::{free_bytes, has_systemd, takes_clients};
 use super::process::Identity;
 use super::protocol::{Answer, AwaitRequest, Awaited, NodeSpec, Started};
+use super::service_command::ServiceCommand;
 use super::state::{self, Unit};
 use super::{Mntr, dependants, launcher, owner, process, read_config, selinux, units};
+use crate::base::pinned::{self, Name};
+use crate::base::trust::is_administrator;
 
 /// How long a server may take to stop before it is killed.
 const STOP: Duration = Duration::from_secs(30);
@@ -25,6 +30,8 @@ pub(super) const POLL: Duration = Duration::from_millis(10);
 pub(super) const LINES: usize = 10;
 /// The file in `dataDir` into which `zkServer.sh` writes the server's pid.
 pub(super) const PID_FILE: &str = "zookeeper_server.pid";
+/// The flag with which opening a file fails if it is a link.
+const NO_LINK: i32 = OFlags::NOFOLLOW.bits() as i32;
 
 pub(super) fn under_systemd(node: &NodeSpec) -> bool {
     node.systemd.unwrap_or_else(has_systemd)
@@ -37,7 +44,7 @@ async fn lock(node: &NodeSpec) -> Result<fs::File, String> {
 
 /// Creates and locks a directory. On a file system that cannot lock directories, the server's own lock still keeps out a second one.
 pub(super) async fn lock_directory(dir: &Path) -> Result<fs::File, String> {
-    let opened = fs::create_dir_all(dir).and_then(|()| fs::File::open(dir));
+    let opened = pinned::create_dir(dir).and_then(|dir| fs::File::open(dir.path()));
     let file = opened.map_err(|e| format!("opening {}: {e}", dir.display()))?;
     let begun = Instant::now();
     while flock(&file, FlockOperation::NonBlockingLockExclusive) == Err(Errno::WOULDBLOCK) {
@@ -87,7 +94,7 @@ async fn start_locked(
     // The server must be able to write files that an earlier one created as root since the last deploy.
     owner::settle(node)?;
     selinux::label(node);
-    let _ = fs::remove_file(node.state_file());
+    let _ = pinned::remove(node.state_file());
     let mut launch = Launch::begin(node)?;
     // A server is up once it listens: it makes all its checks before that. A large database may take longer than the timeout to
     // load.
@@ -181,33 +188,57 @@ impl Launch<'_> {
     }
 }
 
-/// Spawns the server detached from the agent's session.
+/// Spawns the server detached from the agent's session. Root starts a server that runs as root even if other users can change its
+/// files; the plan has warned of that.
 fn detached(node: &NodeSpec) -> Result<Child, String> {
     let console = Path::new(&node.logs).join("console.log");
-    fs::create_dir_all(&node.logs).map_err(|e| format!("creating {}: {e}", node.logs))?;
-    let open = || fs::OpenOptions::new().create(true).append(true).open(&console);
-    let failed = |e: std::io::Error| format!("opening {}: {e}", console.display());
-    let (out, err) = (open().map_err(failed)?, open().map_err(failed)?);
-    let mut command = start_command(node)?;
-    if command.get_current_dir().is_none() {
-        command.current_dir(&node.dir);
+    pinned::create_dir(&node.logs).map_err(|e| format!("creating {}: {e}", node.logs))?;
+    let failed = |e: io::Error| format!("opening {}: {e}", console.display());
+    let out = open_console(&console).map_err(failed)?;
+    let err = out.try_clone().map_err(failed)?;
+    let detach = |command: &mut Command| {
+        if command.get_current_dir().is_none() {
+            command.current_dir(&node.dir);
+        }
+        command.env_remove("INVOCATION_ID").stdin(Stdio::null()).stdout(out).stderr(err);
+    };
+    match start_line(node) {
+        Some(line) => {
+            let mut start = ServiceCommand::new(node, "start", &line);
+            detach(start.command.process_group(0));
+            start.spawn()
+        }
+        None => {
+            let mut command = node.engine.profile().driver.detached_command(&node.layout())?;
+            detach(&mut command);
+            owner::spawn(node, &mut command)
+        }
     }
-    command.env_remove("INVOCATION_ID").stdin(Stdio::null()).stdout(out).stderr(err);
-    if node.is_foreign() && node.commands().is_some() {
-        return command.spawn().map_err(|error| format!("service.start: {error}"));
-    }
-    owner::spawn(node, &mut command)
 }
 
-/// The inventory's `service.start`, or else the engine's command.
-fn start_command(node: &NodeSpec) -> Result<Command, String> {
-    let commands = if node.is_foreign() { node.commands() } else { None };
-    let Some(line) = commands.and_then(|commands| commands.start) else {
-        return node.engine.profile().driver.detached_command(&node.layout());
-    };
-    let mut command = Command::new("sh");
-    command.args(["-c", &line]).process_group(0);
-    Ok(command)
+/// Opens the file for the server's output. Anything else than a file, or an administrator's link, is replaced.
+fn open_console(path: &Path) -> io::Result<fs::File> {
+    let mut options = fs::File::options();
+    options.create(true).append(true);
+    let name = Name::of(path)?;
+    match fs::symlink_metadata(name.path()) {
+        Ok(meta) if meta.is_symlink() && is_administrator(meta.uid()) => {
+            return match pinned::open(path) {
+                Ok(target) => options.open(target.path()),
+                Err(_) => options
+                    .custom_flags(NO_LINK)
+                    .open(Name::of(path.with_file_name(path.read_link()?))?.path()),
+            };
+        }
+        Ok(meta) if !meta.is_file() && !meta.is_dir() => fs::remove_file(name.path())?,
+        _ => {}
+    }
+    options.custom_flags(NO_LINK).open(name.path())
+}
+
+/// The inventory's `service.start`, if it starts the node's server.
+fn start_line(node: &NodeSpec) -> Option<String> {
+    node.commands().filter(|_| node.is_foreign())?.start
 }
 
 /// Stops the server. Returns whether it was running.
@@ -217,13 +248,16 @@ pub(super) async fn stop(node: &NodeSpec) -> Result<bool, String> {
 }
 
 async fn stop_locked(node: &NodeSpec) -> Result<bool, String> {
-    let stop_command = node.commands().and_then(|commands| commands.stop);
+    // If root must not run the command, the server gets a signal.
+    let stop_line = node.commands().and_then(|commands| commands.stop);
+    let stop_command = stop_line.map(|line| ServiceCommand::new(node, "stop", &line));
+    let stop_command = stop_command.filter(|command| !command.endangers_root());
     let Some(state) = state::look(node)? else {
         // A supervisor may be between two attempts. Some report an error if there is nothing to stop.
         if node.is_foreign()
-            && let Some(line) = stop_command
+            && let Some(command) = stop_command
         {
-            let _ = launcher::run("stop", &line);
+            let _ = command.run();
         }
         // systemd may be between two restart attempts, or the state file of a running server was deleted.
         let unit = units::of_node(node);
@@ -237,8 +271,8 @@ async fn stop_locked(node: &NodeSpec) -> Result<bool, String> {
             launcher::stop_unit(node, &unit)?;
             wait_for_exit(server).await?;
         }
-        (None, Some(line)) => {
-            launcher::run("stop", &line)?;
+        (None, Some(command)) => {
+            command.run()?;
             wait_for_exit(server).await?;
         }
         (None, None) => {
@@ -247,10 +281,10 @@ async fn stop_locked(node: &NodeSpec) -> Result<bool, String> {
         }
     }
     // Apache's script starts no server while any process has the id in this file.
-    let _ = fs::remove_file(Path::new(&node.data).join(PID_FILE));
+    let _ = pinned::remove(Path::new(&node.data).join(PID_FILE));
     // systemd may have started another one meanwhile.
     if state::running(node).is_none() {
-        let _ = fs::remove_file(node.state_file());
+        let _ = pinned::remove(node.state_file());
     }
     Ok(true)
 }
@@ -293,8 +327,8 @@ fn signal(server: Identity, signal: Signal) -> Result<(), String> {
 pub(super) async fn restart(node: &NodeSpec) -> Result<Started, String> {
     let _lock = lock(node).await?;
     node.engine.profile().driver.check_database(&node.layout())?;
-    if !under_systemd(node) {
-        start_command(node)?;
+    if !under_systemd(node) && start_line(node).is_none() {
+        node.engine.profile().driver.detached_command(&node.layout())?;
     }
     stop_locked(node).await?;
     start_locked(node, || Ok(())).await

@@ -3,9 +3,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Charset;
 use super::extra_facts::{ExtraFacts, FullTree, OldUnit};
 use super::storage_facts::Storage;
+use super::{Charset, Stranger};
 use crate::hosts::agent::protocol::NodeFacts;
 use zkctl_proto::vitals::Vitals;
 
@@ -26,6 +26,8 @@ struct Record {
     vitals: Option<Vitals>,
     #[serde(skip_serializing_if = "Option::is_none")]
     charset: Option<Charset>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stranger: Option<Stranger>,
 }
 
 impl ExtraFacts {
@@ -41,6 +43,7 @@ impl ExtraFacts {
             storage: self.storage,
             vitals: Some(self.vitals).filter(|vitals| *vitals != Vitals::default()),
             charset: self.charset,
+            stranger: self.stranger,
         };
         // Serializing strings, numbers and lists cannot fail.
         facts.apache_files.insert(ENTRY.to_owned(), serde_json::to_string(&record).unwrap_or_default());
@@ -49,7 +52,7 @@ impl ExtraFacts {
     /// Decodes and removes the entry. Fails with the reason why the facts are unknown.
     pub(crate) fn take_from(facts: &mut NodeFacts) -> Result<ExtraFacts, String> {
         let Some(json) = facts.apache_files.remove(ENTRY) else { return Ok(ExtraFacts::default()) };
-        let Record { truncated, full_tree, is_unlimited, old_unit, storage, vitals, charset } =
+        let Record { truncated, full_tree, is_unlimited, old_unit, storage, vitals, charset, stranger } =
             serde_json::from_str(&json)
                 .map_err(|error| format!("the host's status report cannot be parsed: {error}"))?;
         let full_tree = full_tree.map(|[bytes, limit]| FullTree { bytes, limit, is_enforced: !is_unlimited });
@@ -59,6 +62,7 @@ impl ExtraFacts {
             old_unit,
             storage,
             charset,
+            stranger,
             vitals: vitals.unwrap_or_default(),
         })
     }

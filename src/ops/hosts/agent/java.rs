@@ -31,7 +31,10 @@ impl Java {
 }
 
 /// Shell functions that define `find_java GIVEN BASE`, whose output `Java::parse` reads.
-pub const FIND_JAVA: &str = include_str!("java.sh");
+pub const FIND_JAVA: &str = concat!(include_str!("../transport/trust.sh"), include_str!("java.sh"));
+
+/// Like `FIND_JAVA`, for a script that has the prelude.
+pub(crate) const FUNCTIONS: &str = include_str!("java.sh");
 
 /// Runs `find_java` (see `FIND_JAVA`) on this host.
 pub(super) fn find(given: &str, base: &str) -> Option<Java> {

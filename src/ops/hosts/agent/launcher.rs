@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 
 use super::apply::{Done, at, remove, write};
 use super::probe::{file_of_unit, unit_file};
 use super::protocol::NodeSpec;
+use super::service_command::ServiceCommand;
 use super::state::Unit;
-use super::{apache, dependants, units};
+use super::{accounts, apache, dependants, units};
 
 /// Settings of the unit that could start, signal or wait for Apache ZooKeeper, or that fail once it is removed. `User` stays: systemd
 /// would give the unit's `StateDirectory` to root.
@@ -75,22 +75,10 @@ pub(super) fn stop_unit(node: &NodeSpec, unit: &Unit) -> Done<()> {
     dependants::stop_with(node, unit)
 }
 
-/// Runs a command of the inventory's `service`.
-pub(super) fn run(key: &str, line: &str) -> Done<()> {
-    let output = Command::new("sh").args(["-c", line]).stdin(Stdio::null()).output();
-    let output = output.map_err(|error| format!("service.{key}: {error}"))?;
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim().to_owned();
-    if output.status.success() {
-        Ok(())
-    } else {
-        Err(format!("service.{key} failed ({}): {said}", output.status))
-    }
-}
-
 /// Lets the host start Apache ZooKeeper at boot if that is the node's engine, and else keeps it from doing so. A running server is
 /// not affected. Call it before the node file is written.
 pub(super) fn settle(node: &NodeSpec, changed: &mut Vec<String>) -> Done<()> {
-    let deployed = fs::read_to_string(node.node_file()).ok().and_then(|text| NodeSpec::from_node_file(&text));
+    let deployed = accounts::deployed(node);
     let was_foreign = deployed.is_none_or(|deployed| deployed.is_foreign());
     let is_wanted = node.engine.profile().may_be_foreign;
     if was_foreign != is_wanted
@@ -98,7 +86,7 @@ pub(super) fn settle(node: &NodeSpec, changed: &mut Vec<String>) -> Done<()> {
     {
         let (key, line) = if is_wanted { ("enable", commands.enable) } else { ("disable", commands.disable) };
         if let Some(line) = line {
-            run(key, &line)?;
+            ServiceCommand::new(node, key, &line).run()?;
             changed.push(format!("ran service.{key}"));
         }
     }
@@ -187,7 +175,7 @@ pub(super) fn release(node: &NodeSpec, changed: &mut Vec<String>) -> Done<()> {
     if node.is_foreign()
         && let Some(line) = node.commands().and_then(|commands| commands.disable)
     {
-        run("disable", &line)?;
+        ServiceCommand::new(node, "disable", &line).run()?;
     }
     let Some(unit) = apache::unit(node).filter(|unit| ownership(node, unit) == Ownership::Own) else {
         return Ok(());

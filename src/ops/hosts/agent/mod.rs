@@ -2,6 +2,7 @@
 //! The operator's side calls it as `zkctl probe` and `zkctl host`, with JSON requests and responses. It decides nothing about
 //! other nodes.
 
+mod accounts;
 mod admin_commands;
 mod apache;
 mod apply;
@@ -31,9 +32,11 @@ pub(crate) mod saved_flags;
 mod selinux;
 mod server_login;
 pub(crate) mod server_release;
+mod service_command;
 mod srvr;
 mod state;
 mod storage_facts;
+mod stranger;
 mod units;
 mod vitals;
 
@@ -56,6 +59,7 @@ pub use drop_in::{
     JvmFlags, ScriptCall, ScriptOutput, data_directories, script_settings, secure_client_address_of,
 };
 pub(crate) use extra_facts::{ExtraFacts, FullTree, OldUnit};
+pub(crate) use java::FUNCTIONS as JAVA_FUNCTIONS;
 pub use java::{FIND_JAVA, Java};
 pub use logs::time_of;
 pub use marks::foreign_database;
@@ -69,6 +73,7 @@ pub use srvr::{Mode, Srvr};
 pub use state::{State, Unit, note_members, write_state};
 pub(crate) use state::{settings_sha256, sha256};
 pub(crate) use storage_facts::{Directory, DirectoryUser, Owner, Storage};
+pub(crate) use stranger::Stranger;
 pub(crate) use units::FUNCTIONS as UNIT_FUNCTIONS;
 pub(crate) use vitals::{ask_vitals, is_apache};
 

@@ -2,13 +2,17 @@
 //! earlier server, a lock, or an unpacked archive.
 
 use std::fs;
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, lchown};
+use std::io::ErrorKind;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 
 use super::apply::{Account, Done, account_of, at, remove};
 use super::protocol::NodeSpec;
 use crate::base::durable::TEMPORARY;
+use crate::base::pinned;
+use crate::base::support::names_in;
+use crate::base::walk::Entry;
 use crate::inventory::Apache;
 use zkctl_proto::format::files::OWNER;
 
@@ -53,8 +57,7 @@ pub(super) fn remove_files(dir: &Path, with_apache_logs: bool) -> Done<usize> {
             left += 1;
         }
     }
-    // This also fails for a mount point.
-    let _ = fs::remove_dir(dir);
+    pinned::remove_if_empty(dir);
     Ok(left)
 }
 
@@ -91,32 +94,40 @@ pub(super) fn settle(node: &NodeSpec) -> Done<usize> {
     if !rustix::process::geteuid().is_root() {
         return Ok(0);
     }
-    let mut given = chown_tree(Path::new(&format!("{}/run", node.dir)), account)?;
-    for dir in [&node.data, &node.txlog, &node.logs] {
-        given += chown_directory(node, Path::new(dir), account)?;
+    let mut given = 0;
+    let run = format!("{}/run", node.dir);
+    if let Some(dir) = open_directory(&run)?.filter(|_| !Path::new(&run).is_symlink()) {
+        given += chown_tree(&dir, account)?;
+    }
+    for path in [&node.data, &node.txlog, &node.logs] {
+        if let Some(dir) = open_directory(path)? {
+            given += chown_directory(node, Path::new(path), &dir, account)?;
+        }
     }
     Ok(given)
 }
 
-/// Changes the owner of the server's files in a directory, and of the directory itself unless it lies outside the node's and
-/// holds other files: it may be `/var/log`.
-fn chown_directory(node: &NodeSpec, dir: &Path, account: Account) -> Done<usize> {
-    let mut ours = Vec::new();
-    let mut has_other_files = false;
-    for (name, path) in entries(dir)? {
-        if is_server_file(&name) {
-            ours.push(path);
-        } else if name != "lost+found" {
-            has_other_files = true;
-        }
+/// `None` if there is no such directory.
+fn open_directory(path: &str) -> Done<Option<Entry>> {
+    if !Path::new(path).is_dir() {
+        return Ok(None);
     }
-    let inside = dir.starts_with(&node.dir) && dir != Path::new(&node.dir);
+    at(path, "changing the owner of", pinned::open(path)).map(Some)
+}
+
+/// Changes the owner of the server's files in a directory, and of the directory itself unless it lies outside the node's and
+/// holds other files: it may be `/var/log`. A directory behind a link keeps its owner.
+fn chown_directory(node: &NodeSpec, path: &Path, dir: &Entry, account: Account) -> Done<usize> {
+    let names = at(&path.display().to_string(), "reading", names_in(dir.path()))?;
+    let has_other_files = names.iter().any(|name| !is_server_file(name) && name != "lost+found");
+    let inside = path.starts_with(&node.dir) && path != Path::new(&node.dir);
     let mut given = 0;
-    if inside || !has_other_files {
+    if (inside || !has_other_files) && !path.is_symlink() {
         given += usize::from(chown_entry(dir, account)?);
     }
-    for path in ours {
-        given += chown_tree(&path, account)?;
+    // A running server may rename or purge a file meanwhile.
+    for entry in names.iter().filter(|name| is_server_file(name)).filter_map(|name| dir.child(name).ok()) {
+        given += chown_tree(&entry, account)?;
     }
     Ok(given)
 }
@@ -131,27 +142,27 @@ fn entries(dir: &Path) -> Done<Vec<(String, PathBuf)>> {
     Ok(all.flatten().map(|entry| (entry.file_name().to_string_lossy().into_owned(), entry.path())).collect())
 }
 
-/// Changes the owner of a file or a directory tree. Symlinks are not followed.
-fn chown_tree(path: &Path, account: Account) -> Done<usize> {
-    let mut given = usize::from(chown_entry(path, account)?);
-    if fs::symlink_metadata(path).is_ok_and(|meta| meta.is_dir()) {
-        for (_, below) in entries(path)? {
+/// Changes the owner of a file or a directory tree. Links are not followed.
+fn chown_tree(entry: &Entry, account: Account) -> Done<usize> {
+    let mut given = usize::from(chown_entry(entry, account)?);
+    if entry.meta.is_dir() {
+        let names = at(&entry.location.display().to_string(), "reading", names_in(entry.path()))?;
+        for below in names.iter().filter_map(|name| entry.child(name).ok()) {
             given += chown_tree(&below, account)?;
         }
     }
     Ok(given)
 }
 
-/// Changes the owner of one entry. Returns whether it differed.
-fn chown_entry(path: &Path, account: Account) -> Done<bool> {
-    let Ok(meta) = fs::symlink_metadata(path) else { return Ok(false) };
-    if meta.uid() == account.uid && meta.gid() == account.gid {
+/// Changes the owner of one entry. Returns whether it differed. A link keeps its owner, who has decided where it leads.
+fn chown_entry(entry: &Entry, account: Account) -> Done<bool> {
+    if entry.meta.is_symlink() || (entry.meta.uid() == account.uid && entry.meta.gid() == account.gid) {
         return Ok(false);
     }
-    // A running server may rename or purge the file meanwhile.
-    match lchown(path, Some(account.uid), Some(account.gid)) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(format!("changing the owner of {}: {error}", path.display()))
+    match chown(entry.path(), Some(account.uid), Some(account.gid)) {
+        // NFS forgets a file that was deleted.
+        Err(error) if !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::StaleNetworkFileHandle) => {
+            Err(format!("changing the owner of {}: {error}", entry.location.display()))
         }
         done => Ok(done.is_ok()),
     }
@@ -202,7 +213,11 @@ pub(super) fn open_up(path: &str, mode: u32) -> Done<bool> {
         return Ok(false);
     }
     let wanted = fs::Permissions::from_mode((is | mode) & 0o7777);
-    at(path, "setting the mode of", fs::set_permissions(path, wanted))?;
+    at(
+        path,
+        "setting the mode of",
+        pinned::open(path).and_then(|dir| fs::set_permissions(dir.path(), wanted)),
+    )?;
     Ok(true)
 }
 
@@ -221,7 +236,7 @@ mod tests {
         }
         std::os::unix::fs::symlink("../disk", place.join("data/version-2")).unwrap();
         assert_eq!(remove_files(&place.join("data"), true), Ok(1));
-        assert_eq!(crate::base::support::names_in(place.join("data")).unwrap(), ["version-2"]);
-        assert_eq!(crate::base::support::names_in(place.join("disk")).unwrap(), ["notes.txt"]);
+        assert_eq!(names_in(place.join("data")).unwrap(), ["version-2"]);
+        assert_eq!(names_in(place.join("disk")).unwrap(), ["notes.txt"]);
     }
 }

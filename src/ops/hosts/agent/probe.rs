@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::task::{JoinError, spawn_blocking};
@@ -15,10 +15,11 @@ use super::protocol::{
     Answer, HostFacts, NO_ANSWER, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, SCHEMA,
 };
 use super::state::{self, State, sha256};
-use super::{Mode, apache, java, process, read_config, units, vitals};
+use super::{Mode, accounts, apache, java, process, read_config, units, vitals};
 use crate::base::clock::unix_seconds;
 use crate::base::pem::{certificates_in, seconds_left};
 use crate::base::support::names_in;
+use crate::base::trust::is_protected;
 use crate::engine::{ARCHIVE, JVM_OPTIONS};
 use crate::inventory::Apache;
 use crate::inventory::kerberos::JAAS_FILE;
@@ -141,7 +142,10 @@ fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
             .iter()
             .chain(&[JVM_OPTIONS, JAAS_FILE])
             .filter_map(|name| {
-                Some(((*name).to_owned(), fs::read_to_string(format!("{}/conf/{name}", node.dir)).ok()?))
+                Some((
+                    (*name).to_owned(),
+                    accounts::read_record(node, &format!("{}/conf/{name}", node.dir)).ok()?,
+                ))
             })
             .collect(),
         my_id: read_config(format!("{}/myid", node.data)).ok(),
@@ -153,8 +157,8 @@ fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
         enabled: if is_foreign || unit.is_some() { units::is_enabled(node) } else { None },
         unit_alone: unit.is_some() && state.is_none() && units::is_active(&units::of_node(node)),
         unit,
-        node_file: fs::read_to_string(node.node_file()).ok(),
-        cluster_file: fs::read_to_string(node.cluster_file()).ok(),
+        node_file: accounts::read_record(node, &node.node_file()).ok(),
+        cluster_file: accounts::read_record(node, &node.cluster_file()).ok(),
         unknown,
         has_data: has_data(&node.data) || has_data(&node.txlog),
         free_bytes: free_bytes(node),
@@ -181,7 +185,7 @@ fn peer_identity(zoo_cfg: &str) -> Option<(String, String)> {
 
 /// The last member list of a stopped server.
 fn last_members(node: &NodeSpec, zoo_cfg: Option<&str>) -> Option<String> {
-    state::last_members(&node.state_file()).or_else(|| apache::last_members(zoo_cfg?))
+    state::last_members(node).or_else(|| apache::last_members(zoo_cfg?))
 }
 
 /// Whether the server accepts sessions. With `leaderServes=no`, the leader does not.
@@ -231,10 +235,23 @@ pub(super) fn linked(node: &NodeSpec, name: &str) -> Option<String> {
     process::release_of(fs::read_link(format!("{}/{name}", node.dir)).ok()?.to_str()?)
 }
 
-/// The releases uploaded to this host: the directories beside the agent's own.
+/// The releases uploaded to this host that no other user can change.
 fn programs() -> Vec<String> {
-    let own = std::env::current_exe().unwrap_or_default();
-    own.parent().and_then(Path::parent).map(releases_in).unwrap_or_default()
+    let Some(dir) = own_uploads() else { return Vec::new() };
+    let mut releases = releases_in(&dir);
+    releases.retain(|release| is_protected_release(&dir.join(release)));
+    releases
+}
+
+/// The directory of uploads that holds the agent itself.
+pub(super) fn own_uploads() -> Option<PathBuf> {
+    Some(std::env::current_exe().ok()?.parent()?.parent()?.to_owned())
+}
+
+/// Whether an upload exists, and only administrators can change its files.
+pub(super) fn is_protected_release(dir: &Path) -> bool {
+    is_protected(dir)
+        && names_in(dir).is_ok_and(|names| names.iter().all(|name| is_protected(dir.join(name))))
 }
 
 /// Whether a directory holds a complete release: zkctl's binary, or Apache ZooKeeper's archive, packed or unpacked.

@@ -11,8 +11,9 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::protocol::NodeSpec;
-use super::{apache, process, read_config, read_draft};
+use super::{accounts, apache, process, read_config, read_draft};
 use crate::base::durable::{self, Access};
+use crate::base::trust::StrangersRecord;
 use crate::inventory::Engine;
 use zkctl_proto::config::{DynamicFile, MemberList, MyId, Properties, names_members};
 use zkctl_proto::ids::Sid;
@@ -151,9 +152,9 @@ fn replace(file: &Path, state: &State) -> io::Result<()> {
     durable::replace(file, serde_json::to_vec_pretty(state)?, Access::Mode(0o644))
 }
 
-/// The member list in the state file, whether that server runs or not.
-pub(super) fn last_members(file: &str) -> Option<String> {
-    let state: State = serde_json::from_slice(&fs::read(file).ok()?).ok()?;
+/// The member list in the node's state file, whether that server runs or not.
+pub(super) fn last_members(node: &NodeSpec) -> Option<String> {
+    let state: State = serde_json::from_str(&accounts::read_record(node, &node.state_file()).ok()?).ok()?;
     Some(state.members)
 }
 
@@ -164,15 +165,20 @@ pub(super) fn running(node: &NodeSpec) -> Option<State> {
 
 /// The state of a node's server that runs, if one does. Fails if the state file is there and cannot be read.
 pub(super) fn look(node: &NodeSpec) -> Result<Option<State>, String> {
-    Ok(look_at(&node.state_file())?.or_else(|| apache::running(node)))
+    Ok(by_state_file(node)?.or_else(|| apache::running(node)))
 }
 
-fn look_at(file: &str) -> Result<Option<State>, String> {
-    let bytes = match fs::read(file) {
-        Ok(bytes) => bytes,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+fn by_state_file(node: &NodeSpec) -> Result<Option<State>, String> {
+    let file = node.state_file();
+    let text = match accounts::read_record(node, &file) {
+        Ok(text) => text,
+        // A stranger's server is only a neighbour that holds a port.
+        Err(error) if StrangersRecord::is_cause_of(&error) => return Ok(None),
+        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidData) => {
+            return Ok(None);
+        }
         Err(error) => return Err(format!("cannot tell whether a server runs: reading {file}: {error}")),
     };
-    let state: Option<State> = serde_json::from_slice(&bytes).ok();
-    Ok(state.filter(|state| process::is_alive(state) && process::keeps(state.pid, file)))
+    let state: Option<State> = serde_json::from_str(&text).ok();
+    Ok(state.filter(|state| process::is_alive(state) && process::keeps(state.pid, &file)))
 }

@@ -89,6 +89,9 @@ pub(crate) struct Directory {
     /// The number in `zkctl.database`.
     pub(crate) database: Option<String>,
     pub(crate) owner: Option<Owner>,
+    /// The user who has written `owner`, if that is a stranger and the node is not deployed.
+    #[serde(default)]
+    pub(crate) marked_by: Option<String>,
     /// Whether the owner is another node on this host, whose configuration names this directory.
     pub(crate) is_used_by_owner: bool,
     /// Left out if it is the server in the node's state file.
@@ -183,6 +186,7 @@ impl Directory {
             "replaced" => self.has_replaced_files = true,
             "awaits_log" => self.awaits_log = true,
             "database" => self.database = Some(value.to_owned()),
+            "marked_by" => self.marked_by = Some(value.to_owned()),
             "used_by_owner" => self.is_used_by_owner = true,
             "user" => {
                 let (pid, config) = value.split_once(' ').unwrap_or((value, ""));

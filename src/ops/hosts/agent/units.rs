@@ -8,8 +8,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use super::apply::{Done, at, remove, write};
 use super::probe::{file_of_unit, unit_file};
 use super::protocol::NodeSpec;
-use super::selinux;
 use super::state::{self, Unit};
+use super::{accounts, selinux};
 
 /// Shell functions about what a unit runs, and what depends on it.
 pub(crate) const FUNCTIONS: &str = include_str!("units.sh");
@@ -187,7 +187,7 @@ fn for_old_systemd(unit: &str, has_selinux: bool) -> String {
 
 /// The unit that the node was last deployed with, and the one that its server runs in.
 fn previous_units(node: &NodeSpec) -> Vec<Unit> {
-    let deployed = fs::read_to_string(node.node_file()).ok().and_then(|text| NodeSpec::from_node_file(&text));
+    let deployed = accounts::deployed(node);
     let deployed = deployed.filter(|d| d.systemd == Some(true)).map(|d| of_node(&d));
     // Earlier releases recorded the unit only in the server's state file.
     let running = state::running(node).and_then(|s| {

@@ -4,7 +4,7 @@ set -e
 require_unused "$1" "$2"
 # With the stored member list, the server would join the ensemble from which it was copied.
 for file in "$1/version-2/zkctl.members" "$3"/conf/*.retired; do
-  if [ -e "$file" ]; then mv -f "$file" "$file.before-adopt"; fi
+  if [ -e "$file" ]; then rename_in "${file%/*}" "${file##*/}" "${file##*/}.before-adopt"; fi
 done
 correct_id "$1" "$5"
 sync

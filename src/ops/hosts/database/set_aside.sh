@@ -4,24 +4,24 @@ set -e
 require_mounted "$1/version-2"
 require_mounted "$2/version-2"
 require_unused "$1" "$2"
-rm -rf "$(restore_dir "$1")"
+remove "$(restore_dir "$1")"
 for dir in "$2" "$1"; do
   if [ -e "$dir/$3" ]; then continue; fi
   if ! [ -d "$dir/version-2" ]; then
     # The agent gives both to the server's user.
     (umask 022 && mkdir -p "${dir%/*}/")
-    [ -d "$dir" ] || mkdir -m 750 "$dir"
-    mkdir -m 750 "$dir/version-2"
+    [ -d "$dir" ] || (enter_new "$dir" 750)
+    (enter_new "$dir/version-2" 750)
   elif is_elsewhere "$dir/version-2"; then
     move_below "$dir" "$3"
-    rm -f "$dir/version-2/zkctl.members"
+    remove "$dir/version-2/zkctl.members"
   else
-    mv "$dir/version-2" "$dir/$3"
+    rename_in "$dir" version-2 "$3"
     make_like "$dir/version-2" "$dir/$3"
   fi
   write_owner "$dir" "$4"
 done
 sync
-if [ -e "$1/myid.before-restore" ]; then mv -f "$1/myid.before-restore" "$1/myid"; fi
+if [ -e "$1/myid.before-restore" ]; then rename_in "$1" myid.before-restore myid; fi
 correct_id "$1" "$5"
 sync

@@ -10,21 +10,21 @@ if [ "$1/version-2" -ef "$2/version-2" ]; then
 elif is_elsewhere "$2/version-2"; then
   move_below "$2" "$3"
 elif [ -d "$2/version-2" ] && ! rmdir "$2/version-2" 2>/dev/null; then
-  mv "$2/version-2" "$2/$3"
+  rename_in "$2" version-2 "$3"
 fi
 if is_elsewhere "$1/version-2"; then
   move_below "$1" "$3"
-  mv "$new"/* "$1/version-2/"
+  (enter "$new" && mv -f ./* ../)
   rmdir "$new"
 else
   for kept in zkctl.members zkctl-owner; do
-    if [ -e "$1/version-2/$kept" ]; then cp -p "$1/version-2/$kept" "$new/"; fi
+    copy_into "$1/version-2/$kept" "$new"
   done
-  if [ -d "$1/version-2" ]; then mv "$1/version-2" "$1/$3"; fi
-  mv "$new" "$1/version-2"
+  if [ -d "$1/version-2" ]; then rename_in "$1" version-2 "$3"; fi
+  rename_in "$1" "${new##*/}" version-2
 fi
 if ! [ -d "$2/version-2" ]; then
   make_like "$2/version-2" "$1/version-2"
-  if [ -e "$1/version-2/zkctl-owner" ]; then cp -p "$1/version-2/zkctl-owner" "$2/version-2/"; fi
+  copy_into "$1/version-2/zkctl-owner" "$2/version-2"
 fi
 sync

@@ -9,7 +9,7 @@ export LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"
 # The operator may be gone before the end; the file is removed all the same.
 trap '' PIPE
 file=
-trap '[ -z "$file" ] || rm -f "$file"; exit 1' HUP INT TERM
+trap '[ -z "$file" ] || rm -rf "$file"; exit 1' HUP INT TERM
 for tool in flock sha256sum; do has "$tool" || echo "missing $tool"; done
 has useradd || has adduser || echo "condition no_useradd"
 [ "$(id -u)" != 0 ] || { [ -w /etc ] && [ -w /etc/passwd ]; } || echo "condition read_only_users"
@@ -26,24 +26,29 @@ print_addresses
 sockets=$(awk '$4 == "0A" { port = $2; sub(/.*:/, "", port); print port ":" $10 }' /proc/net/tcp /proc/net/tcp6 2>/dev/null)
 for socket in $sockets; do echo "listen ${socket%:*} ${socket#*:}"; done
 # shellcheck disable=SC2012 # only ls reads the links of all processes at once
-ls -l /proc/[0-9]*/fd 2>/dev/null | awk -v wanted=" $(echo "$sockets" | cut -d : -f 2 | tr '\n' ' ') " '
+ls -l /proc/[0-9]*/fd 2>/dev/null | awk -v wanted=" $(printf '%s\n' "$sockets" | cut -d : -f 2 | tr '\n' ' ') " '
   /^\/proc\// { split($1, part, "/") }
   match($0, /socket:\[[0-9]+\]/) {
     inode = substr($0, RSTART + 8, RLENGTH - 9)
     if (index(wanted, " " inode " ")) print inode, part[3]
   }' | while read -r inode pid; do echo "holder $inode $pid $(cat "/proc/$pid/comm" 2>/dev/null)"; done
+# Whoever may write to directory $1 could replace a file there with a link, so the file gets a directory of its own.
 time_syncs() {
-  find "$1" -maxdepth 1 -type f -name '.zkctl-check.??????' -mmin +5 -exec rm -f {} + 2>/dev/null
-  file=$(mktemp "$1/.zkctl-check.XXXXXX") || return
-  dd if=/dev/zero of="$file" bs=4096 count=8 conv=fsync 2>/dev/null
+  walk "$1" links && [ -z "$(unsafe_links is_trusted)" ] && enter "$1" || return
+  find . -maxdepth 1 -name '.zkctl-check.??????' -mmin +5 -exec rm -rf {} + 2>/dev/null
+  file=$(mktemp -u "$PWD/.zkctl-check.XXXXXX") || return
+  if enter_new "$file" 700; then print_syncs "$2"; fi
+  rm -rf "$file"
+  file=
+}
+print_syncs() {
+  dd if=/dev/zero of=sync bs=4096 count=8 conv=fsync 2>/dev/null
   begun=$(date +%s)
   for _ in 1 2 3 4 5 6 7 8 9; do
     # As the server does, it writes into blocks that the file already has.
-    echo "sync $2 $(dd if=/dev/zero of="$file" bs=4096 count=8 conv=notrunc oflag=dsync 2>&1 | tail -n 1)"
+    echo "sync $1 $(dd if=/dev/zero of=sync bs=4096 count=8 conv=notrunc oflag=dsync 2>&1 | tail -n 1)"
     [ $(($(date +%s) - begun)) -lt 4 ] || break
   done
-  rm -f "$file"
-  file=
 }
 # Sets $place to the path or its nearest existing ancestor.
 nearest() {
@@ -99,9 +104,10 @@ find_links() {
 timed=" " me=$(id -u)
 while [ $# -gt 0 ]; do
   node=$1 user=$2 dir=$5 entered=
+  trust_server "$user" '' "$dir"
   [ -z "$3" ] || { timeout 10 systemctl "$3" is-active basic.target >/dev/null 2>&1; case $? in 1 | 127) echo "condition no_manager $node" ;; esac; }
   find_noexec dir "$dir/releases"
-  find_noexec programs "$4"
+  find_noexec programs "$(upload_directory "$4" || echo "$4")"
   [ -w "$place" ] || echo "condition unwritable $node programs $place"
   shift 4
   for what in dir data txlog logs; do
@@ -120,6 +126,7 @@ while [ $# -gt 0 ]; do
     case "$timed- " in *" $device "*) continue ;; esac
     timed="$timed$device "
     time_syncs "$place" "$device"
+    cd / || exit
   done
 done
 echo end

@@ -1,7 +1,8 @@
 # Updates the host's index of node directories, which search.sh reads. `$1` is `add` or `remove`; then the directories.
 verb=$1
 shift
-if [ "$(id -u)" = 0 ]; then index=/var/lib/zkctl/nodes; else index=$HOME/.local/state/zkctl/nodes; fi
+index=$(state_directory)/nodes
+could_be_protected "$index" || exit 0
 umask 022
 for dir in "$@"; do
   entry=$index/$(echo "$dir" | sha256sum | cut -c 1-16)

@@ -20,27 +20,37 @@ fi
 # Prints the commands for the program of supervisord $1 that runs as one of the processes $2.
 supervisord_commands() {
   words=$(tr '\0' '\n' <"/proc/$1/cmdline")
-  conf=$(echo "$words" | sed -n '/^-c$\|^--configuration$/{n;p;}; s/^--configuration=//p; s|^-c/|/|p' | tail -n 1)
+  conf=$(printf '%s\n' "$words" | sed -n '/^-c$\|^--configuration$/{n;p;}; s/^--configuration=//p; s|^-c/|/|p' | tail -n 1)
   for usual in /etc/supervisord.conf /etc/supervisor/supervisord.conf; do [ -n "$conf" ] || [ ! -f $usual ] || conf=$usual; done
   case $conf in /*) ;; *) conf=$(readlink "/proc/$1/cwd")/$conf ;; esac
-  control=$(echo "$words" | sed -n 's|^\(/.*/supervisor\)d$|\1ctl|p' | head -n 1)
+  control=$(printf '%s\n' "$words" | sed -n 's|^\(/.*/supervisor\)d$|\1ctl|p' | head -n 1)
   variable() { tr '\0' '\n' <"/proc/${2##* }/environ" | sed -n "s/^SUPERVISOR_$1_NAME=//p"; }
   group=$(variable GROUP "$2") program=$(variable PROCESS "$2")
   if [ "$group" = "$program" ]; then name=$program; else name=$group:$program; fi
   case $control$conf$name in *[!A-Za-z0-9/_.:@+-]*) return ;; esac
-  control="${control:-supervisorctl} -c $conf"
+  control=${control:-supervisorctl}
+  # The owner of the process has chosen both paths, so its commands run as that user, now and when they stand in the inventory.
+  find_process_uid "$1" || return
+  if is_root && ! is_administrator "$process_uid"; then
+    as_owner="runuser -u $(name_of "$process_uid") -- " uid=$process_uid
+    case $(name_of "$uid") in *[!A-Za-z0-9_.@-]*) return ;; esac
+  else
+    as_owner='' uid=$(id -u)
+    is_protected "$(command -v "$control")" || return
+    is_administrator "$process_uid" || is_protected "$conf" || return
+  fi
   # supervisord itself must confirm the name.
-  case " $2 " in *" $($control pid "$name") "*) ;; *) return ;; esac
-  echo "start $control start $name"
-  echo "stop $control stop $name"
+  case " $2 " in *" $(run_as "$uid" timeout 5 "$control" -c "$conf" pid "$name") "*) ;; *) return ;; esac
+  echo "start $as_owner$control -c $conf start $name"
+  echo "stop $as_owner$control -c $conf stop $name"
   cd "${conf%/*}" || return
   section="^\[program:$program\]" included=$(sed -n 's/ ;.*//; s|%(here)s|.|g; s/^files *[=:]//p' "$conf")
   # shellcheck disable=SC2086 # these are patterns
   file=$(readlink -f "$(grep -ls "$section" "$conf" $included | tail -n 1)")
   case $file in "" | /run/* | *[!A-Za-z0-9/_.:@+-]*) return ;; esac
   # A file of its own with `autostart=false` would keep supervisord from starting once the program is removed.
-  echo "disable sed -i -e '/$section/,/^\[/s/^autostart/;zkctl &/' -e '/$section/a autostart=false ;zkctl' $file"
-  echo "enable sed -i '/$section/,/^\[/{/ ;zkctl\$/d;s/^;zkctl //}' $file"
+  echo "disable ${as_owner}sed -i -e '/$section/,/^\[/s/^autostart/;zkctl &/' -e '/$section/a autostart=false ;zkctl' $file"
+  echo "enable ${as_owner}sed -i '/$section/,/^\[/{/ ;zkctl\$/d;s/^;zkctl //}' $file"
 }
 
 if [ -n "$2" ]; then

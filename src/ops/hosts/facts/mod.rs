@@ -8,6 +8,7 @@ pub(crate) mod host_report;
 mod lack;
 pub(crate) mod launcher;
 pub(crate) mod named_files;
+pub(crate) mod other_users;
 pub(crate) mod search;
 pub(crate) mod settling;
 mod standing;
@@ -78,7 +79,7 @@ pub struct NodeView {
     /// The host's facts, without `nodes`.
     pub host: HostFacts,
     pub facts: Result<NodeFacts, Unreachable>,
-    /// Empty, and without meaning, if `facts` are unknown.
+    /// If `facts` are unknown, it has at most `stranger`, which is then the reason.
     pub(crate) extra: ExtraFacts,
     pub(crate) whereabouts: Whereabouts,
     pub(crate) judgement: Judgement,
@@ -109,6 +110,10 @@ impl NodeView {
         let mut extra = ExtraFacts::default();
         if let Ok(sent) = &mut facts {
             match ExtraFacts::take_from(sent) {
+                Ok(ExtraFacts { stranger: Some(stranger), .. }) => {
+                    facts = Err(Unreachable::without_answer(stranger.finding().to_string()));
+                    extra.stranger = Some(stranger);
+                }
                 Ok(decoded) => extra = decoded,
                 Err(why) => facts = Err(Unreachable::without_answer(why)),
             }

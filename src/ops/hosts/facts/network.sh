@@ -13,7 +13,7 @@ look_up() {
 while [ $# -gt 0 ]; do
   case $2 in *:*) ;; *[!0-9.]*) look_up "$1" "$2" & ;; esac
   for port in "$3" "$4"; do
-    [ -z "$port" ] || (said=$(dial "$2" "$port" 2 2>&1); echo "dial $1 $port $? $(echo "$said" | tail -n 1)") &
+    [ -z "$port" ] || (said=$(dial "$2" "$port" 2 2>&1); echo "dial $1 $port $? $(printf '%s\n' "$said" | tail -n 1)") &
   done
   shift 4
 done

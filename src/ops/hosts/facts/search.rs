@@ -44,12 +44,17 @@ pub(crate) struct Whereabouts {
     pub(crate) addresses: BTreeSet<String>,
 }
 
-/// Searches `dirs`, and with `whole_host` all other places. Also resolves `names`.
-pub(crate) fn command(whole_host: bool, names: &BTreeSet<String>, dirs: &BTreeSet<String>) -> Command {
+/// Searches `dirs`, and with `whole_host` all other places. Also resolves `names`. `users` are the inventory's service users.
+pub(crate) fn command(
+    whole_host: bool,
+    names: &BTreeSet<String>,
+    users: &[&str],
+    dirs: &BTreeSet<String>,
+) -> Command {
     // The script splits the names at spaces, and a member list may come from any host.
     let is_plain = |name: &&String| name.chars().all(|c| c.is_ascii_alphanumeric() || ".:-_".contains(c));
     let names: Vec<&str> = names.iter().filter(is_plain).map(String::as_str).collect();
-    let head = [if whole_host { "yes" } else { "" }.to_owned(), names.join(" ")];
+    let head = [if whole_host { "yes" } else { "" }.to_owned(), names.join(" "), users.join(" ")];
     Command::host_script(include_str!("search.sh"), head.into_iter().chain(dirs.iter().cloned()))
 }
 

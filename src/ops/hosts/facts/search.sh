@@ -1,7 +1,8 @@
 # Prints the nodes that are deployed on this host, and which of some names lead to it. `$1` is `yes` to search the whole host, `$2`
-# the names; then directories in which nodes may be.
+# the names, `$3` the inventory's service users; then directories in which nodes may be. The nodes of other users are left out.
 whole_host=$1 names=$2
-shift 2
+trust_server "$3" 'zkctl-*' ''
+shift 3
 
 {
   for dir in "$@"; do echo "$dir"; done
@@ -10,16 +11,18 @@ shift 2
       tr '\0' '\n' <"/proc/$pid/cmdline" | sed -n 's|/run/server[.]json$||p'
     done
     sed -n 's/%%/%/g; s/^WorkingDirectory=//p' /etc/systemd/system/zkctl-*.service "$HOME"/.config/systemd/user/zkctl-*.service
-    cat /var/lib/zkctl/nodes/* "$HOME"/.local/state/zkctl/nodes/*
+    for entry in /var/lib/zkctl/nodes/* "$HOME"/.local/state/zkctl/nodes/*; do ! is_record "$entry" || cat "$entry"; done
     for dir in "$@"; do printf '%s\n' "${dir%/*}"/*; done
     printf '%s\n' /data/server/*
   fi
 } 2>/dev/null | sort -u | while IFS= read -r dir; do
-  [ -r "$dir/conf/zkctl-node.json" ] || continue
+  is_record "$dir/conf/zkctl-node.json" && is_record "$dir/conf/zkctl-cluster.json" || continue
+  # The owner of the directory could exchange the files after they were examined.
+  ! is_strangers "$dir/conf" || continue
   echo "node $dir"
   print_file node_file "$dir/conf/zkctl-node.json"
   print_file cluster_file "$dir/conf/zkctl-cluster.json"
-  sed -n 's/^zkctl[.]joined[.]\([0-9]*\)=/joined \1 /p' "$dir/conf/zoo.cfg" 2>/dev/null
+  [ ! -f "$dir/conf/zoo.cfg" ] || sed -n 's/^zkctl[.]joined[.]\([0-9]*\)=/joined \1 /p' "$dir/conf/zoo.cfg" 2>/dev/null
 done
 
 [ -z "$names" ] || print_addresses 2>/dev/null

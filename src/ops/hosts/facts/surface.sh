@@ -28,7 +28,7 @@ fi
 for port in $7; do
   case $2 in *:*) address="[$2]" ;; *) address=$2 ;; esac
   shown=$(timeout 5 openssl s_client -connect "$address:$port" </dev/null 2>/dev/null)
-  echo "$shown" | sed -n "/^subject=/{s/^subject= */tls $port /p;q;}"
+  printf '%s\n' "$shown" | sed -n "/^subject=/{s/^subject= */tls $port /p;q;}"
   # shellcheck disable=SC2059 # the escapes are the bytes
   said=$(printf "$requests" | timeout 5 openssl s_client -quiet -connect "$address:$port" 2>/dev/null | error_of_reply)
   case $shown in *"Requested Signature"* | *"Acceptable client"*) said=${said:-certificate} ;; esac

@@ -22,8 +22,7 @@ pub(super) async fn append(remote: &Remote, base: &str, line: &str) -> Result<()
 
 /// The rotated and the current log.
 pub(super) async fn read(remote: &Remote, base: &str) -> Result<String, String> {
-    let script = r#"for file in "$1.1" "$1"; do [ ! -e "$file" ] || cat "$file" || exit; done"#;
-    run(remote, Command::script(script, [format!("{base}/.zkctl/audit.log")])).await
+    run(remote, Command::host_script(include_str!("audit_read.sh"), [base])).await
 }
 
 #[cfg(test)]

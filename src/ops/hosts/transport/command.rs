@@ -1,6 +1,7 @@
 //! A command to run on a host, and its output.
 
 use std::path::PathBuf;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 /// What a command reads on its standard input.
@@ -38,7 +39,7 @@ impl Command {
         Command::new(head.into_iter().chain(values.into_iter().map(Into::into)))
     }
 
-    /// Like `script`, for one of the crate's `.sh` files. It can call the functions of `prelude.sh`.
+    /// Like `script`, for one of the crate's `.sh` files. It can call the functions of `prelude.sh` and `trust.sh`.
     pub(crate) fn host_script<S: Into<String>>(
         script: &'static str,
         values: impl IntoIterator<Item = S>,
@@ -48,10 +49,12 @@ impl Command {
 
     /// Like `host_script`, for a script that follows files of functions.
     pub(crate) fn host_scripts<S: Into<String>>(
-        parts: &[&'static str],
+        parts: &[&str],
         values: impl IntoIterator<Item = S>,
     ) -> Command {
-        Command::script(&[include_str!("prelude.sh"), &parts.concat()].concat(), values)
+        static PRELUDE: LazyLock<String> =
+            LazyLock::new(|| without_comments(&[include_str!("prelude.sh"), include_str!("trust.sh")]));
+        Command::script(&[PRELUDE.as_str(), &parts.concat()].concat(), values)
     }
 
     /// What a user has typed. Several words are an executable and its arguments. One word is a line for sh, unless it is the
@@ -81,6 +84,12 @@ impl Command {
         self.timeout = timeout;
         self
     }
+}
+
+/// Joins scripts, and drops their comments and indentation. A host's shell reads a command one byte at a time.
+pub(super) fn without_comments(parts: &[&str]) -> String {
+    let lines = parts.iter().flat_map(|part| part.lines()).map(str::trim_start);
+    lines.filter(|line| !line.is_empty() && !line.starts_with('#')).flat_map(|line| [line, "\n"]).collect()
 }
 
 /// The exit code of `timeout` when it has terminated the command.

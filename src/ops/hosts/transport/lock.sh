@@ -5,6 +5,17 @@ umask 022
 who=$1
 shift
 all=$#
+# Opens the lock file of directory $1 as descriptor 9, and sets $file to a path that no other user can redirect.
+open_lock_file() {
+  { [ -d "$1" ] || { require_safe_links "$1" && mkdir -p "$1"; }; } && enter "$1" || return
+  file=$PWD/.zkctl.lock
+  [ ! -L .zkctl.lock ] || rm -f .zkctl.lock || return
+  # Without `command` a failed exec ends the shell.
+  command exec 9>>"$file" || command exec 9<"$file" || return
+  [ -d /proc/self/fd ] || return 0
+  [ "$(readlink /proc/self/fd/9)" = "$file" ] || { echo "$file has just been replaced" >&2 && return 1; }
+  file=/proc/self/fd/9
+}
 take() (
   if [ $# = 0 ]; then
     echo 'zkctl: locked'
@@ -13,9 +24,7 @@ take() (
     exit
   fi
   at=$((all - $#))
-  file="$1/.zkctl.lock"
-  # Without `command` a failed exec ends the shell.
-  { mkdir -p "$1" && command exec 9>>"$file"; } || command exec 9<"$file" || { echo "zkctl: failed $at"; exit 73; }
+  open_lock_file "$1" || { echo "zkctl: failed $at"; exit 73; }
   if ! flock -n 9; then
     printf 'zkctl: held %s by %s\n' "$at" "$(cat "$file")"
     exit 75

@@ -1,7 +1,13 @@
-# Functions for the scripts that run on hosts, under dash, BusyBox or bash. `Command::host_script` puts this file before each.
+# Functions for the scripts that run on hosts, under dash, BusyBox or bash. `Command::host_script` puts this file and trust.sh
+# before each.
 
-# The echo of dash and of some BusyBox builds expands backslashes, which a path may contain.
-echo() { printf '%s\n' "$*"; }
+# Prints one line: a name that another user has chosen must not add lines to a report. The echo of dash and of some BusyBox builds
+# would also expand backslashes, which a path may contain.
+echo() {
+  set -- "$*"
+  printf '%s\n' "${1%%'
+'*}"
+}
 has() { command -v "$1" >/dev/null; }
 encode() { base64 | tr -d '\n'; }
 # Prints the word $1 and the content of file $2, if there is such a file.
@@ -19,7 +25,7 @@ dial() {
   if has bash; then
     timeout "$3" bash --norc -c 'exec 3<>"/dev/tcp/$0/$1"' "$1" "$2"
   elif has python3; then
-    timeout "$3" python3 -c 'import socket, sys; socket.create_connection((sys.argv[1], int(sys.argv[2])))' "$1" "$2"
+    timeout "$3" python3 -I -c 'import socket, sys; socket.create_connection((sys.argv[1], int(sys.argv[2])))' "$1" "$2"
   elif has busybox; then
     timeout $(($3 * 2)) busybox nc -w "$3" "$1" "$2" </dev/null >/dev/null
   else
@@ -36,11 +42,12 @@ processes_with() { grep -lazE "$1" /proc/[0-9]*/cmdline 2>/dev/null | cut -d / -
 # encoded. `option_files` in jvm_settings/command_line.rs finds the same files.
 jvm_words() {
   own_words() { cat "/proc/$1/cmdline"; grep -azE '^(JAVA_TOOL_OPTIONS|JDK_JAVA_OPTIONS|_JAVA_OPTIONS|CLASSPATH)=' "/proc/$1/environ"; }
+  options_in() { [ -f "$1" ] && head -c 1000000 "$1"; }
   {
     own_words "$1"
     own_words "$1" | tr '\0' '\n' | sed -E "/^[A-Z_]*JAVA[A-Z_]*=/{s/^[^=]*=//;s/[\"']//g;y/ /\n/;}" |
       sed -n 's/^@//p; s/^-XX:VMOptionsFile=//p' | while read -r name; do
-      text=$(case $name in /*) cat "/proc/$1/root$name" || cat "$name" ;; *) cat "/proc/$1/cwd/$name" ;; esac) &&
+      text=$(case $name in /*) options_in "/proc/$1/root$name" || options_in "$name" ;; *) options_in "/proc/$1/cwd/$name" ;; esac) &&
         printf 'OPTIONS_FILE=%s\n%s\0' "$name" "$text"
     done
   } 2>/dev/null | encode
@@ -67,18 +74,33 @@ may() {
 
 # Syncs files and directories, or everything where `sync` cannot do that.
 make_durable() { sync "$@" 2>/dev/null || sync; }
-rename_durably() { mv -f "$1" "$2" && make_durable "${2%/*}/"; }
-# Replaces file $1 durably with the $2 bytes on stdin; a cut connection gives fewer. The file gets mode $3, or else keeps its
-# owner and mode. The caller holds the node's lock, so the temporary name is free.
+# Gives the entry $2 of directory $1 the name $3. With -T, mv does not move it into a directory to which a link of that name leads.
+rename_in() (
+  enter "$1" || exit
+  mv -fT "$2" "$3" 2>/dev/null || { { [ ! -L "$3" ] || rm -f "$3"; } && mv -f "$2" "$3"; }
+)
+# Creates the directory $1 with mode $2, and enters it. Whoever may write to its parent cannot have put another one in its place.
+enter_new() {
+  enter "${1%/*}/" && mkdir -m "$2" "${1##*/}" && enter "$PWD/${1##*/}" || return
+  if [ -O . ] || ! is_root; then return 0; fi
+  # These file systems may give root's files to another user.
+  case $(stat -f -c %T .) in nfs* | cifs | smb* | fuse* | v9fs | msdos | exfat) return 0 ;; esac
+  echo "$1 belongs to another user, although root has just created it" >&2
+  return 73
+}
+# Replaces file $1 durably with the $2 bytes on stdin; a cut connection gives fewer. The file gets mode $3 and, if possible, owner $4,
+# or else keeps its owner and mode. It is prepared where no other user can put a link. The caller holds the node's lock, so the
+# temporary name is free.
 replace_file() (
   umask 077
-  part=$1.part
-  trap 'rm -f "$part" 2>/dev/null' EXIT
-  rm -f "$part" || exit
-  if [ -n "$3" ]; then touch "$part" && chmod "$3" "$part"; else cp -p "$1" "$part"; fi || exit
-  dd of="$part" conv=fsync || exit
-  [ "$(wc -c <"$part")" -eq "$2" ] || { echo "the new content of $1 is incomplete" >&2; exit 65; }
-  rename_durably "$part" "$1"
+  name=${1##*/}
+  enter "${1%/*}/" && rm -rf "$name.part" && enter_new "$1.part" 700 || exit
+  trap 'rm -f "$name"; cd -P .. && rmdir "$name.part"' EXIT
+  if [ -n "$3" ]; then touch "$name" && chmod "$3" "$name"; else cp -p "$1" "$name"; fi || exit
+  dd of="$name" conv=fsync || exit
+  [ "$(wc -c <"$name")" -eq "$2" ] || { echo "the new content of $1 is incomplete" >&2; exit 65; }
+  [ -z "${4:-}" ] || chown "$4" "$name" 2>/dev/null || true
+  mv -f "$name" ../ && make_durable ..
 )
 
 # Whether directory $1 is a link or a mount point.

@@ -181,7 +181,9 @@ impl Host for Remote {
     ) -> Reply<'a, Result<Response, String>> {
         Box::pin(async move {
             let body = serde_json::to_vec(request).map_err(|e| e.to_string())?;
-            let command = Command::new([agent, "host", "request"]).input(Input::Bytes(body)).timeout(within);
+            let command = Command::host_script(include_str!("run_agent.sh"), [agent])
+                .input(Input::Bytes(body))
+                .timeout(within);
             let output = self.run(command).await.map_err(|e| e.to_string())?;
             // The response is the last line: a script that the agent runs may print before it.
             let answer =

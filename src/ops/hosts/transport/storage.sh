@@ -1,8 +1,8 @@
 # Functions that print what a node's data and log directories hold, for agent/storage_facts.rs. Every survey calls them, so they
 # start few processes for a node that runs on its own directories.
 
-# The first value of the key $1 in the JSON file $2, as zkctl writes it.
-json_value() { sed -n "s/^  \"$1\": \"\(.*\)\",*\$/\1/p" "$2" 2>/dev/null; }
+# The first value of the key $1 in the JSON file $2, as zkctl writes it. A stranger's file has none.
+json_value() { is_record "$2" && sed -n "s/^  \"$1\": \"\(.*\)\",*\$/\1/p" "$2" 2>/dev/null; }
 # The id of the last recovery in the cluster file $1. It is the only one without a comma.
 last_recovery() { sed -n '/^  "recoveries"/,/]/s/^    "\(.*\)"$/\1/p' "$1" 2>/dev/null; }
 # Whether process $1 has the file $2 open.
@@ -31,13 +31,19 @@ path_for() {
     *) echo "/proc/$1/cwd/$2" ;;
   esac
 }
-# Prints a process and a path for each version-2 of the running Apache servers, except for process $1 and those with the zoo.cfg $2.
+# Whether process $1 is trusted, or may be able to write to directory $2. Any user can start a process that merely names a directory.
+may_use() {
+  is_trusted_process "$1" && return
+  case $(stat -L -c '%u %A' "$2") in "$process_uid "* | *" "?????w???? | *" "????????w?) ;; *) return 1 ;; esac
+}
+# Prints a process and a path for each version-2 of the running Apache servers, except for process $1. Those with the zoo.cfg $2 get
+# the word `own` in place of a path.
 # These servers take no lock and may have no file open, and their zoo.cfg may have changed since they started.
 other_apache_databases() {
   for holder in $apache_servers; do
     [ "$holder" != "$1" ] || continue
     config=$(path_for "$holder" "$(tr '\0' '\n' <"/proc/$holder/cmdline" | grep -A1 "$apache_main" | tail -n 1)")
-    ! [ "$config" -ef "$2" ] || continue
+    ! [ "$config" -ef "$2" ] || { echo "$holder own" && continue; }
     {
       ! [ -f "$config" ] || sed -nE 's/^[[:space:]]*data(Log)?Dir[[:space:]=:]+(.*[^[:space:]])[[:space:]]*$/\2/p' "$config"
       # shellcheck disable=SC2012 # BusyBox has no `find -lname`
@@ -47,8 +53,8 @@ other_apache_databases() {
 }
 # The first of those servers that uses directory $1.
 apache_in() {
-  echo "$of_apache" | while read -r holder dir; do
-    [ "$dir" -ef "$1" ] && echo "$holder" && break
+  printf '%s\n' "$of_apache" | while read -r holder dir; do
+    [ "$dir" != own ] && [ "$dir" -ef "$1" ] && may_use "$holder" "$1" && echo "$holder" && break
   done
 }
 print_user() {
@@ -67,6 +73,7 @@ is_named_by() {
 }
 # Prints the mark in $1/version-2, for the node whose directory is $2.
 print_owner() {
+  [ -e "$2/conf/zkctl-node.json" ] || ! is_strangers "$1/version-2/zkctl-owner" || echo "$subject marked_by $(name_of "$stranger")"
   while read -r key value; do
     echo "$subject owner $key $value"
     if [ "$key" = node-dir ] && ! [ "$value" -ef "$2" ] && is_named_by "$1" "$value"; then echo "$subject used_by_owner"; fi
@@ -80,7 +87,7 @@ print_unmarked_owner() {
     for other in /data/server/* "${2%/*/*}"/* "${2%/*/*}"/*/*; do echo "$other"; done
   } | while read -r other; do
     cluster_file=$other/conf/zkctl-cluster.json
-    if [ -f "$cluster_file" ] && ! [ "$other" -ef "$2" ] && is_named_by "$1" "$other"; then
+    if is_record "$cluster_file" && ! [ "$other" -ef "$2" ] && is_named_by "$1" "$other"; then
       echo "$subject owner cluster $(json_value name "$cluster_file")"
       echo "$subject owner cluster-id $(json_value id "$cluster_file")"
       echo "$subject owner node $(json_value name "$other/conf/zkctl-node.json")"
@@ -108,6 +115,7 @@ print_directory() {
   for file in "$database"/*; do
     [ -e "$file" ] || continue
     files=yes
+    ! [ -p "$file" ] || continue
     case ${file##*/} in
       snapshot.0 | snapshot.0.*) snapshot=yes ;;
       snapshot.*) snapshot=yes txns=yes ;;
@@ -131,14 +139,34 @@ print_directory() {
   if [ -n "$files" ] && ! [ -e "$database/zkctl-owner" ] && ! [ -e "$2/conf/zkctl-node.json" ]; then print_unmarked_owner "$1" "$2"; fi
   if [ -e "$database/zkctl.lock" ]; then
     has_open "$3" "$database/zkctl.lock" || user=$(lock_holder "$database/zkctl.lock")
+    [ -z "$user" ] || may_use "$user" "$database" || user=''
   fi
   if [ -z "$user" ] && [ -n "$of_apache" ]; then user=$(apache_in "$database"); fi
   [ -z "$user" ] || print_user "$user"
+}
+# Prints the owner and the path of a record that belongs to a stranger, or the owner and the id of a stranger's process that runs
+# the node's server. Nothing at the node's paths is evidence then. Takes the node's values.
+print_stranger() {
+  conf=$2/conf
+  # The zoo.cfg of a deployed node may have been edited by any user. That of an imported server is no record of zkctl's.
+  if [ -n "$7" ] || [ -e "$conf/zkctl-node.json" ]; then own_zoo_cfg=''; else own_zoo_cfg=$conf/zoo.cfg; fi
+  for file in "$conf/zkctl-node.json" "$conf/zkctl-cluster.json" "$own_zoo_cfg"; do
+    ! is_strangers "$file" || { echo "stranger $1 $(name_of "$stranger") file $file" && return; }
+  done
+  if [ -d "/proc/$server" ] && is_strangers "$2/run/server.json" && grep -qa '/run/server[.]json' "/proc/$server/cmdline"; then
+    echo "stranger $1 $(name_of "$stranger") process $server"
+  fi
+  [ -z "$of_apache" ] || printf '%s\n' "$of_apache" | while read -r holder dir; do
+    if [ "$dir" = own ] && ! is_trusted_process "$holder" && [ -n "$process_uid" ] && may_use "$holder" "$3/version-2"; then
+      echo "stranger $1 $(name_of "$process_uid") process $holder"
+    fi
+  done
 }
 # Takes nine values for each node, as survey.sh does.
 print_storage() {
   apache_servers=$(processes_with "$apache_main") of_apache=''
   while [ $# -gt 0 ]; do
+    trust_server "$5" "$6 ${old_units:-}" "$2"
     server=none
     if [ -f "$2/run/server.json" ]; then
       while read -r key value; do
@@ -146,13 +174,16 @@ print_storage() {
       done <"$2/run/server.json"
     fi
     [ -z "$apache_servers" ] || of_apache=$(other_apache_databases "$server" "${7:-$2/conf/zoo.cfg}")
+    print_stranger "$@"
     subject="storage $1 data"
-    [ -r "$2/conf/zkctl-marked" ] && read -r marked <"$2/conf/zkctl-marked" && echo "$subject marked_as $marked"
+    is_record "$2/conf/zkctl-marked" && read -r marked <"$2/conf/zkctl-marked" && echo "$subject marked_as $marked"
     print_directory "$3" "$2" "$server"
     left=$2/conf/zkctl-cluster.json.retired
-    ! [ -f "$left" ] || echo "$subject left_cluster $(json_value id "$left")"
-    [ ! -f "$left" ] || echo "$subject left_after $(last_recovery "$left")"
-    if [ -r "$2/run/joined" ]; then
+    if is_record "$left"; then
+      echo "$subject left_cluster $(json_value id "$left")"
+      echo "$subject left_after $(last_recovery "$left")"
+    fi
+    if is_record "$2/run/joined"; then
       while read -r pid joined; do
         [ "$pid" != "$server" ] || echo "$subject joined $joined"
       done <"$2/run/joined"

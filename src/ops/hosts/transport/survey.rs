@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::command::{Command, TIMED_OUT};
+use super::command::{Command, TIMED_OUT, without_comments};
 use super::prelude::decoded;
 use super::ssh::Remote;
 use super::upload::Program;
@@ -14,19 +14,21 @@ use crate::hosts::agent::earlier_wording::{is_closed_connection, missing_user};
 use crate::hosts::agent::protocol::{
     Answer, HostFacts, NO_ANSWER, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, SCHEMA, TakenPort,
 };
-use crate::hosts::agent::{ExtraFacts, OldUnit, Storage};
+use crate::hosts::agent::{ExtraFacts, OldUnit, Storage, Stranger};
 use crate::hosts::agent::{
-    FIND_JAVA, Java, State, UNIT_FUNCTIONS, apache_process_facts, client_of_member, members_in,
+    JAVA_FUNCTIONS, Java, State, UNIT_FUNCTIONS, apache_process_facts, client_of_member, members_in,
     process_facts, socket_address, srvr_answer,
 };
-use crate::inventory::jvm_settings;
+use crate::inventory::{ApacheStart, jvm_settings};
 
 /// Time for the script itself, beside its queries. It starts dozens of processes, which takes seconds on a busy host.
 const SCRIPT_TIME: Duration = Duration::from_secs(12);
 
 /// Asks one host about its nodes.
 pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) -> Result<HostFacts, String> {
-    let json = serde_json::to_string(request).map_err(|e| e.to_string())?;
+    // The script looks for Java itself.
+    let json =
+        serde_json::to_string(&ProbeRequest { java: None, ..request.clone() }).map_err(|e| e.to_string())?;
     let own = Program::own().map_err(|e| e.to_string())?;
     let sessions = if request.session { "yes" } else { "no" };
     let java = request.java.clone().unwrap_or_else(|| "no".into());
@@ -50,8 +52,8 @@ pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) 
     }
     let within = Duration::from_millis(request.timeout_ms);
     let limit = within * 3 + SCRIPT_TIME;
-    let scripts = [FIND_JAVA, UNIT_FUNCTIONS, include_str!("storage.sh"), include_str!("survey.sh")];
-    let command = Command::host_scripts(&scripts, values).timeout(limit);
+    let scripts = [JAVA_FUNCTIONS, UNIT_FUNCTIONS, include_str!("storage.sh"), include_str!("survey.sh")];
+    let command = Command::host_scripts(&[&without_comments(&scripts)], values).timeout(limit);
     let output = remote.run(command).await.map_err(|e| e.to_string())?;
     if output.code == Some(TIMED_OUT) {
         let seconds = limit.as_secs();
@@ -68,13 +70,17 @@ pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) 
         let unit = request.nodes.iter().find(|node| node.name == facts.name).and_then(old_unit);
         let old_unit = unit.and_then(|unit| state_of_old_unit(&text, &unit));
         let storage = Storage::read(&text, &facts.name);
+        let stranger = Stranger::read(&text, &facts.name);
+        if stranger.is_some() {
+            *facts = NodeFacts { name: facts.name.clone(), ..NodeFacts::default() };
+        }
         match ExtraFacts::take_from(facts) {
-            Ok(extra) => ExtraFacts { old_unit, storage, ..extra }.encode_into(facts),
+            Ok(extra) => ExtraFacts { old_unit, storage, stranger, ..extra }.encode_into(facts),
             Err(why) => facts.unknown = Some(why),
         }
     }
     if host.schema < SCHEMA {
-        read_jvm_settings(remote, &mut host).await?;
+        read_jvm_settings(remote, &mut host, &request.nodes).await?;
     }
     Ok(host)
 }
@@ -85,15 +91,25 @@ fn state_of_old_unit(text: &str, unit: &str) -> Option<OldUnit> {
     Some(if state == "enabled" { OldUnit::Enabled } else { OldUnit::Required })
 }
 
-/// Reads the settings of the host's JVMs without the agent. One of an earlier release reports only some of them.
-async fn read_jvm_settings(remote: &Remote, host: &mut HostFacts) -> Result<(), String> {
-    let processes = host.nodes.iter_mut().filter_map(|node| node.process.as_mut());
-    for process in processes.filter(|process| process.engine.profile().runs_on_jvm) {
-        let script = r#"echo "command $(jvm_words "$1")""#;
-        let output = remote.run(Command::host_script(script, [process.pid.to_string()])).await;
+/// Reads the settings of the host's JVMs without the agent. One of an earlier release reports only some of them, and takes any
+/// user's process for the server.
+async fn read_jvm_settings(remote: &Remote, host: &mut HostFacts, nodes: &[NodeSpec]) -> Result<(), String> {
+    for (facts, node) in host.nodes.iter_mut().zip(nodes) {
+        let Some(process) = facts.process.as_mut().filter(|process| process.engine.profile().runs_on_jvm)
+        else {
+            continue;
+        };
+        let units =
+            format!("{} {}", node.unit, node.apache.as_ref().and_then(ApacheStart::unit).unwrap_or_default());
+        let values =
+            [process.pid.to_string(), node.user.clone().unwrap_or_default(), units, node.dir.clone()];
+        let output = remote.run(Command::host_script(include_str!("jvm_settings.sh"), values)).await;
         let said = output.map_err(|e| e.to_string())?.into_text()?;
         let words = said.rsplit_once("command ").and_then(|(_, words)| decoded(words));
         process.jvm_settings = jvm_settings::of_command(words.unwrap_or_default().split('\0'));
+        if said.contains("stranger\n") {
+            facts.process = None;
+        }
     }
     Ok(())
 }
@@ -111,7 +127,8 @@ fn read(text: &str, nodes: &[NodeSpec]) -> Result<HostFacts, String> {
                 node.answer = Answer::Silent(NO_ANSWER.into());
             }
         }
-        return Ok(HostFacts { agent: Some(agent.to_owned()), ..facts });
+        let java = keyed_lines(text).find(|(key, _)| *key == "java").and_then(|(_, java)| Java::parse(java));
+        return Ok(HostFacts { agent: Some(agent.to_owned()), java, ..facts });
     }
     Ok(read_plain(text, nodes))
 }

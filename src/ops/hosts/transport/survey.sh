@@ -2,10 +2,10 @@
 # `$1` the base directory, `$2` the request, `$3` the operator's release, `$4` names to resolve, `$5` whether to open
 # sessions, `$6` where to look for Java, or `no`, `$7` the units of replaced Apache servers; then nine values per node: name,
 # directory, data, txlog, user, unit, external zoo.cfg, client address and port.
-# The agent is the operator's release if present, else one of its version, else any.
+# The agent is the operator's release if present, else one of its version, else any. It is one that no other user can change.
 # Among those, one that servers run comes before the newest, which may be a broken one.
-base=$1 programs="$1/.zkctl/programs" request=$2 own=$3 names=$4 sessions=$5 given_java=$6
-for unit in $7; do
+base=$1 programs="$1/.zkctl/programs" request=$2 own=$3 names=$4 sessions=$5 given_java=$6 old_units=$7
+for unit in $old_units; do
   # An alias alone makes a unit count as enabled.
   if [ "$(systemctl is-enabled "$unit" 2>/dev/null)" = enabled ] &&
     { [ "$(property "$unit" Names)" = "$unit" ] || property "$unit" WantedBy,RequiredBy | grep -q '[.]target'; }; then
@@ -19,18 +19,24 @@ for unit in $7; do
 done
 shift 7
 print_storage "$@" 2>/dev/null
+# The agent of an earlier release would run a Java that another user has named.
+trust_server "$5" "$6 $old_units" "$2"
+[ "$given_java" = no ] || echo "java $(find_java "$given_java" "$base")"
+# Ends the script if the agent of release $1 answers.
+ask_agent() {
+  agent=$(choose_place "$programs/$1/zkctl" is_protected_program) && facts=$("$agent" probe "$request" 2>/dev/null) || return 0
+  # The first release reports less than this script does.
+  case $facts in '{"schema":1,'*) return 0 ;; esac
+  printf 'agent %s\nfacts %s\n' "$agent" "$facts"
+  exit 0
+}
+list_uploads() { [ -d "$1" ] && could_be_protected "$1" && ls -t "$1"; return 1; }
+ask_agent "$own"
 agents=$(
   while [ $# -gt 0 ]; do readlink "$2/bin" | sed 's|/bin$||; s|.*/||'; shift 9; done
-  ls -t "$programs" 2>/dev/null
+  choose_place "$programs" list_uploads
 )
-for agent in "$own" $(echo "$agents" | grep "^${own%-*}-") $agents; do
-  [ -x "$programs/$agent/zkctl" ] || continue
-  facts=$("$programs/$agent/zkctl" probe "$request" 2>/dev/null) || continue
-  # The first release reports less than this script does.
-  case $facts in '{"schema":1,'*) continue ;; esac
-  printf 'agent %s\nfacts %s\n' "$programs/$agent/zkctl" "$facts"
-  exit 0
-done
+for release in $(printf '%s\n' "$agents" | grep "^${own%-*}-") $agents; do ask_agent "$release"; done
 # Apache's server that reads zoo.cfg $1, in unit $2: its process, how long it runs and how old the file is, in seconds.
 apache() {
   file=$(readlink -f "$1")
@@ -39,7 +45,7 @@ apache() {
     at=/proc/$pid
     named=$(tr '\0' '\n' <"$at/cmdline" | grep -A1 "$main" | tail -n 1)
     case $named in /*) ;; *) named=$(readlink "$at/cwd")/$named ;; esac
-    [ "$(readlink -f "$named")" = "$file" ] || continue
+    [ "$(readlink -f "$named")" = "$file" ] && is_trusted_process "$pid" || continue
     up=$(running_for "$pid")
     age=$(($(date +%s) - $(stat -c %Y "$file")))
     # When a file was written that is dated in the future is not known.
@@ -69,13 +75,13 @@ echo "arch $(uname -m)"
 echo "glibc $(getconf GNU_LIBC_VERSION 2>/dev/null)"
 echo "uid $(id -u)"
 [ -d /run/systemd/system ] && echo "systemd yes"
-[ "$given_java" = no ] || echo "java $(find_java "$given_java" "$base")"
 if has getent; then
   for name in $names; do (timeout 2 getent ahosts "$name" >/dev/null || echo "unknown_name $name") & done
   wait
 fi
 while [ $# -gt 0 ]; do
   echo "node $1"
+  trust_server "$5" "$6 $old_units" "$2"
   zoo_cfg=${7:-$2/conf/zoo.cfg}
   print_file zoo_cfg "$zoo_cfg"
   [ ! -f "$zoo_cfg" ] && [ -f "$2/conf/zoo.cfg.retired" ] && echo "retired yes"
@@ -98,7 +104,7 @@ while [ $# -gt 0 ]; do
   [ -z "$5" ] || id -u "$5" >/dev/null 2>&1 || echo "no_user $5"
   said=$(LC_ALL=C cat "$2/run/server.json" 2>&1 >/dev/null)
   case $said in "" | *"No such file"*) ;; *) echo "unknown ${said#cat: }" ;; esac
-  if [ -f "$2/run/server.json" ]; then
+  if [ -f "$2/run/server.json" ] && ! is_strangers "$2/run/server.json"; then
     print_file state "$2/run/server.json"
     pid=$(sed -n 's/.*"pid": *\([0-9]*\).*/\1/p' "$2/run/server.json")
     port=$(sed -n 's/.*"client_port": *\([0-9]*\).*/\1/p' "$2/run/server.json")

@@ -2,7 +2,7 @@
 //! and only then renamed into place.
 //!
 //! Each host has one copy, in `BASE/.zkctl/programs/RELEASE`. The nodes' releases are installed from it, and it serves as the
-//! agent.
+//! agent. If other users can change that directory, the host's scripts use its twin in a private one (`choose_place` in trust.sh).
 
 use std::fs;
 use std::io::{self, Read};

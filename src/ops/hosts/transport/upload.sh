@@ -1,12 +1,14 @@
-# Installs an upload.
+# Installs an upload below the base directory, or in a private directory if other users can change the base.
 # `$1` the base directory, `$2` the release, `$3` its SHA-256, `$4` the file's name; the content on standard input. Keeps the
 # three newest binaries and the three newest archives. A host that an inventory names in two ways gets two uploads at once.
 umask 022
-programs="$1/.zkctl/programs"
+no_place() { echo "other users can change $1/.zkctl/programs, and also $(state_directory) and /tmp" >&2; exit 73; }
+programs=$(upload_directory "$1/.zkctl/programs") || no_place "$1"
 part="$programs/.$2-$$.part"
-fail() { echo "$1" >&2; rm -rf "$part"; exit 65; }
+fail() { printf '%s\n' "$1" >&2; rm -rf "$part"; exit 65; }
 trap 'rm -rf "$part"' HUP INT TERM
 mkdir -p "$programs" || exit 73
+is_protected "$programs" || no_place "$1"
 for old in "$programs"/.*.part; do
   pid=${old##*-}
   if [ "$old" = "$part" ] || ! { [ -d "/proc/${pid%.part}" ] || kill -0 "${pid%.part}" 2>/dev/null; }; then rm -rf "$old"; fi

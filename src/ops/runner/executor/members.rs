@@ -141,8 +141,7 @@ impl Executor {
         let Some(process) = view.process() else { return };
         let lines: String =
             joined.iter().map(|(sid, time)| format!("{} {sid} {time}\n", process.pid)).collect();
-        // The directory may be the service user's, so no link there is followed.
-        let script = r#"rm -f "$1/run/joined" && set -C && printf %s "$2" >"$1/run/joined""#;
+        let script = r#"printf %s "$2" | replace_file "$1/run/joined" "${#2}" 644"#;
         let command = Command::host_script(script, [&view.node.paths.dir, &lines]);
         let _ = self.fleet.run(&self.ensemble, &view.node, command).await;
     }

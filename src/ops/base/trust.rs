@@ -1,0 +1,149 @@
+//! Whose files the agent runs and believes. hosts/transport/trust.sh has the same rule for scripts, and docs/internals/trust.md
+//! explains it.
+
+use std::fs::{self, File, Metadata};
+use std::io::{self, Read as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::path::Path;
+
+use rustix::fs::OFlags;
+use uzers::os::unix::GroupExt as _;
+
+use super::walk::Walk;
+
+/// Whether a user is root, or the one who has logged in.
+///
+/// Two more users control this process anyway: the owner of `/`, as whom root appears in a user namespace, and the owner of the
+/// running binary, whose `zkServer.sh` an administrator has called.
+pub(crate) fn is_administrator(uid: u32) -> bool {
+    let me = rustix::process::geteuid();
+    let is_behind_sudo = || me.is_root() && std::env::var("SUDO_UID").is_ok_and(|id| id == uid.to_string());
+    let owns = |path: &str| fs::metadata(path).is_ok_and(|meta| meta.uid() == uid);
+    uid == 0 || uid == me.as_raw() || is_behind_sudo() || owns("/") || owns("/proc/self/exe")
+}
+
+/// Whether only administrators can change a path, or replace a directory above it. zkctl runs no other file.
+pub(crate) fn is_protected(path: impl AsRef<Path>) -> bool {
+    let Ok(walk) = Walk::along(path.as_ref()) else { return false };
+    // In a sticky directory nobody can replace another's entry, but anybody can take a name that is free.
+    let reached = walk.reached();
+    walk.passed.iter().all(|(entry, meta)| {
+        let is_sticky = meta.is_dir() && meta.mode() & 0o1000 != 0 && entry != reached;
+        is_administrator(meta.uid()) && (meta.is_symlink() || is_sticky || !is_open_to_others(entry, meta))
+    })
+}
+
+fn is_open_to_others(path: &Path, meta: &Metadata) -> bool {
+    let has_acl = || rustix::fs::getxattr(path, "system.posix_acl_access", &mut [0u8; 0]).is_ok();
+    meta.mode() & 0o002 != 0 || (meta.mode() & 0o020 != 0 && (has_acl() || !is_private_group(meta.gid())))
+}
+
+/// Whether a group is named after an administrator, and has no other member. With umask 002, it may write to all that user's files.
+fn is_private_group(gid: u32) -> bool {
+    let Some(group) = uzers::get_group_by_gid(gid) else { return false };
+    let accounts = fs::read_to_string("/etc/passwd").unwrap_or_default();
+    let by_primary_group = accounts.lines().filter_map(|line| {
+        let fields: Vec<&str> = line.split(':').collect();
+        (fields.get(3)?.parse() == Ok(gid)).then(|| fields[0].as_ref())
+    });
+    let listed = group.members().iter().map(|name| name.as_os_str());
+    let mut members = [group.name()].into_iter().chain(listed).chain(by_primary_group);
+    members.all(|name| uzers::get_user_by_name(name).is_some_and(|user| is_administrator(user.uid())))
+}
+
+/// The text of one of zkctl's records. Fails with `PermissionDenied` unless it belongs to an administrator, or to an account that
+/// `is_servers` accepts.
+pub(crate) fn read_record(path: impl AsRef<Path>, is_servers: impl Fn(u32) -> bool) -> io::Result<String> {
+    // Opening a named pipe would block.
+    let mut file = File::options().read(true).custom_flags(OFlags::NONBLOCK.bits() as i32).open(&path)?;
+    for uid in [file.metadata()?.uid(), fs::symlink_metadata(&path)?.uid()] {
+        if !is_administrator(uid) && !is_servers(uid) {
+            return Err(io::Error::new(io::ErrorKind::PermissionDenied, StrangersRecord(name_of(uid))));
+        }
+    }
+    let mut text = String::new();
+    file.read_to_string(&mut text)?;
+    Ok(text)
+}
+
+/// Why `read_record` has refused a file. Holds the name of its owner.
+#[derive(Debug, thiserror::Error)]
+#[error("it belongs to the user {0}")]
+pub(crate) struct StrangersRecord(String);
+
+impl StrangersRecord {
+    pub(crate) fn is_cause_of(error: &io::Error) -> bool {
+        error.get_ref().is_some_and(|cause| cause.is::<StrangersRecord>())
+    }
+}
+
+/// A user's name, or the number of one that has none.
+pub(crate) fn name_of(uid: u32) -> String {
+    uzers::get_user_by_uid(uid).map_or(uid.to_string(), |user| user.name().to_string_lossy().into_owned())
+}
+
+/// Whether `user`, a name or a number, means this uid.
+pub(crate) fn is_named(uid: u32, user: &str) -> bool {
+    user == uid.to_string() || uzers::get_user_by_name(user).is_some_and(|user| user.uid() == uid)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::{PermissionsExt as _, symlink};
+
+    use super::*;
+
+    /// The cases with other owners need root, and are in tests/system/operate/hosts/other_users.rs.
+    #[test]
+    fn scripts_and_the_agent_agree_on_what_is_protected() {
+        let place = crate::base::scratch::dir("trust");
+        let set_mode =
+            |path: &Path, mode| fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
+        set_mode(&place, 0o755);
+        for (dir, mode) in [("closed", 0o755), ("open", 0o777), ("sticky", 0o1777), ("open/closed", 0o755)] {
+            fs::create_dir(place.join(dir)).unwrap();
+            for (file, mode) in [("file", 0o755), ("open-file", 0o757)] {
+                fs::write(place.join(dir).join(file), "").unwrap();
+                set_mode(&place.join(dir).join(file), mode);
+            }
+            set_mode(&place.join(dir), mode);
+        }
+        let links = [
+            ("closed/out", "../open/closed"),
+            ("open/back", "../closed"),
+            ("loop", "loop"),
+            ("a b", "closed"),
+        ];
+        for (link, target) in links {
+            symlink(target, place.join(link)).unwrap();
+        }
+        symlink(place.join("closed/file"), place.join("sticky/absolute")).unwrap();
+        let script = concat!(include_str!("../hosts/transport/trust.sh"), r#"is_protected "$1""#);
+        for (path, expected) in [
+            ("closed/file", true),
+            ("closed/missing", true),
+            ("closed/open-file", false),
+            ("open/file", false),
+            ("open/closed/file", false),
+            ("sticky", false),
+            ("sticky/file", true),
+            ("sticky/missing", false),
+            ("sticky/absolute", true),
+            ("closed/out/file", false),
+            ("open/back/file", false),
+            ("open/../closed/file", false),
+            ("a b/./file", true),
+            ("loop/file", false),
+        ] {
+            let path = place.join(path);
+            let by_script =
+                std::process::Command::new("sh").args(["-c", script, "zkctl"]).arg(&path).status();
+            assert_eq!(
+                [is_protected(&path), by_script.unwrap().success()],
+                [expected; 2],
+                "{}",
+                path.display()
+            );
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! The accounts of a node's server. Beside the administrators, only they can have written its records, or run it.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+
+use super::protocol::NodeSpec;
+use super::state::Unit;
+use super::{apache, units};
+use crate::base::trust::{self, is_administrator, is_named, is_protected};
+
+/// The system's units that may run the node's server.
+fn roots_units(node: &NodeSpec) -> impl Iterator<Item = Unit> {
+    let all = [Some(units::of_node(node)), apache::unit(node)].into_iter().flatten();
+    all.filter(|unit| !unit.of_user && !unit.name.is_empty())
+}
+
+/// Whether the inventory or root's unit names this user. Without systemd, a node file that only administrators can change stands in
+/// for the unit: it has the previous `service.user`.
+fn is_servers(node: &NodeSpec, uid: u32) -> bool {
+    let deployed_user = || {
+        let file = Some(node.node_file()).filter(|file| is_protected(file))?;
+        NodeSpec::from_node_file(&fs::read_to_string(file).ok()?)?.user
+    };
+    node.user.as_deref().is_some_and(|user| is_named(uid, user))
+        || roots_units(node).any(|unit| is_named(uid, &units::ask(&unit, "property", "User")))
+        || deployed_user().is_some_and(|user| is_named(uid, &user))
+}
+
+/// The text of one of the node's records. Fails if it belongs to a stranger.
+pub(super) fn read_record(node: &NodeSpec, path: &str) -> io::Result<String> {
+    trust::read_record(path, |uid| is_servers(node, uid))
+}
+
+/// The node as it was deployed.
+pub(super) fn deployed(node: &NodeSpec) -> Option<NodeSpec> {
+    NodeSpec::from_node_file(&read_record(node, &node.node_file()).ok()?)
+}
+
+/// Whether a process can be the node's server. Any user can start one with the server's arguments, also through a setuid program.
+pub(super) fn may_be_server(node: &NodeSpec, pid: i32) -> bool {
+    let is_setuid = fs::metadata(format!("/proc/{pid}/exe")).is_ok_and(|meta| meta.mode() & 0o4000 != 0);
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    let uid =
+        status.lines().find_map(|line| line.strip_prefix("Uid:")?.split_whitespace().next()?.parse().ok());
+    let runs_in = |unit: Unit| {
+        let group = units::ask(&unit, "property", "ControlGroup");
+        let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
+        !group.is_empty() && groups.lines().any(|line| line.splitn(3, ':').nth(2) == Some(&group))
+    };
+    let is_trusted = |uid| is_administrator(uid) || is_servers(node, uid);
+    !is_setuid && (uid.is_some_and(is_trusted) || roots_units(node).any(runs_in))
+}

@@ -1,0 +1,138 @@
+//! What the other users of a host could do to a node: files of theirs where zkctl keeps its own, their links, and directories that
+//! they can change. It needs no agent, and changes nothing.
+
+use super::NodeView;
+use crate::base::support::keyed_lines;
+use crate::engine::{JVM_OPTIONS, files_of_command, files_of_program};
+use crate::hosts::agent::UNIT_FUNCTIONS;
+use crate::hosts::transport::Command;
+use crate::inventory::{Scope, StartMethod};
+
+/// An entry in the file system, and the user or group through which it is a risk.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Held {
+    pub(crate) by: String,
+    pub(crate) path: String,
+}
+
+/// How others can change an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Opening {
+    Owner,
+    Group,
+    Everybody,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct WeakSpot {
+    pub(crate) opening: Opening,
+    pub(crate) entry: Held,
+    /// Whether it is a directory above the path that was examined.
+    pub(crate) is_above: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct OtherUsers {
+    /// The user as whom commands run on the host.
+    pub(crate) login: String,
+    /// The user as whom the server runs.
+    pub(crate) runs_as: String,
+    /// A stranger's files among those that zkctl would run, believe or take over.
+    pub(crate) strangers_files: Vec<Held>,
+    /// Links that zkctl does not write through, on the way to the node's files.
+    pub(crate) links: Vec<Held>,
+    pub(crate) weak_spots: Vec<WeakSpot>,
+}
+
+/// The command that examines a node, whose unit is `unit`.
+pub(crate) fn command(view: &NodeView, unit: &str) -> Command {
+    let node = &view.node;
+    let apache_unit = node.apache_unit().unwrap_or_default();
+    let units =
+        if node.service.scope == Scope::User { String::new() } else { format!("{unit} {apache_unit}") };
+    let mut values = vec![node.service.user.clone().unwrap_or_default(), units, node.paths.dir.clone()];
+    let mut ask = |kind: &str, paths: Vec<String>| {
+        values.extend(paths.into_iter().flat_map(|path| [kind.to_owned(), path]));
+    };
+    let paths = &node.paths;
+    let below = |names: &[&str]| Vec::from_iter(names.iter().map(|name| format!("{}/{name}", paths.dir)));
+    let databases = vec![format!("{}/version-2", paths.data), format!("{}/version-2", paths.txlog)];
+
+    ask("own", below(&[&format!("conf/{JVM_OPTIONS}"), "run/jvm-settings", "run/jvm-directory"]));
+    ask(
+        "written",
+        [below(&["conf", "run"]), databases.clone(), vec![paths.zoo_cfg(), paths.logs.clone()]].concat(),
+    );
+    ask("of_server", [databases, vec![paths.zoo_cfg()]].concat());
+    if node.needs_java() {
+        let java = node.apache.java.as_ref().or(view.host.java.as_ref().map(|java| &java.home));
+        ask("of_server", Vec::from_iter(java.map(|home| format!("{home}/bin/java"))));
+    }
+    if !node.is_foreign() {
+        let programs = below(&[if node.needs_archive() { "bin/zkServer.sh" } else { "bin/zkctl" }]);
+        ask("own", [below(&["bin", "releases"]), programs.clone()].concat());
+        ask("own", below(if node.needs_archive() { &["conf/java.env"] } else { &[] }));
+        ask("of_administrators", programs);
+    }
+    if is_new(view) {
+        let uploads = format!("{}/.zkctl", paths.base());
+        ask("own", vec![paths.base(), uploads.clone(), paths.dir.clone()]);
+        ask("own_entries", vec![uploads, paths.programs(), paths.dir.clone(), paths.conf()]);
+    }
+    match node.service.start_method().filter(|_| node.is_foreign()) {
+        Some(StartMethod::Unit(unit)) if node.service.scope == Scope::System => ask("unit", vec![unit]),
+        Some(StartMethod::Script(script)) => ask("of_server", files_of_program(&script, &paths.zoo_cfg())),
+        Some(StartMethod::Commands(commands)) => {
+            let files = commands.entries().flat_map(|(_, line)| files_of_command(line, &paths.zoo_cfg()));
+            ask("of_server", files.collect());
+        }
+        _ => {}
+    }
+    Command::host_scripts(&[UNIT_FUNCTIONS, include_str!("other_users.sh")], values)
+}
+
+/// Whether zkctl would install a server in a directory in which it has never deployed the node.
+pub(crate) fn is_new(view: &NodeView) -> bool {
+    let was_deployed = view.facts.as_ref().is_ok_and(|facts| facts.node_file.is_some() || facts.retired);
+    !view.node.is_foreign() && !was_deployed
+}
+
+impl OtherUsers {
+    /// Reads the output of `command`.
+    pub(crate) fn read(text: &str) -> OtherUsers {
+        let mut found = OtherUsers::default();
+        for (key, value) in keyed_lines(text) {
+            match (key, Vec::from_iter(value.splitn(3, ' ')).as_slice()) {
+                ("login", _) => value.clone_into(&mut found.login),
+                ("runs_as", _) => value.clone_into(&mut found.runs_as),
+                (kind, [by, position, path]) => {
+                    found.add(
+                        kind,
+                        Held { by: (*by).to_owned(), path: (*path).to_owned() },
+                        *position == "above",
+                    );
+                }
+                _ => {}
+            }
+        }
+        found
+    }
+
+    fn add(&mut self, kind: &str, entry: Held, is_above: bool) {
+        let opening = match kind {
+            "stranger" => return add_once(&mut self.strangers_files, entry),
+            "link" => return add_once(&mut self.links, entry),
+            "owner" => Opening::Owner,
+            "group" => Opening::Group,
+            "everybody" => Opening::Everybody,
+            _ => return,
+        };
+        add_once(&mut self.weak_spots, WeakSpot { opening, entry, is_above });
+    }
+}
+
+fn add_once<T: PartialEq>(all: &mut Vec<T>, new: T) {
+    if !all.contains(&new) {
+        all.push(new);
+    }
+}

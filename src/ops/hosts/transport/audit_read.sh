@@ -1,0 +1,10 @@
+# Prints the rotated and the current logs of base directory `$1`, from every place that may have them.
+trust_server '' 'zkctl-*' ''
+print_logs() {
+  for file in "$1.1" "$1"; do
+    [ ! -f "$file" ] || is_strangers "$file" || cat "$file" || exit
+  done
+  return 1
+}
+choose_place "$1/.zkctl/audit.log" print_logs
+exit 0
