@@ -1,6 +1,7 @@
 //! `zkctl exec`: prints the output of each host behind the names of its nodes.
 
 use super::prelude::*;
+use crate::cli::output::relay_err;
 use zkctl_ops::features::NodeReply;
 use zkctl_ops::hosts::transport::Output;
 
@@ -48,7 +49,7 @@ impl Run for Exec {
                         text.lines().map(|line| format!("{}: {line}\n", said.node)).collect()
                     };
                     out(&lines(&output.stdout));
-                    err(&lines(&output.stderr));
+                    relay_err(&lines(&output.stderr));
                     let code = code_of(&output);
                     if code != 0 {
                         err(&format!("{}: it ended with exit code {code}\n", said.node));

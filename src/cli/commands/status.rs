@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::prelude::*;
+use crate::cli::output::escape::own_sequences;
 use crate::cli::output::status;
 use zkctl_ops::features::Examination;
 
@@ -55,7 +56,7 @@ impl Run for Status {
                     print_json(&status::json(&status, &builds, &notes));
                 } else {
                     // Watching clears the screen and prints from its top.
-                    out(if self.watch { "\x1b[H\x1b[2J" } else { "" });
+                    out(&own_sequences(if self.watch { "\x1b[H\x1b[2J" } else { "" }));
                     status::print(
                         &status::with_builds(&status, &builds),
                         &notes,

@@ -7,6 +7,7 @@ use rustix::termios::{
     LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcgetpgrp, tcgetwinsize, tcsetattr,
 };
 
+use super::escape::own_sequences;
 use super::streams::out;
 
 /// The alternate screen, without a cursor and without wrapping; and back.
@@ -30,7 +31,7 @@ impl FullScreen {
             settings.special_codes[SpecialCodeIndex::VTIME] = 0;
             tcsetattr(io::stdin(), OptionalActions::Now, &settings).is_ok()
         });
-        out(ENTER);
+        out(&own_sequences(ENTER));
         FullScreen { before }
     }
 
@@ -50,14 +51,17 @@ impl FullScreen {
     /// Shows these lines from the top, and `footer` in the last line.
     pub(crate) fn draw(&self, lines: &[String], footer: &str) {
         let (_, height) = self.size();
-        let body: String = lines.iter().take(height - 1).map(|line| format!("\x1b[2K{line}\r\n")).collect();
-        out(&format!("\x1b[H{body}\x1b[J\x1b[{height};1H{footer}"));
+        let [top, clear_line, to_footer] =
+            ["\x1b[H", "\x1b[1G\x1b[2K", &format!("\x1b[1G\x1b[J\x1b[{height};1H")].map(own_sequences);
+        let body: String =
+            lines.iter().take(height - 1).map(|line| format!("{clear_line}{line}\n")).collect();
+        out(&format!("{top}{body}{to_footer}{footer}"));
     }
 }
 
 impl Drop for FullScreen {
     fn drop(&mut self) {
-        out(LEAVE);
+        out(&own_sequences(LEAVE));
         if let Some(before) = &self.before {
             let _ = tcsetattr(io::stdin(), OptionalActions::Flush, before);
         }

@@ -1,5 +1,6 @@
 //! Printing: results go to stdout; progress, questions and errors to stderr.
 
+pub(crate) mod escape;
 pub(crate) mod full_screen;
 pub(crate) mod plan;
 pub(crate) mod progress;
@@ -12,7 +13,7 @@ pub(crate) mod top;
 
 use serde_json::{Value, json};
 
-pub(crate) use streams::{can_redraw, err, out, paint, print_json, refuse};
+pub(crate) use streams::{can_redraw, err, out, paint, print_json, refuse, relay_err, try_out};
 pub(crate) use table::table;
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::features::NodeReply;

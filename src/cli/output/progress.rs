@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 
+use super::escape::for_terminal;
 use super::plan;
 use super::streams::{err, paint};
 use zkctl_ops::runner::event::{Event, Reporter};
@@ -98,7 +99,7 @@ impl Progress {
             bar.enable_steady_tick(Duration::from_millis(100));
             bar
         });
-        bar.set_message(format!("{node}: {text}"));
+        bar.set_message(for_terminal(&format!("{node}: {text}")));
     }
 
     fn ended(&self, node: &str) {

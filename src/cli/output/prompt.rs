@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use dialoguer::Input;
 use signal_hook::consts::SIGINT;
 
+use super::escape::for_terminal;
 use super::streams::err;
 use zkctl_ops::runner::event::{Approval, Approver, Question};
 
@@ -61,7 +62,7 @@ impl Approver for Prompt {
         let interrupted = Arc::default();
         let watch = signal_hook::flag::register(SIGINT, Arc::clone(&interrupted));
         let approval = loop {
-            let ask = Input::<String>::new().with_prompt(&prompt).allow_empty(true);
+            let ask = Input::<String>::new().with_prompt(for_terminal(&prompt)).allow_empty(true);
             let typed = ask.interact_text();
             if interrupted.load(Ordering::Relaxed) {
                 break Approval::Interrupted;

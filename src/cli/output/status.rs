@@ -3,6 +3,7 @@
 use comfy_table::{Cell, CellAlignment, Color, Table};
 use serde::Serialize;
 
+use super::escape::escape_control;
 use super::streams::out;
 use super::top::printable;
 use zkctl_ops::features::Builds;
@@ -115,7 +116,7 @@ fn text(status: &Status, notes: &[String], wide: bool, colour: bool, width: Opti
 fn table(status: &Status, shown: &[usize], colour: bool) -> String {
     let row = |row: &Row| {
         let cells = cells(row);
-        let cell = |i: &usize| match (COLUMNS[*i].0, Cell::new(&cells[*i])) {
+        let cell = |i: &usize| match (COLUMNS[*i].0, Cell::new(escape_control(cells[*i].as_bytes()))) {
             ("ID" | "CLIENTS", cell) => cell.set_alignment(CellAlignment::Right),
             ("STATE", cell) if colour => cell.fg(tint(row.state)),
             (_, cell) => cell,

@@ -1,18 +1,37 @@
-//! Writing to stdout and stderr.
+//! Writing to stdout and stderr. Control characters are escaped for a terminal, and in messages; results reach a pipe unchanged.
 
-use std::io::{IsTerminal, Write as _};
+use std::io::{self, IsTerminal, Write};
+use std::sync::LazyLock;
 
 use serde::Serialize;
 
+use super::escape::{for_file, for_terminal, own_sequences};
+
 /// Writes to stdout. A closed pipe (as after `head`) is no error.
 pub(crate) fn out(text: &str) {
-    let mut stdout = std::io::stdout().lock();
-    let _ = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush());
+    let _ = try_out(text);
 }
 
-/// Writes to stderr.
+/// Like `out`, for a caller that must know whether the text was written.
+pub(crate) fn try_out(text: &str) -> io::Result<()> {
+    static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
+    write(io::stdout().lock(), *IS_TERMINAL, text)
+}
+
+/// Writes a message to stderr. It is escaped also for a pipe or a file, since `tee` and the logs of CI jobs end at a terminal.
 pub(crate) fn err(text: &str) {
-    let _ = std::io::stderr().lock().write_all(text.as_bytes());
+    let _ = write(io::stderr().lock(), true, text);
+}
+
+/// Passes on what another program has written to its stderr.
+pub(crate) fn relay_err(text: &str) {
+    let _ = write(io::stderr().lock(), io::stderr().is_terminal(), text);
+}
+
+fn write(mut stream: impl Write, escapes: bool, text: &str) -> io::Result<()> {
+    let text = if escapes { for_terminal(text).into() } else { for_file(text) };
+    stream.write_all(text.as_bytes())?;
+    stream.flush()
 }
 
 /// Whether the stream is a terminal that understands escape sequences.
@@ -32,7 +51,8 @@ pub(crate) fn refuse(code: u8, why: &str) -> u8 {
     code
 }
 
-/// The text in the ANSI style `code`, if `colour` is set.
+/// The text in the ANSI style `code`, if `colour` is set. Only the functions of this module can print the result.
 pub(crate) fn paint(colour: bool, code: &str, text: &str) -> String {
-    if colour { format!("\x1b[{code}m{text}\x1b[0m") } else { text.to_owned() }
+    let style = |code: &str| own_sequences(&format!("\x1b[{code}m"));
+    if colour { format!("{}{text}{}", style(code), style("0")) } else { text.to_owned() }
 }

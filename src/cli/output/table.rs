@@ -2,7 +2,9 @@
 
 use comfy_table::{Cell, ContentArrangement, Table, presets};
 
-/// The rows below the header, in aligned columns. `colour` keeps the colours of cells.
+use super::escape::own_sequences;
+
+/// The rows below the header, in aligned columns. `colour` keeps the colours of cells, whose texts must then be escaped already.
 pub(crate) fn table<C: Into<Cell>>(
     header: &[&str],
     rows: impl IntoIterator<Item = Vec<C>>,
@@ -17,5 +19,6 @@ pub(crate) fn table<C: Into<Cell>>(
     }
     table.set_header(header).add_rows(rows);
     table.column_iter_mut().for_each(|column| _ = column.set_padding((0, 2)));
-    table.lines().map(|line| format!("{}\n", line.trim_end())).collect()
+    let text: String = table.lines().map(|line| format!("{}\n", line.trim_end())).collect();
+    if colour { own_sequences(&text) } else { text }
 }

@@ -5,6 +5,7 @@ mod bench;
 mod causes;
 mod commands;
 mod compat;
+mod control_characters;
 mod direct;
 mod drop_in_scripts;
 mod elsewhere;

@@ -5,6 +5,7 @@ use std::io::{self, IsTerminal as _, Write};
 use super::sources::{Common, Sides};
 use crate::cli::commands::prelude::*;
 use crate::cli::commands::snapshot::describe;
+use crate::cli::output::try_out;
 use zkctl_client::subtree::Detail;
 use zkctl_ops::features::data::{self, Filter, Location};
 use zkctl_ops::runner::event::Event;
@@ -14,7 +15,7 @@ pub(super) const EVERYTHING: Detail = Detail { data: true, acl: true };
 /// At a terminal, `du` shows only so many of the largest subtrees.
 const ROWS_AT_TERMINAL: usize = 40;
 
-/// Standard output, which remembers that its reader has gone, as after `head`.
+/// Standard output for an export, which escapes control characters itself. It remembers that its reader has gone, as after `head`.
 #[derive(Default)]
 struct Pipe {
     is_closed: bool,
@@ -43,7 +44,7 @@ pub(super) fn indented(diff: &str) -> String {
 
 /// Writes a line to stdout. Returns false when that is closed, as after `head`.
 fn print(line: &str) -> bool {
-    io::stdout().write_all(line.as_bytes()).is_ok()
+    try_out(line).is_ok()
 }
 
 pub(super) fn du(cli: &Invocation, sides: &Sides, depth: usize, max_buffer: u64) -> u8 {

@@ -8,7 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 
-use crate::cli::output::{Screen, err, error_json};
+use crate::cli::output::{Screen, err, error_json, try_out};
 use zkctl_core::shadow::{SNAPSHOTS_MAX, Writes};
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::features::shadow::Production;
@@ -86,8 +86,7 @@ impl Report {
         } else {
             String::new()
         };
-        let mut stdout = io::stdout();
-        let is_written = stdout.write_all(report.as_bytes()).and_then(|()| stdout.flush()).is_ok();
+        let is_written = try_out(&report).is_ok();
         if !is_written || (self.has_hung_up && !is_stdout_a_file()) {
             match &failure {
                 _ if screen.json => save(&report, "json"),

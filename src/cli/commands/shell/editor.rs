@@ -16,6 +16,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
+use crate::cli::output::escape::for_terminal;
 use crate::cli::output::{err, out};
 use zkctl_client::Client;
 use zkctl_client::shell::complete::{self, Wanted};
@@ -104,7 +105,7 @@ fn print_above_prompt(mut printer: impl ExternalPrinter + Send + 'static) -> std
     let (texts, received) = std::sync::mpsc::channel::<String>();
     std::thread::spawn(move || {
         for text in received {
-            if printer.print(text.clone()).is_err() {
+            if printer.print(for_terminal(&text)).is_err() {
                 out(&text);
             }
         }
@@ -171,7 +172,10 @@ impl Help {
     fn children(&self, parent: &str) -> Vec<String> {
         let Some(client) = self.client.borrow().clone() else { return Vec::new() };
         let asked = self.runtime.block_on(async { timeout(SOON, client.children(parent)).await });
-        asked.ok().and_then(Result::ok).unwrap_or_default()
+        let mut names = asked.ok().and_then(Result::ok).unwrap_or_default();
+        // The editor would print them as they are.
+        names.retain(|name| for_terminal(name) == *name);
+        names
     }
 }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::prelude::*;
 use super::target::Target;
 use crate::cli::invocation::stdin::{Sharing, sharing};
+use crate::cli::output::escape::escape_control;
 use zkctl_client::shell::{self, Next, Output, OutputStyle};
 use zkctl_client::{Authentication, Options, ServerList};
 
@@ -204,27 +205,4 @@ fn print(output: Output<'_>) -> bool {
         }
     }
     true
-}
-
-/// Escapes control characters, so that data cannot change the terminal.
-pub(super) fn escape_control(text: &[u8]) -> String {
-    let mut out = String::new();
-    for c in String::from_utf8_lossy(text).chars() {
-        match c {
-            '\n' | '\t' => out.push(c),
-            c if c.is_control() => out.extend(c.escape_default()),
-            c => out.push(c),
-        }
-    }
-    out
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn data_cannot_steer_the_terminal() {
-        assert_eq!(escape_control(b"a\tb\n\x1b[2J\xc3\xa9"), "a\tb\n\\u{1b}[2J\u{e9}");
-    }
 }

@@ -6,8 +6,9 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::cli::commands::prelude::*;
-use crate::cli::commands::shell::{described, escape_control, options};
+use crate::cli::commands::shell::{described, options};
 use crate::cli::commands::target::Target;
+use crate::cli::output::escape::escape_control;
 use zkctl_client::shell::why_no_session;
 use zkctl_client::{Client, ClientError, ErrorCode, Events, Options};
 use zkctl_ops::features::data::session_failure;

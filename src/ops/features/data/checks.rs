@@ -32,6 +32,13 @@ pub fn is_digest_hash(text: &str) -> bool {
     STANDARD.decode(text).is_ok_and(|hash| HASH_BYTES.contains(&hash.len()))
 }
 
+/// A client's text with its control characters escaped. A line break in it could forge a line of the plan.
+fn on_one_line(text: &str) -> String {
+    text.chars()
+        .map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() })
+        .collect()
+}
+
 pub(super) struct Checks {
     lists_all: bool,
     findings: Vec<Finding>,
@@ -64,7 +71,8 @@ impl Checks {
                 id = if id.trim_end_matches(':').matches(':').count() == 1 { "user:hash" } else { "user" };
                 if item.perms != 0 && !is_digest_hash(hash) {
                     let what = format!(
-                        "the ACL of {path} has a digest id for {user} without a hash, so it matches nobody"
+                        "the ACL of {path} has a digest id for {} without a hash, so it matches nobody",
+                        on_one_line(user)
                     );
                     let fix = "write USER:HASH; `printf %s USER:PASSWORD | openssl sha1 -binary | base64` prints the hash";
                     self.add("digest ids", Finding::warning(what, fix));
@@ -89,7 +97,8 @@ impl Checks {
             for (((scheme, _), path), answer) in ids.iter().zip(answers.iter()) {
                 if answer.err() == Some(ErrorCode::INVALIDACL) {
                     let what = format!(
-                        "the target refuses the ACL of {path} because of an entry with the scheme `{scheme}`"
+                        "the target refuses the ACL of {path} because of an entry with the scheme `{}`",
+                        on_one_line(scheme)
                     );
                     self.add("refused ACLs", Finding::error(what, CHECK_ACL));
                 }
