@@ -285,3 +285,24 @@ fn the_ca_of_apaches_servers_is_rotated_under_load() {
     project.expect("start", 0);
     says(&project, "deploy --dry-run", 0, "nothing to change");
 }
+
+#[test]
+#[ignore = "deploys and changes an ensemble: make gate-slow"]
+fn the_key_of_a_removed_node_is_refused_once_it_is_revoked() {
+    let project = Project::new("retired-key");
+    deploy(&project, 3, REQUIRED);
+    project.write("zk3.pem", &node_file(&project, "zk3", "tls/node.pem"));
+    project.write("ca.pem", &node_file(&project, "zk3", "tls/ca.pem"));
+    let left_behind = Some(("zk3.pem", "ca.pem"));
+    says(&project, "remove zk3 --yes", 0, "run `zkctl tls revoke zk3`");
+    assert!(admits(&project, left_behind, DEADLINE));
+    project.expect("tls revoke zk3 --yes", 0);
+    assert!(!admits(&project, left_behind, BRIEFLY));
+
+    project.expect("tls revoke zk2 --yes", 0);
+    project.expect(&format!("add zk3 --host 127.0.0.1 --client-port {} --yes", project.ports[2]), 0);
+    project.expect("restart --yes", 0);
+    project.write("zk2.pem", &node_file(&project, "zk2", "tls/node.pem"));
+    assert!(admits(&project, Some(("zk2.pem", "ca.pem")), DEADLINE));
+    assert!(!admits(&project, left_behind, BRIEFLY));
+}

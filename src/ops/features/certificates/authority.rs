@@ -119,6 +119,22 @@ pub(super) fn expiry_if_issued(at: u64) -> u64 {
     at + VALID_DAYS * DAY
 }
 
+/// The issue time for a certificate that must expire after `revoked_until`. It is `now`, unless the revocation was made in this
+/// second, or on a machine whose clock is ahead by up to a day.
+pub(super) fn issue_time_after(revoked_until: u64, now: u64) -> u64 {
+    (revoked_until.saturating_sub(VALID_DAYS * DAY) + 1).clamp(now, now + DAY)
+}
+
+/// When the first certificate in a PEM text expires.
+pub(super) fn expiry(pem: &str) -> Option<u64> {
+    Some(validity(&CertificateDer::from_pem_slice(pem.as_bytes()).ok()?)?.end)
+}
+
+/// The subject of a node's certificates.
+pub(super) fn node_subject(cluster: &str, node: &str) -> String {
+    format!("CN={node},O={cluster}")
+}
+
 /// Each CA has its own name: Apache ZooKeeper keeps one certificate for each subject of a PEM file.
 fn successor_name(cluster: &str, key: &KeyPair) -> String {
     format!("{cluster} authority {}", &sha256(key.public_key_raw())[..8])

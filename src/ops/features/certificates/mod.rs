@@ -4,6 +4,7 @@
 mod addresses;
 pub mod authority;
 mod keyring;
+mod retired;
 mod revoke;
 mod rollout;
 mod rotate;
@@ -12,6 +13,7 @@ mod tests;
 mod trust;
 
 pub(crate) use addresses::{Addresses, check_upgrade, early_renewal};
+pub(crate) use retired::RetiredKeys;
 pub use revoke::revoke;
 pub use rotate::{RotateOptions, rotate};
 
@@ -23,7 +25,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use self::authority::{Authority, Holder, reason_to_renew};
+use self::authority::{Authority, Holder, expiry, issue_time_after, node_subject, reason_to_renew};
 use self::keyring::Keyring;
 use self::trust::{Consensus, Trust};
 use crate::base::advice::{advice, zkctl};
@@ -225,14 +227,20 @@ fn made(
         let (node, Ok(facts)) = (&view.node, &view.facts) else { continue };
         let hosts = hosts(node, addresses.of(node));
         let own = Trust::of(view).filter(|own| common.fits(own));
-        let present = facts.certificate.as_deref().filter(|_| own.is_some());
+        // A host that was retired still has its key, which may have leaked, and is older than those of the hosts after it.
+        let present = facts.certificate.as_deref().filter(|_| own.is_some() && view.is_deployed());
+        let revoked_until = common.trust.revoked.get(&node_subject(&ensemble.name, &node.name)).copied();
+        let is_revoked = present.and_then(expiry).zip(revoked_until).is_some_and(|(end, until)| end <= until);
         let problem =
             facts.certificate_problem.as_ref().map(|why| format!("its certificate cannot be used: {why}"));
-        let why = problem.or_else(|| reason_to_renew(present.unwrap_or_default(), &hosts, now));
+        let why = problem
+            .or_else(|| is_revoked.then(|| "its certificate is revoked".to_owned()))
+            .or_else(|| reason_to_renew(present.unwrap_or_default(), &hosts, now));
         let new = match (why, signer) {
             (None, _) => None,
             (Some(why), Some(signer)) => {
-                Some((issue_to(signer, Holder::Server(&node.name, &hosts), now)? + &bridge, why))
+                let at = revoked_until.map_or(now, |until| issue_time_after(until, now));
+                Some((issue_to(signer, Holder::Server(&node.name, &hosts), at)? + &bridge, why))
             }
             (Some(why), None) => {
                 let what = format!(

@@ -389,7 +389,7 @@ fn last_stages(authority: &Authority, survey: &Survey) -> Result<Vec<Stage>, Fai
     Ok(stages.into_iter().flatten().collect())
 }
 
-fn subject_of(pem: &str) -> Option<String> {
+pub(super) fn subject_of(pem: &str) -> Option<String> {
     subject(pem_certificates(pem.as_bytes()).ok()?.first()?)
 }
 

@@ -8,13 +8,14 @@ pub(crate) mod secret_file;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use self::old_server::OldServer;
 use self::secret_file::SecretFile;
 use crate::base::advice::{Arguments, advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Verdict;
-use crate::features::certificates;
+use crate::features::certificates::{self, RetiredKeys};
 use crate::features::check::Preflight;
 use crate::features::deploy_goal::{DeployGoal, GoalInputs};
 use crate::hosts::agent::Mode;
@@ -22,7 +23,7 @@ use crate::hosts::facts::{NodeView, Service, Standing};
 use crate::hosts::transport::unoptimized;
 use crate::identity::{Intent, founding, gone, unfinished_move};
 use crate::inventory::session_key::{KEY_FROM, KEY_OPTIONAL, Passwords};
-use crate::inventory::{Engine, Ensemble, Inventory, Node, remember, replace_file};
+use crate::inventory::{Engine, Ensemble, Inventory, Node, deployed_host, remember, replace_file};
 use crate::planner::goal::AllowedChanges;
 use crate::planner::preparation::{prepare, subjects};
 use crate::planner::step::PasswordSwitch;
@@ -117,6 +118,7 @@ pub(super) async fn converge(
     let (is_edited, mut cluster_id) = (deployment.before.is_some(), String::new());
     let job = &inputs.job;
     let path = deployment.path.clone();
+    let mut retired = None;
     let outcome = runner::run(job, deployment.verb, options.dry_run, |views: &Vec<NodeView>| {
         let mut gone = options.allowed.gone.clone();
         for Node { name, sid, .. } in gone::rejoined(&job.ensemble.name, views, &options.allowed.gone) {
@@ -128,6 +130,8 @@ pub(super) async fn converge(
             return Err(failure);
         }
         cluster_id.clone_from(&goal.state.cluster_id);
+        let replaced = on_new_hosts(job, &deployment, &options.allowed);
+        retired = Some(RetiredKeys::of(&job.ensemble, views, replaced, options.allowed.keep_old));
         goal.recovery.choices = deployment.choices.clone();
         goal.recovery.move_arguments.clone_from(&deployment.move_arguments);
         goal.recovery.allows_older = context.approver.allows_older_inventory();
@@ -137,7 +141,18 @@ pub(super) async fn converge(
         }
         Ok(Converge { job, gone, deployment, ensemble: Arc::clone(&job.ensemble), goal, has_begun: false })
     });
-    let outcome = outcome.await?;
+    let outcome = outcome.await;
+    // After a failure too: the next run may not know the nodes that have left.
+    let has_run = match &outcome {
+        Ok(outcome) => !options.dry_run && outcome.refused.is_none(),
+        Err(_) => context.changes.load(Ordering::Relaxed),
+    };
+    if let Some(retired) = retired.filter(|_| has_run) {
+        retired.findings(&job.ensemble).iter().for_each(|finding| context.warning(finding.to_string()));
+        // Without the record, `tls revoke` only warns that it does not know the name.
+        let _ = retired.remember(&context.directory, &job.ensemble.name);
+    }
+    let outcome = outcome?;
     if !options.dry_run && outcome.refused.is_none() {
         make_default(job, &path, &cluster_id, is_edited);
         if outcome.plan.later.is_empty() {
@@ -148,6 +163,16 @@ pub(super) async fn converge(
         }
     }
     Ok(outcome)
+}
+
+/// The names of the nodes that may move, without those that are known to stay on their host.
+fn on_new_hosts(job: &Job<'_>, deployment: &Deployment, allowed: &AllowedChanges) -> Vec<String> {
+    let stays = |node: &Node| {
+        deployment.new_node.as_ref() != Some(&node.name)
+            && deployed_host(&job.context.directory, &job.ensemble.name, node).as_ref() == Some(&node.host)
+    };
+    let moved = job.ensemble.nodes.iter().filter(|node| allowed.moves.contains(&node.name) && !stays(node));
+    moved.map(|node| node.name.clone()).collect()
 }
 
 /// Makes this inventory the default for later commands, and keeps its CA file out of git.

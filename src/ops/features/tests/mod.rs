@@ -13,6 +13,7 @@ mod one_run;
 mod pipeline;
 mod reconfig;
 mod recoveries;
+mod retired_keys;
 mod rollbacks;
 
 use std::path::{Path, PathBuf};
