@@ -4,6 +4,8 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use super::planted;
+
 /// The most versions that are read.
 const VERSIONS_MAX: usize = 200;
 
@@ -16,11 +18,28 @@ pub(crate) struct Versions {
     pub(crate) is_complete: bool,
 }
 
+/// The command that runs git in `dir`, which must be canonical. `None` if git would find a planted repository: its configuration can
+/// name commands, and git's own check of the owner is missing in older versions and often turned off.
+pub(super) fn command_in(dir: &Path) -> Option<Command> {
+    for above in dir.ancestors() {
+        // `HEAD` makes a directory a bare repository.
+        if [".git", "HEAD"].iter().any(|name| planted::on_path(above, Path::new(name)).is_some()) {
+            return None;
+        }
+        if above.join(".git/HEAD").exists() || above.join(".git").is_file() {
+            break;
+        }
+    }
+    let mut git = Command::new("git");
+    git.arg("-C").arg(dir);
+    Some(git)
+}
+
 /// Runs git in the file's directory. `arguments` get the file's name there.
 fn git(file: &Path, arguments: impl Fn(&str) -> Vec<String>, input: &str) -> Option<Vec<u8>> {
     let file = file.canonicalize().ok()?;
-    let mut git = Command::new("git");
-    git.arg("-C").arg(file.parent()?).arg("--literal-pathspecs").args(arguments(file.file_name()?.to_str()?));
+    let mut git = command_in(file.parent()?)?;
+    git.arg("--literal-pathspecs").args(arguments(file.file_name()?.to_str()?));
     // A partial clone would otherwise fetch old versions, and might prompt for a password.
     git.env("GIT_NO_LAZY_FETCH", "1").env("GIT_TERMINAL_PROMPT", "0");
     let mut child = git.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().ok()?;

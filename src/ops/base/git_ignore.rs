@@ -3,7 +3,9 @@
 use std::fs;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::Stdio;
+
+use super::{durable, git, planted};
 
 const FILE: &str = ".gitignore";
 
@@ -21,10 +23,35 @@ pub fn add(file: &Path) -> io::Result<()> {
 
 /// Whether `git add -A` would take this file as a new one. False without git or a repository.
 pub(crate) fn is_exposed(file: &Path) -> bool {
-    let (Some(dir), Some(name)) = (file.parent(), file.file_name()) else { return false };
-    let mut git = Command::new("git");
-    git.arg("-C").arg(dir).args(["--literal-pathspecs", "ls-files", "--others", "--exclude-standard", "--"]);
+    let (Ok(dir), Some(name)) = (durable::directory(file).canonicalize(), file.file_name()) else {
+        return false;
+    };
+    let Some(mut git) = git::command_in(&dir) else { return false };
+    git.args(["--literal-pathspecs", "ls-files", "--others", "--exclude-standard", "--"]);
     git.arg(name).output().is_ok_and(|output| output.status.success() && !output.stdout.is_empty())
+}
+
+/// A warning if a file that was written lies in a checkout, and git is not known to ignore it. `content` says what is secret in it.
+///
+/// The file is not added to a `.gitignore`: it may be tracked already, and its owner may want that.
+pub fn warning(file: &Path, content: &str) -> Option<String> {
+    let real = file.canonicalize().ok().filter(|real| real.is_file())?;
+    let (dir, name) = real.parent().zip(real.file_name())?;
+    let checkout = dir.ancestors().find(|above| above.join(".git").exists())?;
+    let answer = git::command_in(dir).and_then(|mut git| {
+        git.args(["check-ignore", "--quiet", "--"]).arg(Path::new(".").join(name));
+        git.stdin(Stdio::null()).stderr(Stdio::null()).status().ok()?.code()
+    });
+    let state = match answer {
+        Some(0) => return None,
+        Some(1) => "git does not ignore it",
+        _ => "git could not be asked whether it is ignored",
+    };
+    Some(format!(
+        "{} holds {content} and lies in the checkout {}, and {state}; do not commit it: list it in .gitignore, or move it elsewhere",
+        file.display(),
+        checkout.display()
+    ))
 }
 
 /// The `.gitignore` beside a file, and the pattern that matches only that file.
@@ -40,6 +67,7 @@ fn entry(file: &Path) -> (PathBuf, String) {
 }
 
 fn append(list: &Path, line: &str) -> io::Result<()> {
+    planted::refuse_redirection(list)?;
     let known = fs::read(list).unwrap_or_default();
     if String::from_utf8_lossy(&known).lines().any(|known| known == line) {
         return Ok(());

@@ -10,6 +10,7 @@ pub(crate) mod git;
 pub mod git_ignore;
 pub(crate) mod operator;
 pub mod pem;
+pub mod planted;
 #[cfg(test)]
 pub(crate) mod scratch;
 pub mod stragglers;

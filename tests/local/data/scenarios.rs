@@ -4,6 +4,8 @@
 mod guards;
 #[path = "interruptions.rs"]
 mod interruptions;
+#[path = "parents.rs"]
+mod parents;
 
 use std::collections::BTreeMap;
 use std::fs;

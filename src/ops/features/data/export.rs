@@ -12,6 +12,7 @@ use super::progress::counted;
 use super::source::{Source, is_ephemeral};
 use crate::base::durable::{self, Access, PendingFile};
 use crate::base::failure::{Failure, exit};
+use crate::base::{git_ignore, planted};
 use crate::runner::job::Context;
 use zkctl_client::subtree::{Mode, Znode, acl_letters};
 use zkctl_proto::text::{raw_byte, suspects};
@@ -21,6 +22,9 @@ use zkctl_proto::wire::acl::perms;
 pub(super) const FORMAT: (&str, u32) = ("zkctl-export", 1);
 /// The bytes on one `base64` line: 76 characters.
 const BASE64_LINE: usize = 57;
+
+/// The longest line of an export that is read, in bytes. It is 128 times the default `jute.maxbuffer`.
+pub(super) const LINE_BYTES_MAX: usize = 128 << 20;
 
 const HEADER: &str = "\
 # Paths, values and ACLs of a ZooKeeper subtree, without ephemerals. `zkctl data import` writes them back.
@@ -94,10 +98,18 @@ pub(super) fn put_znode(out: &mut String, path: &str, znode: &Znode) {
         put(out, "  acl", &format!("{}:{}:{perms}", item.scheme, item.id));
     }
     let Some(data) = &znode.data else { return };
-    match as_text(data) {
+    // Escapes make a line up to three times as long, and UTF-16 doubles that.
+    let fits = |text: &&str| text.split('\n').all(|line| line.len() <= LINE_BYTES_MAX / 8);
+    match as_text(data).filter(fits) {
         Some(text) => text.split('\n').for_each(|line| put(out, "  data", line)),
         None => data.chunks(BASE64_LINE).for_each(|chunk| put(out, "  base64", &STANDARD.encode(chunk))),
     }
+}
+
+/// Whether a znode's value is not for everyone, or its ACL has the hash of a password.
+fn is_protected(znode: &Znode) -> bool {
+    let is_public = znode.acl.iter().any(|item| item.scheme == "world" && item.perms & perms::READ != 0);
+    !is_public || znode.acl.iter().any(|item| item.scheme == "digest")
 }
 
 /// Writes a subtree to `out`, which messages call `name`. Returns the number of znodes.
@@ -118,6 +130,7 @@ pub async fn export(
             ephemerals += 1;
         } else {
             znodes += u64::from(source.is_visible(&znode)?);
+            source.has_protected |= znode.hidden.is_none() && is_protected(&znode);
             put_znode(&mut text, &source.path(&znode), &znode);
             out.write_all(text.as_bytes()).map_err(failed)?;
             text.clear();
@@ -141,6 +154,7 @@ pub async fn export(
 pub async fn export_to(context: &Context, source: &mut Source, file: &Path) -> Result<u64, Failure> {
     let name = file.display().to_string();
     let failed = |error: io::Error| Failure::new(exit::FAILED, format!("writing to {name}: {error}"));
+    planted::refuse_redirection(file).map_err(failed)?;
     // A device or a pipe must not be replaced.
     if file.exists() && !file.is_file() {
         return export(context, source, File::options().write(true).open(file).map_err(failed)?, &name).await;
@@ -148,5 +162,8 @@ pub async fn export_to(context: &Context, source: &mut Source, file: &Path) -> R
     let pending = PendingFile::new(&durable::followed(file), Access::PRIVATE).map_err(failed)?;
     let znodes = export(context, source, pending.file(), &name).await?;
     pending.replace().map_err(failed)?;
+    // Exports of open subtrees are meant to be kept in git.
+    let warning = source.has_protected.then(|| git_ignore::warning(file, "protected znodes")).flatten();
+    warning.into_iter().for_each(|text| context.warning(text));
     Ok(znodes)
 }

@@ -3,6 +3,7 @@
 //! The whole file is checked before the first znode is handed out. Znodes may come in any order, so their values wait in a
 //! temporary file, and only their paths in memory. Errors name the line and never quote a value.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufWriter, Read, Write as _};
 use std::net::IpAddr;
@@ -12,11 +13,11 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use super::export::{FORMAT, is_ambiguous, is_invisible, put_header, put_znode};
+use super::export::{FORMAT, LINE_BYTES_MAX, is_ambiguous, is_invisible, put_header, put_znode};
 use super::spool::{temporary_failure, temporary_file};
 use crate::base::failure::{Failure, exit};
 use zkctl_client::AclItem;
-use zkctl_client::subtree::path::{self, order, relative};
+use zkctl_client::subtree::path::{self, is_below, order, relative};
 use zkctl_client::subtree::{Hidden, Mode, Znode, acl_item};
 use zkctl_proto::config::nearest;
 use zkctl_proto::limits;
@@ -25,7 +26,11 @@ use zkctl_proto::text::{Encoding, raw_byte};
 const KEYWORDS: [&str; 8] = ["root", "znode", "unreadable", "mode", "acl", "data", "base64", "end"];
 /// The file is decoded in pieces of about this size.
 const BLOCK: u64 = 1 << 16;
+/// The most bytes of one znode's `acl` lines. An ACL is set in one request, which is at most 1 MB by default.
+const ACL_BYTES_MAX: usize = 16 << 20;
 const TTL_MAX_MS: i64 = (1 << 40) - 1;
+
+const NO_MEMORY: &str = "the value does not fit into memory; check that this is the right file";
 
 /// A znode, with the place of its value in the temporary file.
 struct Entry {
@@ -42,6 +47,8 @@ pub(super) struct Export {
     pub(super) top: String,
     /// The lines whose `data` is followed by more than one blank.
     pub(super) indented: Vec<usize>,
+    /// By path, the ACLs of the file's znodes above `top`.
+    pub(super) ancestor_acls: BTreeMap<String, Arc<[AclItem]>>,
     entries: std::vec::IntoIter<Entry>,
     values: File,
 }
@@ -69,8 +76,10 @@ impl Export {
         let indented = std::mem::take(&mut parser.indented);
         let (root, mut entries) = parser.finish().map_err(malformed)?;
         let top = top.unwrap_or(root.clone());
+        let ancestors = entries.iter().filter(|entry| is_below(&entry.path, &top) && !entry.is_unreadable);
+        let ancestor_acls = ancestors.map(|entry| (entry.path.clone(), Arc::clone(&entry.acl))).collect();
         entries.retain(|entry| relative(&top, &entry.path).is_some() && relative(&root, &top).is_some());
-        Ok(Export { top, indented, entries: entries.into_iter(), values })
+        Ok(Export { top, indented, ancestor_acls, entries: entries.into_iter(), values })
     }
 
     pub(super) fn next(&mut self) -> Result<Option<Znode>, Failure> {
@@ -109,16 +118,23 @@ impl<R: Read> Blocks<R> {
     fn next(&mut self) -> io::Result<Option<String>> {
         loop {
             let searched = self.rest.len();
+            self.rest.try_reserve(BLOCK as usize).map_err(|_| io::Error::other(NO_MEMORY))?;
             let is_last = self.input.by_ref().take(BLOCK).read_to_end(&mut self.rest)? == 0;
             let encoding = *self.encoding.get_or_insert_with(|| Encoding::detect(&self.rest).0);
             let newline = encoding.encode("\n");
             let from = searched - searched % newline.len();
-            let end = match self.rest[from..].chunks(newline.len()).rposition(|unit| unit == newline) {
+            let last_newline = memchr::memrchr(b'\n', &self.rest[from..])
+                .and_then(|_| self.rest[from..].chunks(newline.len()).rposition(|unit| unit == newline));
+            let end = match last_newline {
                 Some(at) => from + (at + 1) * newline.len(),
                 None if self.rest.is_empty() => return Ok(None),
                 None if is_last => self.rest.len(),
-                None if self.rest.len() > limits::RECORD_BYTES_MAX => {
-                    return Err(io::Error::other("it is too long"));
+                None if self.rest.len() > LINE_BYTES_MAX => {
+                    return Err(io::Error::other(format!(
+                        "the line is longer than {} MiB; check that this is the right file, or write the value as several \
+                         `base64` lines",
+                        LINE_BYTES_MAX >> 20
+                    )));
                 }
                 None => continue,
             };
@@ -138,6 +154,7 @@ type Malformed = (usize, String);
 #[derive(Default)]
 struct Lines {
     acl: Vec<AclItem>,
+    acl_bytes: usize,
     text: Option<String>,
     base64: Option<(usize, String)>,
 }
@@ -242,10 +259,21 @@ impl Parser {
                 return Err("the znode has a mode already".into());
             }
             ("mode", ..) => entry.mode = mode(words)?,
-            ("acl", ..) => lines.acl.push(acl_entry(&value(rest)?)?),
-            ("data", Some(text), None) => text.extend(["\n", &value(rest)?]),
+            ("acl", ..) => {
+                lines.acl_bytes += keyword.len() + rest.len();
+                if lines.acl_bytes > ACL_BYTES_MAX {
+                    return Err(format!(
+                        "the ACL is larger than {} MiB; remove entries",
+                        ACL_BYTES_MAX >> 20
+                    ));
+                }
+                lines.acl.push(acl_entry(&value(rest)?)?);
+            }
+            ("data", Some(text), None) => extend(text, &["\n", &value(rest)?])?,
             ("data", text, None) => *text = Some(value(rest)?),
-            ("base64", None, base64) => base64.get_or_insert((self.line, String::new())).1.push_str(words),
+            ("base64", None, base64) => {
+                extend(&mut base64.get_or_insert((self.line, String::new())).1, &[words])?
+            }
             _ => return Err("a znode can have either `data` or `base64`, but not both".into()),
         }
         Ok(())
@@ -305,6 +333,18 @@ impl Parser {
         }
         Ok((root, self.entries))
     }
+}
+
+/// Appends to the text of a value. Fails if no server could store the value, or memory runs out.
+fn extend(text: &mut String, parts: &[&str]) -> Result<(), String> {
+    let more: usize = parts.iter().map(|part| part.len()).sum();
+    if text.len() + more > limits::RECORD_BYTES_MAX {
+        let mib = limits::RECORD_BYTES_MAX >> 20;
+        return Err(format!("the value is larger than {mib} MiB; check that this is the right file"));
+    }
+    text.try_reserve(more).map_err(|_| NO_MEMORY)?;
+    text.extend(parts.iter().copied());
+    Ok(())
 }
 
 /// The rest of a line: a JSON string, or the text as it stands.
@@ -479,6 +519,22 @@ end
         }
         let latin1: Vec<u8> = SAMPLE.chars().map(|c| c as u8).collect();
         assert!(read(&latin1).map(|_| ()).unwrap_err().starts_with("f, line 11: it is neither UTF-8"));
+    }
+
+    #[test]
+    fn a_line_without_end_is_refused_at_its_limit() {
+        let start = b"zkctl-export 1\nroot /a\nznode /a\ndata ";
+        let mut input = start.chain(io::repeat(b'x')).take(2 * LINE_BYTES_MAX as u64);
+        let said = Export::read(&mut input, "f", None).map(drop).unwrap_err().what.clone();
+        assert!(said.starts_with("f, line 4: the line is longer than 128 MiB"), "{said}");
+        assert!(input.limit() > LINE_BYTES_MAX as u64 / 2);
+    }
+
+    #[test]
+    fn an_acl_without_end_is_refused_at_its_limit() {
+        let line = format!("acl sasl:{}:r\n", "x".repeat(1 << 20));
+        let said = read(format!("zkctl-export 1\nroot /a\nznode /a\n{}end\n", line.repeat(17)).as_bytes());
+        assert!(said.map(drop).unwrap_err().starts_with("f, line 19: the ACL is larger than 16 MiB"));
     }
 
     proptest! {

@@ -144,11 +144,16 @@ impl Reading<'_> {
 
     async fn snapshot(&self, bytes: Vec<u8>, name: &str, top: &str) -> Result<Source, Failure> {
         let (path, detail) = (top.to_owned(), self.detail);
-        let read = move || snapshot_file::read(&bytes).map_err(|e| e.to_string())?.subtree(&path, detail);
-        let znodes = in_background(move || Ok(read())).await?;
-        let znodes = znodes
+        let read = move || {
+            let snapshot = snapshot_file::read(&bytes).map_err(|e| e.to_string())?;
+            snapshot.subtree(&path, detail).map(|znodes| (znodes, snapshot.ancestor_acls(&path)))
+        };
+        let (znodes, ancestor_acls) = in_background(move || Ok(read()))
+            .await?
             .map_err(|why| Failure::new(exit::FAILED, format!("{name} is not a complete snapshot: {why}")))?;
-        Ok(self.source(name, top, Input::Database(znodes.into_iter())))
+        let mut source = self.source(name, top, Input::Database(znodes.into_iter()));
+        source.ancestor_acls = ancestor_acls;
+        Ok(source)
     }
 
     async fn export(
@@ -158,7 +163,7 @@ impl Reading<'_> {
         path: Option<String>,
     ) -> Result<Source, Failure> {
         let file = name.to_owned();
-        let export = in_background(move || Export::read(input, &file, path)).await?;
+        let mut export = in_background(move || Export::read(input, &file, path)).await?;
         let top = export.top.clone();
         if let [first, more @ ..] = export.indented.as_slice() {
             let lines: Vec<String> = more.iter().take(INDENTED_LISTED).map(usize::to_string).collect();
@@ -172,8 +177,12 @@ impl Reading<'_> {
                  string: data \"  text\""
             ));
         }
+        let ancestor_acls = std::mem::take(&mut export.ancestor_acls);
         // What the export lacks was agreed to when it was made.
-        Ok(Reading { skips_unreadable: true, ..*self }.source(name, &top, Input::Export(export)))
+        let mut source =
+            Reading { skips_unreadable: true, ..*self }.source(name, &top, Input::Export(export));
+        source.ancestor_acls = ancestor_acls;
+        Ok(source)
     }
 
     fn source(&self, name: &str, top: &str, input: Input) -> Source {

@@ -156,6 +156,8 @@ struct Planner {
     identities: Vec<(String, String)>,
     is_super: bool,
     frames: Vec<Frame>,
+    /// The target's ancestors with a working ACL, outermost first: path, final ACL, and the version of the working one.
+    unclosed_ancestors: Vec<(String, Arc<[AclItem]>, i32)>,
     tally: Tally,
     checks: Checks,
     plan: Plan,
@@ -193,8 +195,10 @@ pub async fn plan_with(
     }
     let has_top = target.peek().await?.is_some();
     planner.plan.saves_before_creates = has_top && extra.recovery == Some(Recovery::AtMoment);
+    let ancestor_acls = std::mem::take(&mut source.ancestor_acls);
+    planner.resume_ancestors(servers, &ancestor_acls, has_top).await?;
     if !has_top && let Some(first) = source.peek().await?.filter(|first| first.hidden.is_none()) {
-        planner.create_ancestors(servers, &first.acl).await?;
+        planner.create_ancestors(servers, &ancestor_acls, &first.acl).await?;
     }
     loop {
         let (wanted, found) = next_pair(source, &mut target).await?;
@@ -217,6 +221,7 @@ pub async fn plan_with(
         }
     }
     planner.leave(None)?;
+    planner.close_ancestors()?;
     source.end();
     planner.explain(source, reading.rate);
     let Planner { mut plan, checks, .. } = planner;
@@ -284,6 +289,10 @@ fn is_open(acl: &[AclItem]) -> bool {
     acl.iter().any(|item| item.scheme == "world" && item.perms & perms::ALL == perms::ALL)
 }
 
+fn is_working(acl: &[AclItem]) -> bool {
+    acl.last().is_some_and(|item| item.id.as_bytes().starts_with(MARKER.id))
+}
+
 impl Planner {
     fn new(
         top: &str,
@@ -309,7 +318,17 @@ impl Planner {
         };
         let is_super = identities.iter().any(|(scheme, _)| scheme == "super");
         let (tally, checks) = (Tally::default(), Checks::new(options.is_dry_run));
-        Ok(Planner { options, extra, identities, is_super, frames: Vec::new(), tally, checks, plan })
+        Ok(Planner {
+            options,
+            extra,
+            identities,
+            is_super,
+            frames: Vec::new(),
+            unclosed_ancestors: Vec::new(),
+            tally,
+            checks,
+            plan,
+        })
     }
 
     /// Whether an ACL might keep the importer from reading or writing. It cannot know which entries match it.
@@ -380,25 +399,73 @@ impl Planner {
         }
     }
 
-    /// The missing ancestors of the target get no value, and the ACL of the subtree's top.
-    async fn create_ancestors(&mut self, servers: &Servers, acl: &Arc<[AclItem]>) -> Result<(), Failure> {
+    /// Creates the missing ancestors of the target, without values. Each gets the ACL that the source has for the same path, or else
+    /// `top_acl`, that of the subtree's top.
+    async fn create_ancestors(
+        &mut self,
+        servers: &Servers,
+        known: &BTreeMap<String, Arc<[AclItem]>>,
+        top_acl: &Arc<[AclItem]>,
+    ) -> Result<(), Failure> {
         let top = self.plan.top.clone();
-        for (end, _) in top.match_indices('/').skip(1) {
-            let path = &top[..end];
+        for path in top.match_indices('/').skip(1).map(|(end, _)| &top[..end]) {
             match servers.client.exists(path).await {
-                Ok(Some(_)) | Err(ClientError::Server(ErrorCode::NOAUTH)) => {}
-                Ok(None) if self.closes(acl) => {
+                Ok(None) => {}
+                Ok(Some(_)) | Err(ClientError::Server(ErrorCode::NOAUTH)) => continue,
+                Err(why) => return Err(failure(why)),
+            }
+            let (acl, reason) = match known.get(path) {
+                Some(acl) => (acl, "as it is in the source"),
+                None if self.closes(top_acl) => {
                     let what = format!("the target's ancestor {path} does not exist");
                     let fix = "create the ancestor with a suitable ACL, or include the ancestor in the copy";
                     return Err(Finding::error(what, fix).into_failure(exit::FAILED));
                 }
-                Ok(None) => self.push_create(
-                    path,
-                    &Znode { acl: Arc::clone(acl), ..Znode::default() },
-                    IdentityNeed::None,
-                )?,
+                None => (top_acl, "like the top of the copied subtree"),
+            };
+            if acl.iter().any(|item| item.scheme == "world" && item.perms & !perms::READ != 0) {
+                let what = format!("the missing parent {path} is created open to everyone, {reason}");
+                let fix = "to protect it, first create it with `zkctl create --acl`";
+                self.checks.add("open parents", Finding::warning(what, fix));
+            }
+            let need = if self.closes(acl) { IdentityNeed::ForParents } else { IdentityNeed::None };
+            self.push_create(path, &Znode { acl: Arc::clone(acl), ..Znode::default() }, need)?;
+            if need != IdentityNeed::None {
+                self.unclosed_ancestors.push((path.into(), Arc::clone(acl), 0));
+            }
+        }
+        Ok(())
+    }
+
+    /// Finds the ancestors that an interrupted run has left with a working ACL.
+    async fn resume_ancestors(
+        &mut self,
+        servers: &Servers,
+        known: &BTreeMap<String, Arc<[AclItem]>>,
+        has_top: bool,
+    ) -> Result<(), Failure> {
+        let top = self.plan.top.clone();
+        for (path, acl) in known.iter().filter(|(path, _)| is_below(path, &top)) {
+            match servers.client.acl(path).await {
+                Ok((found, stat)) if is_working(&found) => {
+                    // A change makes the command save the top, which must then exist.
+                    if has_top {
+                        self.record(Action::Change { data: false, acl: true }, path, [None, None]);
+                    }
+                    self.unclosed_ancestors.push((path.clone(), Arc::clone(acl), stat.aversion));
+                }
+                Ok(_) | Err(ClientError::Server(ErrorCode::NONODE | ErrorCode::NOAUTH)) => {}
                 Err(why) => return Err(failure(why)),
             }
+        }
+        Ok(())
+    }
+
+    /// Gives the ancestors their final ACLs, after everything below them.
+    fn close_ancestors(&mut self) -> Result<(), Failure> {
+        while let Some((path, acl, version)) = self.unclosed_ancestors.pop() {
+            let list = self.encoded(&acl, IdentityNeed::None);
+            self.push_acl((Phase::Close, Stage::Close), &path, &list, version)?;
         }
         Ok(())
     }
@@ -558,8 +625,7 @@ impl Planner {
         let (data, acl) = (wanted.data != found.data, wanted.acl != found.acl && found.hidden.is_none());
         let mut frame = Frame { counter: counter(stat), ..Frame::default() };
         // A working ACL is not what existed, but what an interrupted run has left.
-        let is_unfinished = found.acl.last().is_some_and(|item| item.id.as_bytes().starts_with(MARKER.id));
-        let is_kept = self.extra.only_missing && !is_unfinished;
+        let is_kept = self.extra.only_missing && !is_working(&found.acl);
         if is_kept || !data && !acl {
             self.plan.unchanged += 1;
             self.tally.different += u64::from(data || acl);

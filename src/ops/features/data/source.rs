@@ -1,6 +1,8 @@
 //! A subtree as a stream of znodes in tree order, from servers, a database or an export.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::access::failure;
 use super::export_reader::Export;
@@ -9,9 +11,9 @@ use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Finding;
 use crate::runner::job::Context;
-use zkctl_client::Client;
 use zkctl_client::subtree::path::{absolute, is_below, order, relative};
 use zkctl_client::subtree::{Hidden, Mode, Walk, Znode};
+use zkctl_client::{AclItem, Client};
 
 /// After so many znodes, other tasks get a turn: pings and Ctrl-C.
 const TURN: u64 = 256;
@@ -35,6 +37,10 @@ pub struct Source {
     pub(super) skips_unreadable: bool,
     /// The session that reads running servers.
     pub(super) client: Option<Client>,
+    /// By absolute path, the ACLs of the znodes above the top, if the source is a file or a past state that has them.
+    pub(super) ancestor_acls: BTreeMap<String, Arc<[AclItem]>>,
+    /// Whether an export of the source has written a znode that holds a secret, by its ACL.
+    pub(super) has_protected: bool,
     input: Input,
     peeked: Option<Znode>,
     /// The descendants of this znode are left out.
@@ -60,6 +66,8 @@ impl Source {
             skipped: Vec::new(),
             skips_unreadable,
             client: None,
+            has_protected: false,
+            ancestor_acls: BTreeMap::new(),
             input,
             peeked: None,
             closed: None,

@@ -4,10 +4,11 @@
 //! (`kind::expand`).
 
 use std::collections::{BTreeMap, BTreeSet};
-use zkctl_client::Stat;
+use std::sync::Arc;
 pub use zkctl_client::subtree::Size;
 use zkctl_client::subtree::path::{is_below, order, relative};
 use zkctl_client::subtree::{Detail, Mode, Sizes, Znode, acl_items};
+use zkctl_client::{AclItem, Stat};
 use zkctl_proto::format::snapshot::{
     HEADER_LEN, NodeRecord, OPEN_ACL_ID, SnapshotError, StoredStat, Tail, Verifier, read_acl, read_count,
     read_session,
@@ -65,6 +66,16 @@ impl<'a> Snapshot<'a> {
         }
         let stored = |(path, size): (String, Size)| Some((self.znodes.get(path.as_str())?.path, size));
         sizes.finish().subtrees.into_iter().filter_map(stored).collect()
+    }
+
+    /// The ACLs of the znodes above `top`, by path.
+    pub(crate) fn ancestor_acls(&self, top: &str) -> BTreeMap<String, Arc<[AclItem]>> {
+        let acl_of = |path: &str| match self.znodes.get(path)?.acl_id {
+            OPEN_ACL_ID => Some(acl_items(AclList::OPEN)),
+            id => self.acls.get(&id).copied().map(acl_items),
+        };
+        let paths = top.match_indices('/').skip(1).map(|(end, _)| &top[..end]);
+        paths.filter_map(|path| Some((path.to_owned(), acl_of(path)?))).collect()
     }
 
     /// A subtree in tree order, with the stats that clients would see.

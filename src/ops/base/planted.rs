@@ -1,0 +1,104 @@
+//! Finds files that another user has left in a directory that everybody may write to, such as /tmp, on the operator's machine.
+//!
+//! In and below such a directory, zkctl believes only what belongs to the caller, to root, or to the user behind `sudo`. Elsewhere
+//! owners do not matter: a team shares a checkout, and a CI container has another uid than its files.
+
+use std::fmt;
+use std::fs::{self, Metadata};
+use std::io;
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
+use std::path::{Component, Path, PathBuf};
+
+/// The most symbolic links that are followed on one path. Linux refuses to open a path with more.
+const LINKS_MAX: usize = 40;
+
+/// A file, directory or link of another user.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Planted {
+    pub(crate) path: PathBuf,
+    pub(crate) owner: u32,
+}
+
+impl fmt::Display for Planted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = uzers::get_user_by_uid(self.owner).map(|user| user.name().to_string_lossy().into_owned());
+        write!(
+            f,
+            "{} belongs to the user {}, and lies below a directory that everybody may write to",
+            self.path.display(),
+            name.unwrap_or_else(|| self.owner.to_string())
+        )
+    }
+}
+
+/// The first planted part of `path`, with links followed.
+///
+/// `base` is the directory that the operator has chosen to work in, and a relative `path` counts from there. The owners of `base`
+/// and of the directories above it are not judged. Unless everybody may write to `base`, its owner is trusted too.
+pub fn on_path(base: &Path, path: &Path) -> Option<Planted> {
+    first(base, path, |_| true)
+}
+
+/// Like [`on_path`], for a file that goes with `named`, which the operator has named. The owner of `named` is trusted too.
+pub(crate) fn beside(named: &Path, base: &Path, path: &Path) -> Option<Planted> {
+    let owner = fs::metadata(named).map(|named| named.uid()).ok();
+    first(base, path, |found| Some(found.uid()) != owner)
+}
+
+/// Fails if another user's link or pipe would decide where a file that is written to `path` goes.
+pub fn refuse_redirection(path: &Path) -> io::Result<()> {
+    let redirects = |found: &Metadata| found.is_symlink() || found.file_type().is_fifo();
+    let base = std::env::current_dir().unwrap_or_else(|_| "/".into());
+    match first(&base, path, redirects) {
+        None => Ok(()),
+        Some(planted) => Err(io::Error::other(format!("{planted}; remove it, or choose another place"))),
+    }
+}
+
+pub(crate) fn is_world_writable(dir: &Path) -> bool {
+    fs::metadata(dir).is_ok_and(|dir| dir.mode() & 0o002 != 0)
+}
+
+fn trusted_users(base: &Path) -> Vec<u32> {
+    let behind_sudo = std::env::var("SUDO_UID").ok().and_then(|uid| uid.parse().ok());
+    let of_base = fs::metadata(base).ok().filter(|_| !is_world_writable(base)).map(|base| base.uid());
+    [0, rustix::process::geteuid().as_raw()].into_iter().chain(behind_sudo).chain(of_base).collect()
+}
+
+/// Resolves `path` as the kernel does, up to the first planted part that `counts`.
+fn first(base: &Path, path: &Path, counts: impl Fn(&Metadata) -> bool) -> Option<Planted> {
+    let base = Path::new(".").join(base).canonicalize().ok()?;
+    let trusted = trusted_users(&base);
+    let (mut dir, mut rest, mut links) = (base.clone(), path.to_owned(), 0);
+    let mut is_exposed = false;
+    loop {
+        is_exposed = is_world_writable(&dir) || (is_exposed && !base.starts_with(&dir));
+        let mut parts = rest.components();
+        let (part, mut after) = (parts.next()?, parts.as_path().to_owned());
+        match part {
+            Component::RootDir => dir = "/".into(),
+            Component::ParentDir => _ = dir.pop(),
+            Component::CurDir | Component::Prefix(_) => {}
+            Component::Normal(name) => {
+                let entry = dir.join(name);
+                let found = entry.symlink_metadata().ok()?;
+                if is_exposed
+                    && !base.starts_with(&entry)
+                    && !trusted.contains(&found.uid())
+                    && counts(&found)
+                {
+                    return Some(Planted { path: entry, owner: found.uid() });
+                }
+                if !found.is_symlink() {
+                    dir = entry;
+                } else if links < LINKS_MAX {
+                    links += 1;
+                    after = fs::read_link(&entry).ok()?.join(after);
+                } else {
+                    return None;
+                }
+            }
+        }
+        rest = after;
+    }
+}
