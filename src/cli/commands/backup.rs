@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, IsTerminal as _, Write as _};
 
 use super::prelude::*;
+use zkctl_ops::base::{git_ignore, planted};
 use zkctl_ops::features::backup::manifest::Manifest;
 use zkctl_ops::features::backup::manifest::Provenance;
 use zkctl_ops::features::backup::retention::{Present, Purged, purge_beside};
@@ -87,7 +88,9 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
         let what = format!("{} is a file, but --to names a directory", to.display());
         return Err(Failure::new(exit::FAILED, what).next(ONE_FILE));
     }
-    fs::create_dir_all(&dir).map_err(|e| Failure::new(exit::FAILED, format!("{}: {e}", dir.display())))?;
+    planted::refuse_redirection(&dir)
+        .and_then(|()| fs::create_dir_all(&dir))
+        .map_err(|e| Failure::new(exit::FAILED, format!("{}: {e}", dir.display())))?;
     if is_archive_name(to) {
         let text = format!("{} is a directory, and the backup is a file in it; {ONE_FILE}", to.display());
         context.reporter.report(&Event::Warning(text));
@@ -112,6 +115,9 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
         return Ok(0);
     }
     let file = stage.publish(&archive, &dir)?;
+    if let Some(text) = git_ignore::warning(&file, "all data and ACLs") {
+        context.reporter.report(&Event::Warning(text));
+    }
     let Purged { removed, spared } = match wanted.keep {
         Some(keep) => purge_beside(&file, &manifest.cluster, keep as usize, &present)?,
         None => Purged::default(),

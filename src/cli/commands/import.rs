@@ -2,13 +2,15 @@
 
 use std::io;
 
-use super::init::{host, name, user, write_new};
+use super::init::{host, name, refuse_planted, user, write_new};
 use super::prelude::*;
 use crate::cli::output::{plan, table};
 use zkctl_ops::base::finding::{Finding, Severity};
+use zkctl_ops::base::git_ignore;
 use zkctl_ops::compat::import::weighted;
 use zkctl_ops::features::import::{self, Found, ImportOptions, Login, has_secrets, version};
 use zkctl_ops::hosts::agent::protocol::Answer;
+use zkctl_proto::text::Kind;
 
 /// Write the inventory of an ensemble that is already running
 #[derive(Parser)]
@@ -74,7 +76,14 @@ impl Run for Import {
         }
         return Ok(0);
     }
-    save(&import.file, &import.text, has_secrets(&import.imported))?;
+    if options.file.is_none() {
+        refuse_planted(&import.file).map_err(|error| Failure::new(exit::FAILED, format!("{shown} was not written: {error}")))?;
+    }
+    let is_secret = has_secrets(&import.imported);
+    save(&import.file, &import.text, is_secret)?;
+    if is_secret && let Some(text) = git_ignore::warning(&import.file, "passwords") {
+        cli.warn(&format!("{text}, or replace each password by a `file:`, `env:` or `cmd:` reference"));
+    }
     if !screen.json {
         out(&format!("wrote {shown}; nothing on the hosts was changed\n{}", next(&import)));
     }
@@ -103,7 +112,8 @@ fn save(file: &Path, text: &str, secret: bool) -> Result<(), Failure> {
     match write_new(file, text, secret) {
         Ok(()) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-            if std::fs::read_to_string(file).is_ok_and(|known| known == text) {
+            let known = std::fs::File::open(file).and_then(|file| Kind::Inventory.read_bytes(file));
+            if known.is_ok_and(|known| known == text.as_bytes()) {
                 return Ok(());
             }
             Err(failed("the file already exists with different content")

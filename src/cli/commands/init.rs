@@ -7,7 +7,7 @@ use dialoguer::{Confirm, Input};
 use super::prelude::*;
 use crate::cli::output::prompt::Prompt;
 use zkctl_ops::base::durable::{self, Access};
-use zkctl_ops::base::git_ignore;
+use zkctl_ops::base::{git_ignore, planted};
 use zkctl_ops::inventory::{
     Draft, DraftOptions, ansible, refuse_host, refuse_name, refuse_path, refuse_user,
 };
@@ -87,6 +87,7 @@ impl Run for Init {
             }
             Err(error) => return refuse(exit::USAGE, &error.to_string()),
         };
+        let is_named = cli.globals.inventory.is_some();
         let file = cli.globals.inventory.unwrap_or_else(|| default_file(&draft.cluster));
         if file == Path::new("-") {
             return refuse(exit::USAGE, "init cannot write to standard output; name a file with -i FILE");
@@ -105,7 +106,8 @@ impl Run for Init {
                 return refuse(exit::INVALID, &why);
             }
         };
-        if let Err(error) = write_new(&file, &text, false) {
+        let checked = if is_named { Ok(()) } else { refuse_planted(&file) };
+        if let Err(error) = checked.and_then(|()| write_new(&file, &text, false)) {
             let why = match error.kind() {
                 io::ErrorKind::AlreadyExists => {
                     "the file already exists; remove it, or name another file with -i".to_owned()
@@ -151,6 +153,9 @@ fn report(as_json: bool, draft: &Draft, file: &Path, key: Option<&Path>) {
 
 /// Writes a new session key. An existing one stays: an ensemble may be using it.
 fn write_key(file: &Path) -> io::Result<()> {
+    if let Some(planted) = file.file_name().and_then(|name| planted::on_path(file.parent()?, name.as_ref())) {
+        return Err(io::Error::other(format!("{planted}; remove it, or work in a directory of your own")));
+    }
     git_ignore::add(file)?;
     if file.is_file() { Ok(()) } else { write_new(file, &format!("{}\n", features::random_digits()?), true) }
 }
@@ -279,6 +284,14 @@ fn answer<T>(given: dialoguer::Result<T>) -> io::Result<T> {
 /// Hosts are separated by blanks or commas.
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split([' ', ',', '\t']).filter(|word| !word.is_empty())
+}
+
+/// Fails if another user could replace a new inventory at this default path.
+pub(super) fn refuse_planted(file: &Path) -> io::Result<()> {
+    match planted::on_path(Path::new("."), file) {
+        Some(planted) => Err(io::Error::other(format!("{planted}; work in a directory of your own"))),
+        None => Ok(()),
+    }
 }
 
 /// Writes a file that must not exist yet. If it is `secret`, only its owner can read it.

@@ -7,7 +7,9 @@ use serde::Serialize;
 use super::prelude::*;
 use zkctl_ops::base::durable::{self, Access};
 use zkctl_ops::base::pem::is_update_of;
+use zkctl_ops::base::planted;
 use zkctl_ops::features::certificates::{self, RotateOptions};
+use zkctl_proto::text::Kind;
 
 /// Make and revoke client certificates, and rotate the CA
 #[derive(Parser)]
@@ -40,7 +42,7 @@ Examples
     #[command(after_help = "\
 Clients without TLS cannot connect once you deploy `tls: { clients: required }`.")]
     Check,
-    /// Shut out a client by revoking its certificates
+    /// Shut out a client or a retired node by revoking its certificates
     #[command(after_help = "\
 Examples
   zkctl tls revoke anna
@@ -48,9 +50,10 @@ Examples
 
 The servers close the client's connections, and refuse all existing certificates
 for that name. If you later issue a new certificate with `zkctl tls client`, the
-servers accept it.")]
+servers accept it. The name of a node that was removed, replaced or moved revokes
+the key on its old host. The key that a current node uses is never revoked.")]
     Revoke {
-        /// The client's name in its certificate
+        /// The name of the client or node
         name: String,
         #[command(flatten)]
         dry: DryRun,
@@ -136,8 +139,19 @@ async fn check(context: &Context, screen: Screen) -> Result<u8, Failure> {
 fn client(context: &Context, name: &str, to: &Path, screen: Screen) -> Result<u8, Failure> {
     let made = certificates::client_certificate(context, name)?;
     let (own, authority) = (to.join(format!("{name}.pem")), to.join("ca.pem"));
+    planted::refuse_redirection(to).map_err(|error| unwritten(to, &error))?;
+    if let Some(planted) = planted::on_path(to, Path::new("ca.pem")) {
+        return Err(
+            Failure::new(exit::FAILED, planted.to_string()).next("name a directory of your own with --to")
+        );
+    }
     // ca.pem is the same for all clients of the cluster. A rotation adds a CA to it, and takes one away.
-    let known = std::fs::read(&authority).ok();
+    let known = match std::fs::File::open(&authority).and_then(|file| Kind::KeyStore.read_bytes(file)) {
+        Err(error) if error.kind() == std::io::ErrorKind::FileTooLarge => {
+            return Err(Failure::new(exit::FAILED, format!("{} {error}", authority.display())));
+        }
+        known => known.ok(),
+    };
     if known.as_ref().is_some_and(|known| !is_update_of(&made.authority, known)) {
         return Err(Failure::new(exit::FAILED, format!("{} already exists and contains a different CA", authority.display()))
             .next("if the cluster no longer has that CA, remove the file first; or name another directory with --to"));

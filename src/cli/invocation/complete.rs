@@ -9,7 +9,7 @@ use clap_complete::engine::{
 use clap_complete::env::CompleteEnv;
 
 use crate::cli::compat::default_inventory;
-use zkctl_ops::inventory::load;
+use zkctl_ops::inventory::{load, locate};
 use zkctl_proto::wire::words;
 
 /// The environment variable that a shell sets when it asks for completions.
@@ -55,7 +55,13 @@ fn yaml_files(current: &OsStr) -> Vec<CompletionCandidate> {
 fn node_names(current: &OsStr) -> Vec<CompletionCandidate> {
     let Some(current) = current.to_str() else { return Vec::new() };
     let (before, last) = current.rfind(',').map_or(("", current), |comma| current.split_at(comma + 1));
-    let located = named_inventory().or_else(default_inventory);
+    let located = match named_inventory() {
+        Some(named) => {
+            let directory = std::env::current_dir().unwrap_or_default();
+            locate(&directory, Some(&named), None).ok().map(|(path, _)| path)
+        }
+        None => default_inventory(),
+    };
     let Some(inventory) = located.and_then(|path| load(&path).ok()) else { return Vec::new() };
     let candidate = |node: &zkctl_ops::inventory::Node| {
         CompletionCandidate::new(format!("{before}{}", node.name)).help(Some(node.host.clone().into()))

@@ -13,6 +13,7 @@ use zkctl_ops::inventory::Engine;
 use zkctl_ops::planner::DatabaseChoices;
 use zkctl_ops::planner::goal::AllowedChanges;
 use zkctl_proto::config::{Store, TlsSettings};
+use zkctl_proto::text::Kind;
 
 /// The flags of every command.
 #[derive(Args)]
@@ -233,7 +234,10 @@ impl TlsFiles {
             key_store: self.cert.as_deref().map(store).unwrap_or_default(),
             ..TlsSettings::default()
         };
-        let read = |path: &str| std::fs::read(path).map_err(|e| format!("cannot read {path}: {e}"));
+        let read = |path: &str| {
+            let bytes = std::fs::File::open(path).and_then(|file| Kind::KeyStore.read_bytes(file));
+            bytes.map_err(|e| format!("cannot read {path}: {e}"))
+        };
         Tls::load(&settings, &read).map(Some)
     }
 }

@@ -7,11 +7,12 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::net::TcpListener;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use serde::Serialize;
 use serde_json::Value;
@@ -133,10 +134,13 @@ fn pause(length: Duration, stop: &AtomicBool) -> io::Result<()> {
 
 impl Server {
     fn start(fronts: usize, cores: &[usize], stop: &AtomicBool) -> io::Result<Server> {
-        let dir = std::env::temp_dir().join(format!("zkctl-scaling-{}", std::process::id()));
-        let temp = TempDir(dir.clone());
+        let nanos = UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
+        let dir = std::env::temp_dir().join(format!("zkctl-scaling-{}-{nanos}", std::process::id()));
         let named = |e: io::Error| io::Error::new(e.kind(), format!("cannot make {}: {e}", dir.display()));
-        fs::create_dir_all(dir.join("data")).map_err(named)?;
+        // This fails if another user has made the directory first.
+        fs::DirBuilder::new().mode(0o700).create(&dir).map_err(named)?;
+        let temp = TempDir(dir.clone());
+        fs::create_dir(dir.join("data")).map_err(named)?;
         let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
         let data = dir.join("data");
         let config = format!(

@@ -1,7 +1,7 @@
 //! Selects the inventory for a command, and remembers the one that was deployed last.
 //!
 //! An argument wins, then `ZKCTL_INVENTORY`, then `.zkctl/current`, then the only file in `inventories/`. The last two
-//! are looked for in this directory, then in the directories above it.
+//! are looked for in this directory, then in the directories above it. A project that another user has planted there is not used.
 
 use std::fs;
 use std::io;
@@ -9,6 +9,12 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
+
+use crate::base::planted::{self, Planted};
+use zkctl_proto::text::Kind;
+
+/// Stands for a `.zkctl` that is planted. Nothing can be read or written below this path.
+const NO_STATE: &str = "/dev/null/.zkctl";
 
 /// How the inventory was selected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,10 +46,19 @@ impl Why {
 #[error("{0}")]
 pub struct NotLocated(pub String);
 
-/// The project directory: the nearest one from `directory` upwards with `.zkctl/current` or inventories, else
+/// The project directory: the nearest one, unless it is planted. The operator's own records stay in use if another user adds
+/// inventories beside them.
+pub(super) fn project(directory: &Path) -> &Path {
+    let nearest = nearest_project(directory);
+    let is_planted = planted_state(nearest).is_some()
+        || (!current_file(nearest).exists() && planted_inventories(nearest).is_some());
+    if is_planted { directory } else { nearest }
+}
+
+/// The nearest directory from `directory` upwards with `.zkctl/current` or inventories, else
 /// `directory` itself. The search stops at a parent owned by another user, whose inventory would decide where this
 /// user's ssh keys are used.
-pub(super) fn project(directory: &Path) -> &Path {
+fn nearest_project(directory: &Path) -> &Path {
     let mine = |dir: &Path| {
         let owner = fs::metadata(dir).map(|meta| meta.uid()).ok();
         dir == directory || owner == Some(rustix::process::geteuid().as_raw())
@@ -52,14 +67,60 @@ pub(super) fn project(directory: &Path) -> &Path {
     directory.ancestors().take_while(|dir| mine(dir)).find(is_project).unwrap_or(directory)
 }
 
-/// The directory for zkctl's state in the project that contains `directory`.
+/// The first planted one of a project's directory `name` and its files. Subdirectories of local nodes may belong to a service user.
+fn planted_in(project: &Path, name: &str) -> Option<Planted> {
+    planted::on_path(project, Path::new(name)).or_else(|| {
+        let entries = fs::read_dir(project.join(name)).ok()?.flatten();
+        let mut files = entries.filter(|entry| !entry.file_type().is_ok_and(|kind| kind.is_dir()));
+        files.find_map(|file| planted::on_path(project, &Path::new(name).join(file.file_name())))
+    })
+}
+
+fn planted_state(project: &Path) -> Option<Planted> {
+    planted_in(project, ".zkctl")
+}
+
+/// Keys lie beside the inventories, so every file counts.
+fn planted_inventories(project: &Path) -> Option<Planted> {
+    planted_in(project, "inventories")
+}
+
+/// The first planted part of the nearest project.
+fn planted_project(directory: &Path) -> Option<Planted> {
+    let nearest = nearest_project(directory);
+    let is_project = current_file(nearest).exists() || !candidates(nearest).is_empty();
+    is_project.then(|| planted_state(nearest).or_else(|| planted_inventories(nearest))).flatten()
+}
+
+/// Fails if an inventory that the operator has not named by its path is planted, or its project is.
+fn refuse_planted(directory: &Path, inventory: Option<&Path>) -> Result<(), NotLocated> {
+    let on_its_path = || planted::on_path(nearest_project(directory), &directory.join(inventory?));
+    planted_project(directory).or_else(on_its_path).map_or(Ok(()), |planted| Err(not_used(&planted)))
+}
+
+fn not_used(planted: &Planted) -> NotLocated {
+    NotLocated(format!(
+        "no inventory is used from here: {planted}. An inventory can run commands; if you trust it, name it by its path, as in \
+         -i ./inventories/prod.yaml"
+    ))
+}
+
+/// The directory for zkctl's state in the project that contains `directory`. If another user has planted that directory, the result
+/// is a path that cannot exist.
 pub fn state_dir(directory: &Path) -> PathBuf {
-    project(directory).join(".zkctl")
+    let project = project(directory);
+    if planted_state(project).is_some() { NO_STATE.into() } else { project.join(".zkctl") }
 }
 
 /// Creates `state_dir`, which git ignores.
 pub(crate) fn create_state_dir(directory: &Path) -> io::Result<PathBuf> {
-    let dir = state_dir(directory);
+    let project = project(directory);
+    let dir = project.join(".zkctl");
+    // The check comes second, because another user may create the directory at any moment.
+    let _ = fs::create_dir(&dir);
+    if let Some(planted) = planted_state(project) {
+        return Err(io::Error::other(planted.to_string()));
+    }
     crate::base::git_ignore::create_dir(&dir).map(|()| dir)
 }
 
@@ -74,7 +135,10 @@ fn origin_file(project: &Path) -> PathBuf {
 }
 
 fn read_path(file: &Path) -> Option<PathBuf> {
-    fs::read_to_string(file).ok().map(|text| PathBuf::from(text.trim_end_matches('\n')))
+    // Opening a pipe would wait for its writer.
+    let opened = file.is_file().then(|| fs::File::open(file).ok())??;
+    let text = String::from_utf8(Kind::Other.read_bytes(opened).ok()?).ok()?;
+    Some(PathBuf::from(text.trim_end_matches('\n')))
 }
 
 fn write_path(file: &Path, path: &Path) -> io::Result<()> {
@@ -132,12 +196,20 @@ pub fn locate(
     environment: Option<&Path>,
 ) -> Result<(PathBuf, Why), NotLocated> {
     if let Some(path) = argument {
-        return Ok((by_name(directory, path), Why::Argument));
+        return Ok((by_name(directory, path)?, Why::Argument));
     }
     if let Some(path) = environment.filter(|p| !p.as_os_str().is_empty()) {
-        return Ok((by_name(directory, path), Why::Environment));
+        return Ok((by_name(directory, path)?, Why::Environment));
     }
-    let project = project(directory);
+    // The check comes second, so that it covers a file that appears during the search.
+    let found = search(directory);
+    refuse_planted(directory, found.as_ref().ok().map(|(path, _)| path.as_path()))?;
+    found
+}
+
+/// The project's last deployed inventory, or else its only one.
+fn search(directory: &Path) -> Result<(PathBuf, Why), NotLocated> {
+    let project = nearest_project(directory);
     let from_here = |path: PathBuf| path.strip_prefix(directory).map(Path::to_owned).unwrap_or(path);
     let current = current_file(project);
     if let Some(recorded) = read_path(&current) {
@@ -177,21 +249,24 @@ pub fn locate_if_any(
 ) -> Result<Option<PathBuf>, NotLocated> {
     match locate(directory, argument, environment) {
         Ok((file, _)) => Ok(Some(file)),
-        Err(error) if current_file(project(directory)).exists() => Err(error),
+        Err(error) if state_dir(directory).join("current").exists() => Err(error),
         Err(_) => Ok(None),
     }
 }
 
 /// `prod` stands for the project's `inventories/prod.yaml`, unless a file has that name.
-fn by_name(directory: &Path, given: &Path) -> PathBuf {
+fn by_name(directory: &Path, given: &Path) -> Result<PathBuf, NotLocated> {
+    let all = candidates(nearest_project(directory));
+    let of_project = all.iter().find(|file| file.file_stem() == Some(given.as_os_str()));
     let here = directory.join(given);
     if here.exists() && !here.is_dir() {
-        return given.to_owned();
+        let is_word = given.file_name() == Some(given.as_os_str()) && given.extension().is_none();
+        let planted = (is_word || of_project.is_some()).then(|| planted::on_path(directory, given)).flatten();
+        return planted.map_or_else(|| Ok(given.to_owned()), |planted| Err(not_used(&planted)));
     }
-    match candidates(project(directory)).iter().find(|file| file.file_stem() == Some(given.as_os_str())) {
-        Some(file) => file.strip_prefix(directory).unwrap_or(file).to_owned(),
-        None => given.to_owned(),
-    }
+    let Some(file) = of_project else { return Ok(given.to_owned()) };
+    let file = file.strip_prefix(directory).unwrap_or(file);
+    refuse_planted(directory, Some(file)).map(|()| file.to_owned())
 }
 
 fn candidates(directory: &Path) -> Vec<PathBuf> {

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use super::earlier::Rereading;
 use super::ensemble::Ensemble;
@@ -75,7 +75,7 @@ pub(crate) fn find(value: &str, base: &Path) -> Result<Option<String>, String> {
         };
         (path.display().to_string(), line.map_err(explain))
     } else {
-        let Some(text) = text_at(value, base)? else { return Ok(None) };
+        let Some(text) = resolve(value, base, Kind::Secret)? else { return Ok(None) };
         let mut lines = text.split(['\r', '\n']).filter(|line| !line.trim().is_empty());
         let line = lines.next().unwrap_or_default().to_owned();
         (
@@ -121,29 +121,56 @@ pub(super) fn rereadings(ensemble: &Ensemble) -> Vec<Rereading> {
 
 /// Resolves a reference; `None` if `value` is not one. Paths are relative to `base`.
 pub fn text_at(value: &str, base: &Path) -> Result<Option<String>, String> {
+    resolve(value, base, Kind::KeyStore)
+}
+
+/// Like `text_at`, for a text that may be as large as a file of this kind.
+fn resolve(value: &str, base: &Path, kind: Kind) -> Result<Option<String>, String> {
     match value.split_once(':') {
-        Some(("env", name)) => {
-            std::env::var(name).map_err(|_| format!("the environment variable {name} is not set"))
-        }
+        Some(("env", name)) => match std::env::var(name) {
+            Ok(text) if text.len() > kind.max_bytes() => {
+                Err(format!("the environment variable {name} holds {}", too_much(kind)))
+            }
+            found => found.map_err(|_| format!("the environment variable {name} is not set")),
+        },
         Some(("file", path)) => {
             let path = secret_file(base, path);
-            let text = File::open(&path).and_then(|file| Kind::KeyStore.read(file));
+            let text = File::open(&path).and_then(|file| kind.read(file));
             text.map(Text::into_string).map_err(|e| format!("{}: {e}", path.display()))
         }
-        Some(("cmd", command)) => output_of(command),
+        Some(("cmd", command)) => output_of(command, kind),
         _ => return Ok(None),
     }
     .map(Some)
 }
 
-/// Runs a `cmd:` reference and returns its stdout. Its stderr goes to the terminal.
-fn output_of(command: &str) -> Result<String, String> {
-    let output = Command::new("sh").args(["-c", command]).stderr(std::process::Stdio::inherit()).output();
-    let output = output.map_err(|e| format!("`{command}`: {e}"))?;
-    if !output.status.success() {
-        return Err(format!("`{command}` failed ({})", output.status));
+fn too_much(kind: Kind) -> String {
+    format!(
+        "more than {} KiB, the limit for this secret; check that it is the right one",
+        kind.max_bytes() >> 10
+    )
+}
+
+/// Runs a `cmd:` reference and returns its stdout. Its stderr goes to the terminal. A command that prints too much is killed.
+fn output_of(command: &str, kind: Kind) -> Result<String, String> {
+    let failed = |error: std::io::Error| format!("`{command}`: {error}");
+    let mut shell = Command::new("sh");
+    shell.args(["-c", command]).stdin(Stdio::null()).stdout(Stdio::piped());
+    let mut child = shell.spawn().map_err(failed)?;
+    // The pipe is closed after this, which ends the shell's children at their next write.
+    let printed = child.stdout.take().map_or(Ok(Vec::new()), |stdout| kind.read_bytes(stdout));
+    if printed.is_err() {
+        let _ = child.kill();
     }
-    String::from_utf8(output.stdout).map_err(|_| format!("`{command}` printed something that is not text"))
+    let status = child.wait().map_err(failed)?;
+    let printed = printed.map_err(|error| match error.kind() {
+        std::io::ErrorKind::FileTooLarge => format!("`{command}` printed {}", too_much(kind)),
+        _ => failed(error),
+    })?;
+    if !status.success() {
+        return Err(format!("`{command}` failed ({status})"));
+    }
+    String::from_utf8(printed).map_err(|_| format!("`{command}` printed something that is not text"))
 }
 
 /// Hides the values of `keys` and of all known secret keys in a properties text, however Java would read their entries. Also hides

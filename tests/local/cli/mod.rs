@@ -3,12 +3,14 @@
 mod advice;
 mod bench;
 mod causes;
+mod checkouts;
 mod commands;
 mod compat;
 mod control_characters;
 mod direct;
 mod drop_in_scripts;
 mod elsewhere;
+mod endless_input;
 mod exec;
 mod hung_server;
 mod inventories;

@@ -8,6 +8,7 @@ mod client_tls;
 mod generated_chains;
 mod lint_certificates;
 mod pem_files;
+mod planted_projects;
 mod port_scans;
 pub(crate) mod sasl;
 pub(crate) mod unauthenticated_peers;

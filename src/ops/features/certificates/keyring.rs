@@ -7,6 +7,8 @@ use super::{base, invalid, issue_to};
 use crate::base::clock::unix_seconds;
 use crate::base::failure::Failure;
 use crate::base::pem::{NEXT_AUTHORITY, certificates_in};
+use crate::base::planted::{self, Planted};
+use crate::inventory::tls::own_authority;
 use crate::inventory::{Ensemble, secrets};
 use zkctl_security::{allows_intermediates, check_chain, pem_certificates, plain_pem};
 
@@ -42,6 +44,10 @@ impl Keyring {
         let failed = |why: String| {
             invalid(format!("tls: the certificate authority in `{place}` cannot be used: {why}"))
         };
+        if let Some(planted) = planted_default(ensemble, place) {
+            return Err(failed(planted.to_string())
+                .next("remove that file, or keep the inventory in a directory of your own"));
+        }
         let text = secrets::text_at(place, &base(ensemble)).map_err(failed)?.unwrap_or_default();
         Keyring::parse(&ensemble.name, &text).map(Some).map_err(failed)
     }
@@ -77,6 +83,12 @@ impl Keyring {
         let old = pem_certificates(self.previous.as_ref()?.as_bytes()).ok()?;
         self.cross_certificate().filter(|_| old.iter().all(allows_intermediates))
     }
+}
+
+/// The inventory does not name the default CA file, so another user could put one beside it, and then issue certificates.
+fn planted_default(ensemble: &Ensemble, place: &str) -> Option<Planted> {
+    let name = place.strip_prefix("file:").filter(|_| place == own_authority(&ensemble.name))?;
+    planted::beside(&ensemble.file, &base(ensemble), name.as_ref())
 }
 
 /// The file of a `file:` reference.

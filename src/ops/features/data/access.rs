@@ -12,7 +12,7 @@ use crate::base::durable;
 use crate::base::failure::{Failure, exit};
 use crate::runner::job::Context;
 use zkctl_client::{Client, ClientError, ErrorCode, Options, Sasl, ServerList, Tls, four_letter_word};
-use zkctl_proto::text::Text;
+use zkctl_proto::text::Kind;
 
 /// How long the first connection may take. Later ones get `RECONNECT`, which outlasts an election.
 const CONNECT: Duration = Duration::from_secs(15);
@@ -45,7 +45,7 @@ impl Credentials {
 /// The `SCHEME:CREDENTIALS` of an `--auth`, which may be `@FILE`.
 pub fn credentials_line(text: &str) -> Result<String, String> {
     let Some(file) = text.strip_prefix('@') else { return Ok(text.to_owned()) };
-    let read = fs::read(file).and_then(|bytes| Ok(Text::decode(&bytes)?.one_line()?.to_owned()));
+    let read = fs::File::open(file).and_then(|file| Ok(Kind::Secret.read(file)?.one_line()?.to_owned()));
     read.map_err(|why| format!("{file}: {why}"))
 }
 
@@ -207,7 +207,7 @@ fn password(file: &Path, secret: Option<&str>) -> io::Result<String> {
             |error| if error.kind() == io::ErrorKind::AlreadyExists { Ok(()) } else { Err(error) },
         )?;
     }
-    fs::read_to_string(file)
+    Ok(Kind::Secret.read(fs::File::open(file)?)?.into_string())
 }
 
 /// Explains an error that concerns the session and no single znode.

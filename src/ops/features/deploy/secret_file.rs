@@ -9,6 +9,7 @@ use crate::base::git_ignore;
 use crate::inventory::Ensemble;
 use crate::inventory::secrets::literal;
 use crate::runner::job::Context;
+use zkctl_proto::text::Kind;
 
 pub(crate) struct SecretFile {
     /// Beside the inventory.
@@ -26,7 +27,8 @@ pub(crate) fn reference(file: &Path) -> String {
 impl SecretFile {
     /// Fails if the file exists with another content.
     pub(crate) fn new(path: PathBuf, secret: String, title: &'static str) -> Result<SecretFile, Failure> {
-        if path.exists() && !fs::read_to_string(&path).is_ok_and(|text| text == format!("{secret}\n")) {
+        let stored = fs::File::open(&path).and_then(|file| Kind::Secret.read_bytes(file));
+        if path.exists() && !stored.is_ok_and(|bytes| bytes == format!("{secret}\n").as_bytes()) {
             let what = format!(
                 "{} is needed for {title}, but already exists with different content",
                 path.display()

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use crate::base::durable::{self, Access};
 use crate::base::failure::{Failure, exit};
+use crate::base::{git_ignore, planted};
 use crate::hosts::agent::earlier_wording::Silence;
 use crate::hosts::agent::has_systemd;
 use crate::hosts::agent::protocol::NodeFacts;
@@ -190,6 +191,10 @@ pub fn render(
                 let secret = renderer.is_secret(&content);
                 write(&path, &content, secret)
                     .map_err(|e| Failure::new(exit::FAILED, format!("{}: {e}", path.display())))?;
+                context.report_all(
+                    secret.then(|| git_ignore::warning(&path, "a secret")).flatten(),
+                    Event::Warning,
+                );
             }
             out.push(Rendering { name, content: renderer.mask(&content) });
         }
@@ -224,6 +229,7 @@ pub fn render_monitoring(context: &Context, to: Option<&Path>) -> Result<Vec<Ren
 
 /// Writes a file. One that holds secrets is for its owner only.
 fn write(path: &Path, content: &str, secret: bool) -> std::io::Result<()> {
+    planted::refuse_redirection(path)?;
     path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
     durable::replace(&durable::followed(path), content, Access::Mode(if secret { 0o600 } else { 0o644 }))
 }

@@ -1,6 +1,8 @@
 //! Asks the installed Ansible for a group's hosts and their variables, with a playbook that only prints and contacts no host.
 
 use std::collections::BTreeMap;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -36,7 +38,7 @@ pub(super) fn ask(source: &Path, group: Option<&str>, project: &Path) -> Option<
         .ok()
         .filter(|path| path.is_file() || path.is_dir())
         .and(std::path::absolute(source).ok())?;
-    let dir = tempfile::tempdir().ok()?;
+    let dir = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir().ok()?;
     for name in ["group_vars", "host_vars"].into_iter().filter(|name| project.join(name).is_dir()) {
         std::os::unix::fs::symlink(project.join(name), dir.path().join(name)).ok()?;
     }

@@ -15,6 +15,7 @@ use std::path::Path;
 
 use super::draft::Login;
 use super::limits::NODES_MAX;
+use crate::base::planted;
 use groups::Vars;
 
 /// The hosts of a group, in Ansible's order.
@@ -35,10 +36,26 @@ pub fn ask_or_read_group(
     project: &Path,
     user: Option<&str>,
 ) -> Result<Group, String> {
+    refuse_planted(source, project)?;
     match installed::ask(source, group, project).filter(|hosts| hosts.len() <= NODES_MAX) {
         Some(hosts) => group_of(source, hosts, project, user, Vec::new()),
         None => read_group(source, group, project, user),
     }
+}
+
+/// Variables choose the hosts and ssh's options, and Ansible runs the commands in their templates.
+fn refuse_planted(source: &Path, project: &Path) -> Result<(), String> {
+    let beside = if source.is_dir() { source } else { source.parent().unwrap_or(project) };
+    for dir in [project, beside] {
+        for name in ["group_vars", "host_vars"] {
+            if let Some(planted) = planted::beside(source, dir, Path::new(name)) {
+                return Err(format!(
+                    "{planted}; keep Ansible's files in a directory of your own, and work there"
+                ));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Reads a group, by default `zookeeper`, and executes nothing. `project` is the directory in which Ansible would run, and `user` replaces the

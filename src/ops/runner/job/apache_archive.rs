@@ -68,7 +68,7 @@ pub(super) fn read(apache: &Apache, downloading: impl FnOnce(&str)) -> Result<Pr
 
 /// The cache path of a download.
 fn cached(url: &str) -> PathBuf {
-    let home = || PathBuf::from(std::env::var_os("HOME").unwrap_or_default()).join(".cache");
+    let home = || std::env::home_dir().unwrap_or_default().join(".cache");
     let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
     let name = url.rsplit('/').find(|part| !part.is_empty()).unwrap_or("archive");
     cache.unwrap_or_else(home).join("zkctl").join(name)
