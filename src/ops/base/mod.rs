@@ -11,6 +11,7 @@ pub mod git_ignore;
 pub(crate) mod operator;
 pub mod pem;
 pub(crate) mod pinned;
+pub mod planted;
 #[cfg(test)]
 pub(crate) mod scratch;
 pub mod stragglers;
