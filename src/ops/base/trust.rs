@@ -4,7 +4,7 @@
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::OFlags;
 use uzers::os::unix::GroupExt as _;
@@ -49,6 +49,15 @@ fn is_private_group(gid: u32) -> bool {
     let listed = group.members().iter().map(|name| name.as_os_str());
     let mut members = [group.name()].into_iter().chain(listed).chain(by_primary_group);
     members.all(|name| uzers::get_user_by_name(name).is_some_and(|user| is_administrator(user.uid())))
+}
+
+/// The places that may hold a file which zkctl keeps for a base directory: its own path, and its twins in private directories.
+pub(crate) fn places(path: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let me = rustix::process::geteuid();
+    let of_user = || format!("{}/.local/state/zkctl", std::env::var("HOME").unwrap_or_default());
+    let state = if me.is_root() { "/var/lib/zkctl".to_owned() } else { of_user() };
+    let roots = [String::new(), format!("{state}/.private"), format!("/tmp/zkctl-{}", me.as_raw())];
+    roots.map(|root| PathBuf::from(format!("{root}{}", path.display()))).into_iter()
 }
 
 /// The text of one of zkctl's records. Fails with `PermissionDenied` unless it belongs to an administrator, or to an account that

@@ -6,6 +6,7 @@
 use crate::rigs::load::Operator;
 use harness::run_dir::fresh_dir;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::os::fd::AsFd as _;
@@ -49,6 +50,8 @@ struct Host {
     /// The namespace whose bridge it is on.
     lan: String,
     data_mb: u32,
+    /// What sshd is started under.
+    tracer: Vec<String>,
     sshd: Option<Child>,
     others: Vec<Child>,
 }
@@ -196,6 +199,7 @@ impl SshHosts {
             namespace,
             lan,
             data_mb,
+            tracer: Vec::new(),
             sshd: None,
             others: Vec::new(),
         });
@@ -293,7 +297,8 @@ impl SshHosts {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &namespace]);
         if let Some(pid) = earlier {
-            command.args(["nsenter", "-m", "-t", &pid.to_string(), "--", &sshd, "-D", "-e", "-f", &config]);
+            command.args(["nsenter", "-m", "-t", &pid.to_string(), "--"]);
+            command.args(&self.host(name).tracer).args([&sshd, "-D", "-e", "-f", &config]);
         } else {
             let script = format!(
                 "mount --make-rprivate / && mount -t tmpfs -o size={data_mb}m data /data && mount -t tmpfs run /run && \
@@ -306,6 +311,22 @@ impl SshHosts {
         let child = self.spawn(command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log));
         until(&format!("sshd of {name} listens"), || self.listens(name, 22));
         self.hosts.iter_mut().find(|h| h.name == name).unwrap().sshd = Some(child);
+    }
+
+    /// Restarts a host's sshd under strace. The host must have a process that keeps its files meanwhile.
+    pub(crate) fn trace_sshd(&mut self, name: &str) {
+        let trace = self.path(&format!("{name}.trace"));
+        let tracer =
+            ["strace", "-f", "--seccomp-bpf", "-qq", "-e", "trace=execve", "-e", "signal=none", "-o", &trace];
+        self.hosts.iter_mut().find(|h| h.name == name).unwrap().tracer = tracer.map(String::from).into();
+        self.stop_sshd(name);
+        self.start_sshd(name);
+    }
+
+    /// The files that commands over ssh have executed on a host, or tried to, since `trace_sshd`.
+    pub(crate) fn executed_on(&self, name: &str) -> BTreeSet<String> {
+        let path_in = |line: &str| Some(line.split_once("execve(\"")?.1.split_once('"')?.0.to_owned());
+        self.read(&format!("{name}.trace")).lines().filter_map(path_in).collect()
     }
 
     /// Stops a host's sshd; its servers go on.

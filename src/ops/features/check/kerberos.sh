@@ -42,7 +42,8 @@ print_conf() (
 case $conf in /*:*) ;; /*) echo "conf_path $conf" && print_conf "$conf" 4 ;; esac
 # Unless a property names a file, Java prefers the one in its own directory.
 for pid in $(processes_with '^org[.]apache[.]zookeeper[.]server[.].*Main$'); do
-  is_trusted_process "$pid" && java=$(readlink "/proc/$pid/exe") || continue
+  is_trusted_process "$pid" || continue
+  java=$(readlink "/proc/$pid/exe") || continue
   for file in "${java%/bin/*}"/conf/security/krb5.conf "${java%/bin/*}"/lib/security/krb5.conf; do
     [ ! -f "$file" ] || cmp -s "$file" "$conf" || echo "conf_of_java $file"
   done

@@ -171,6 +171,15 @@ pub fn read_servers(answer: &str) -> Option<HostReport> {
     Some(out)
 }
 
+/// The processes in the output of `servers`, each with a port on which it listens.
+pub(super) fn read_listeners(answer: &str) -> Vec<(i32, u16)> {
+    let listener = |line: &str| {
+        let (pid, port) = line.split_once(' ')?;
+        Some((pid.parse().ok()?, u16::from_str_radix(port, 16).ok()?))
+    };
+    keyed_lines(answer).filter(|(key, _)| *key == "listens").filter_map(|(_, line)| listener(line)).collect()
+}
+
 /// Parses the output of `files`, one entry per server. `None` if it is truncated.
 pub fn read_files(answer: &str) -> Option<Vec<Files>> {
     let mut out: Vec<Files> = Vec::new();

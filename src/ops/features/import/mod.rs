@@ -285,10 +285,7 @@ type Located<'a> = (&'a Asked, &'a Server);
 pub fn assemble(asked: &[Asked], port: Option<u16>) -> Option<(Imported, BTreeSet<String>)> {
     let is_wanted = |server: &Server| port.is_none_or(|port| client_port(server) == port);
     let home = asked.iter().find(|host| host.servers().any(is_wanted))?;
-    let first = home
-        .servers()
-        .filter(|server| is_wanted(server))
-        .min_by_key(|server| (client_port(server), rank(server, "root")))?;
+    let first = home.servers().filter(|server| is_wanted(server)).min_by_key(|server| client_port(server))?;
     let all = || asked.iter().flat_map(|host| host.servers().map(move |server| (host, server)));
     let alike: Vec<Located<'_>> = all().filter(|at| is_same_ensemble((home, first), *at)).collect();
     let (ours, others): (Vec<Located<'_>>, Vec<Located<'_>>) =

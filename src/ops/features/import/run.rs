@@ -8,10 +8,11 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 use super::findings::findings_with;
+use super::host_scripts::read_listeners;
 use super::inventory_text::text_with;
 use super::{
-    Asked, Imported, Login, Seen, Server, assemble, files, host_checks, read_files, read_servers, servers,
-    shared_by_all, wanted,
+    Asked, Imported, Login, Seen, Server, assemble, client_port, files, host_checks, read_files,
+    read_servers, servers, shared_by_all, wanted,
 };
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Finding;
@@ -135,6 +136,7 @@ async fn ask(fleet: &Fleet, target: &Target) -> Result<Seen, String> {
     let cut_short = || format!("{host}: its answer is incomplete; try again");
     let said = answer(fleet.run_on(target, servers()).await?)?;
     let mut report = read_servers(&said).ok_or_else(cut_short)?;
+    let listeners = read_listeners(&said);
     let processes = std::mem::take(&mut report.processes);
     let found: Vec<_> =
         processes.into_iter().map(|process| (wanted(&process, &report.login), process)).collect();
@@ -146,8 +148,15 @@ async fn ask(fleet: &Fleet, target: &Target) -> Result<Seen, String> {
     }
     let mut beside = beside.into_iter();
     let server = |(wanted, process)| Server::of(process, wanted?, beside.next().unwrap_or_default());
-    let servers = found.into_iter().map(server).collect();
+    let mut servers: Vec<Result<Server, String>> = found.into_iter().map(server).collect();
+    servers.retain(|server| !server.as_ref().is_ok_and(|server| is_displaced(server, &listeners)));
     Ok(Seen { report, servers })
+}
+
+/// Whether another server has the client port of this one. Any user can start a process with a server's arguments.
+fn is_displaced(server: &Server, listeners: &[(i32, u16)]) -> bool {
+    let port = client_port(server);
+    listeners.iter().any(|(_, taken)| *taken == port) && !listeners.contains(&(server.process.pid, port))
 }
 
 /// The failure when no server was found, with the reason for each host.

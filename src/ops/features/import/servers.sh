@@ -14,6 +14,13 @@ starting_at() {
       [ "$(property "$other" ActiveEnterTimestampMonotonic)" -ge $(($1 * 10000)) ] && echo "$other"
   done | awk 'END { if (NR == 1) print }'
 }
+# The ports on which process $1 listens, in hexadecimal, as far as this user may see.
+listening_ports() {
+  # shellcheck disable=SC2012 # one process for all links
+  { ls -l "/proc/$1/fd"; cat /proc/net/tcp /proc/net/tcp6; } 2>/dev/null | awk '
+    $NF ~ /^socket:/ { is_own[$NF] = 1 }
+    $4 == "0A" && is_own["socket:[" $10 "]"] { sub(/.*:/, "", $2); print $2 }'
+}
 for pid in $(processes_with '^org[.]apache[.]zookeeper[.]server[.].*Main$|^serv[e]$'); do
   at=/proc/$pid
   if network=$(readlink "$at/ns/net") && [ "$network" != "$own" ]; then
@@ -25,10 +32,11 @@ for pid in $(processes_with '^org[.]apache[.]zookeeper[.]server[.].*Main$|^serv[
   found=yes
   echo "process $pid"
   echo "command $(jvm_words "$pid")"
-  echo "user $(name_of "$process_uid")"
+  echo "user $(name_of "${process_uid:?}")"
   cwd=$(readlink "$at/cwd") && echo "cwd $cwd"
   echo "started $((boot + $(echo "$stat" | cut -d ' ' -f 20) / 100))"
   awk '/^Max open files/ { print "files " $4 }' "$at/limits"
+  for port in $(listening_ports "$pid"); do echo "listens $pid $port"; done
   [ -d /run/systemd/system ] && echo systemd
   tr '\0' '\n' <"$at/cmdline" | sed '1,/^serve$\|^org[.]apache[.]zookeeper[.]server[.].*Main$/d' | while read -r word; do
     case $word in /*) ;; *) word=$cwd/$word ;; esac

@@ -1,12 +1,15 @@
 //! The accounts of a node's server. Beside the administrators, only they can have written its records, or run it.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 
+use super::apply::{Done, write};
 use super::protocol::NodeSpec;
 use super::state::Unit;
 use super::{apache, units};
+use crate::base::pinned;
 use crate::base::trust::{self, is_administrator, is_named, is_protected};
 
 /// The system's units that may run the node's server.
@@ -15,16 +18,40 @@ fn roots_units(node: &NodeSpec) -> impl Iterator<Item = Unit> {
     all.filter(|unit| !unit.of_user && !unit.name.is_empty())
 }
 
-/// Whether the inventory or root's unit names this user. Without systemd, a node file that only administrators can change stands in
-/// for the unit: it has the previous `service.user`.
+/// The file with the earlier values of `service.user`, from the deploy that changes it until the next start.
+fn previous_users_file(node: &NodeSpec) -> String {
+    format!("{}/conf/zkctl-previous-users", node.dir)
+}
+
+/// The users as whom an administrator has had the server started. Files that others can change name none.
+fn deployed_users(node: &NodeSpec) -> Vec<String> {
+    let read = |file: String| fs::read_to_string(Some(file).filter(|file| is_protected(file))?).ok();
+    let deployed = read(node.node_file()).and_then(|text| NodeSpec::from_node_file(&text)?.user);
+    let previous = read(previous_users_file(node)).unwrap_or_default();
+    previous.lines().map(str::to_owned).chain(deployed).collect()
+}
+
+/// Keeps the accounts of a server known that may still run after the node has got another `service.user`.
+pub(super) fn remember_previous(node: &NodeSpec) -> Done<()> {
+    let previous = deployed_users(node).into_iter().filter(|user| Some(user) != node.user.as_ref());
+    let lines: BTreeSet<String> = previous.map(|user| user + "\n").collect();
+    if !lines.is_empty() {
+        write(&previous_users_file(node), String::from_iter(lines), 0o644, None)?;
+    }
+    Ok(())
+}
+
+/// Ends the trust in previous accounts. Their server must have stopped.
+pub(super) fn forget_previous(node: &NodeSpec) {
+    // The server's own user may not do this.
+    let _ = pinned::remove(previous_users_file(node));
+}
+
+/// Whether the inventory or root's unit names this user, or an earlier deploy has.
 fn is_servers(node: &NodeSpec, uid: u32) -> bool {
-    let deployed_user = || {
-        let file = Some(node.node_file()).filter(|file| is_protected(file))?;
-        NodeSpec::from_node_file(&fs::read_to_string(file).ok()?)?.user
-    };
     node.user.as_deref().is_some_and(|user| is_named(uid, user))
         || roots_units(node).any(|unit| is_named(uid, &units::ask(&unit, "property", "User")))
-        || deployed_user().is_some_and(|user| is_named(uid, &user))
+        || deployed_users(node).iter().any(|user| is_named(uid, user))
 }
 
 /// The text of one of the node's records. Fails if it belongs to a stranger.

@@ -13,7 +13,7 @@ use crate::base::durable::{self, Access};
 use crate::base::finding::Finding;
 use crate::base::pinned::{self, Name};
 use crate::base::support::names_in;
-use crate::base::trust::is_administrator;
+use crate::base::trust::{self, is_administrator};
 use crate::base::walk::Entry;
 use crate::engine::ARCHIVE;
 use crate::inventory::kerberos::JAAS_FILE;
@@ -63,6 +63,7 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
     for (dir, mode) in [(&node.data, 0o750), (&node.txlog, 0o750), (&node.logs, 0o755)] {
         directory(dir, mode, 0o700, owner, &mut changed)?;
     }
+    accounts::remember_previous(node)?;
     if has_stale_data(wanted) {
         let path = format!("{}/version-2/{UNTRUSTED}", node.data);
         let why = "this server had its id before, and another one has had it since\n";
@@ -319,10 +320,10 @@ fn install(node: &NodeSpec, programs: &str, release: &str, changed: &mut Vec<Str
     Ok(())
 }
 
-/// The directory of an uploaded release: in `programs`, or beside the agent if other users can change `programs`.
+/// The directory of an uploaded release: in `programs`, or else in its twin, or beside the agent, which may be another base's.
 fn uploaded(programs: &str, release: &str) -> Done<String> {
-    let mut places =
-        [Some(programs.into()), own_uploads()].into_iter().flatten().map(|dir| dir.join(release));
+    let places = trust::places(Path::new(programs)).chain(own_uploads());
+    let mut places = places.map(|dir| dir.join(release));
     let missing =
         || format!("{programs}/{release} is missing, or other users can change it; run the command again");
     Ok(places.find(|dir| is_protected_release(dir)).ok_or_else(missing)?.display().to_string())
@@ -428,14 +429,11 @@ fn remove_uploads(base: &Path) {
     if names_in(base).unwrap_or_default().iter().any(|name| name != ".zkctl") {
         return;
     }
-    let shared = base.join(".zkctl");
-    let own = own_uploads().and_then(|programs| Some(programs.parent()?.to_owned()));
-    let twin = own.filter(|own| shared.strip_prefix("/").is_ok_and(|end| own.ends_with(end)));
     let has_other_owner = |dir: &PathBuf| {
         let owner = |path: &Path| fs::symlink_metadata(path).map(|meta| meta.uid()).ok();
         owner(dir).is_some_and(|uid| !is_administrator(uid) && Some(uid) != owner(base))
     };
-    for dir in [shared].into_iter().chain(twin).filter(|dir| !has_other_owner(dir)) {
+    for dir in trust::places(&base.join(".zkctl")).filter(|dir| !has_other_owner(dir)) {
         let _ = pinned::remove(dir);
     }
 }

@@ -19,7 +19,7 @@ use super::process::Identity;
 use super::protocol::{Answer, AwaitRequest, Awaited, NodeSpec, Started};
 use super::service_command::ServiceCommand;
 use super::state::{self, Unit};
-use super::{Mntr, dependants, launcher, owner, process, read_config, selinux, units};
+use super::{Mntr, accounts, dependants, launcher, owner, process, read_config, selinux, units};
 use crate::base::pinned::{self, Name};
 use crate::base::trust::is_administrator;
 
@@ -95,6 +95,7 @@ async fn start_locked(
     owner::settle(node)?;
     selinux::label(node);
     let _ = pinned::remove(node.state_file());
+    accounts::forget_previous(node);
     let mut launch = Launch::begin(node)?;
     // A server is up once it listens: it makes all its checks before that. A large database may take longer than the timeout to
     // load.

@@ -26,6 +26,7 @@ use crate::inventory::kerberos::JAAS_FILE;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::config::Tls;
 use zkctl_proto::format::files::SnapshotName;
+use zkctl_proto::text::Kind;
 use zkctl_proto::wire::words::{ReportError, ServerReport};
 use zkctl_security::{certificates, check_identity};
 
@@ -129,8 +130,8 @@ fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
     let is_foreign = node.is_foreign();
     // zkctl did not write the unit of a foreign server, so there is nothing to compare it with.
     let unit = if is_foreign { None } else { fs::read_to_string(unit_file(node)).ok() };
-    let pem = fs::read_to_string(node.certificate()).ok();
-    let authority = fs::read_to_string(node.authority()).ok();
+    let pem = read_text(&node.certificate());
+    let authority = read_text(&node.authority());
     let certificate = pem.as_deref().map(certificates_in);
     let releases = Path::new(&node.dir).join("releases");
     let mut facts = NodeFacts {
@@ -141,12 +142,7 @@ fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
         apache_files: Apache::FILES
             .iter()
             .chain(&[JVM_OPTIONS, JAAS_FILE])
-            .filter_map(|name| {
-                Some((
-                    (*name).to_owned(),
-                    accounts::read_record(node, &format!("{}/conf/{name}", node.dir)).ok()?,
-                ))
-            })
+            .filter_map(|name| Some(((*name).to_owned(), read_text(&format!("{}/conf/{name}", node.dir))?)))
             .collect(),
         my_id: read_config(format!("{}/myid", node.data)).ok(),
         certificate_left_s: certificate.as_deref().and_then(|pem| seconds_left(pem, unix_seconds())),
@@ -180,7 +176,16 @@ fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
 /// be read.
 fn peer_identity(zoo_cfg: &str) -> Option<(String, String)> {
     let tls = Some(apache::static_settings(Some(zoo_cfg))?.tls).filter(Tls::accepts_servers)?;
-    certificates(&tls.servers, &|path| fs::read(path).map_err(|e| e.to_string())).ok()
+    certificates(&tls.servers, &|path| read_bounded(path).map_err(|e| e.to_string())).ok()
+}
+
+/// Reads a file that is no larger than a key store may be.
+fn read_bounded(path: &str) -> std::io::Result<Vec<u8>> {
+    Kind::KeyStore.read_bytes(fs::File::open(path)?)
+}
+
+fn read_text(path: &str) -> Option<String> {
+    String::from_utf8(read_bounded(path).ok()?).ok()
 }
 
 /// The last member list of a stopped server.

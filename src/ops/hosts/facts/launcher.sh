@@ -31,7 +31,7 @@ supervisord_commands() {
   control=${control:-supervisorctl}
   # The owner of the process has chosen both paths, so its commands run as that user, now and when they stand in the inventory.
   find_process_uid "$1" || return
-  if is_root && ! is_administrator "$process_uid"; then
+  if is_root && ! is_administrator "${process_uid:?}"; then
     as_owner="runuser -u $(name_of "$process_uid") -- " uid=$process_uid
     case $(name_of "$uid") in *[!A-Za-z0-9_.@-]*) return ;; esac
   else

@@ -6,7 +6,7 @@ unit_user=$(of_server_units User)
 login=$(id -un)
 echo "login $login"
 echo "runs_as ${server_users:-${unit_user:-$login}}"
-print_stranger() { ! is_strangers "$1" || echo "stranger $(name_of "$stranger") - $1"; }
+print_stranger() { ! is_strangers "$1" || echo "stranger $(name_of "${stranger:?}") - $1"; }
 print_weak_spots() {
   weak_spots "$1" "$2" | while read -r kind id position entry; do
     case $kind in

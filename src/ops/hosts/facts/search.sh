@@ -16,7 +16,8 @@ shift 3
     printf '%s\n' /data/server/*
   fi
 } 2>/dev/null | sort -u | while IFS= read -r dir; do
-  is_record "$dir/conf/zkctl-node.json" && is_record "$dir/conf/zkctl-cluster.json" || continue
+  is_record "$dir/conf/zkctl-node.json" || continue
+  is_record "$dir/conf/zkctl-cluster.json" || continue
   # The owner of the directory could exchange the files after they were examined.
   ! is_strangers "$dir/conf" || continue
   echo "node $dir"

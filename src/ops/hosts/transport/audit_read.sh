@@ -1,5 +1,6 @@
 # Prints the rotated and the current logs of base directory `$1`, from every place that may have them.
 trust_server '' 'zkctl-*' ''
+# shellcheck disable=SC2317 # choose_place calls it
 print_logs() {
   for file in "$1.1" "$1"; do
     [ ! -f "$file" ] || is_strangers "$file" || cat "$file" || exit

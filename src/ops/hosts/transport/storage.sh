@@ -73,7 +73,7 @@ is_named_by() {
 }
 # Prints the mark in $1/version-2, for the node whose directory is $2.
 print_owner() {
-  [ -e "$2/conf/zkctl-node.json" ] || ! is_strangers "$1/version-2/zkctl-owner" || echo "$subject marked_by $(name_of "$stranger")"
+  [ -e "$2/conf/zkctl-node.json" ] || ! is_strangers "$1/version-2/zkctl-owner" || echo "$subject marked_by $(name_of "${stranger:?}")"
   while read -r key value; do
     echo "$subject owner $key $value"
     if [ "$key" = node-dir ] && ! [ "$value" -ef "$2" ] && is_named_by "$1" "$value"; then echo "$subject used_by_owner"; fi

@@ -30,6 +30,7 @@ ask_agent() {
   printf 'agent %s\nfacts %s\n' "$agent" "$facts"
   exit 0
 }
+# shellcheck disable=SC2317 # choose_place calls it
 list_uploads() { [ -d "$1" ] && could_be_protected "$1" && ls -t "$1"; return 1; }
 ask_agent "$own"
 agents=$(
@@ -45,7 +46,8 @@ apache() {
     at=/proc/$pid
     named=$(tr '\0' '\n' <"$at/cmdline" | grep -A1 "$main" | tail -n 1)
     case $named in /*) ;; *) named=$(readlink "$at/cwd")/$named ;; esac
-    [ "$(readlink -f "$named")" = "$file" ] && is_trusted_process "$pid" || continue
+    [ "$(readlink -f "$named")" = "$file" ] || continue
+    is_trusted_process "$pid" || continue
     up=$(running_for "$pid")
     age=$(($(date +%s) - $(stat -c %Y "$file")))
     # When a file was written that is dated in the future is not known.

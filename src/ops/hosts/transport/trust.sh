@@ -19,10 +19,12 @@ of_server_units() (
   [ -d /run/systemd/system ] || exit 0
   for unit in $server_units; do systemctl show -p "$1" -- "$unit" 2>/dev/null | sed -n "s/^$1=\(..*\)/\1/p"; done
 )
-# Without systemd, a node file that only administrators can change stands in for the unit: it has the previous `service.user`.
-deployed_user() {
-  [ -n "$server_dir" ] && is_protected "$server_dir/conf/zkctl-node.json" &&
-    sed -n 's/^  "user": "\(.*\)",*$/\1/p' "$server_dir/conf/zkctl-node.json" 2>/dev/null
+# The users as whom an administrator has had the server started, before `service.user` was edited.
+deployed_users() {
+  [ -n "$server_dir" ] || return
+  set -- "$server_dir/conf/zkctl-node.json" "$server_dir/conf/zkctl-previous-users"
+  [ -f "$1" ] && is_protected "$1" && sed -n 's/^  "user": "\(.*\)",*$/\1/p' "$1"
+  [ -f "$2" ] && is_protected "$2" && cat "$2"
 }
 # Whether uid $1 is one of the users $2.
 is_among() (
@@ -36,7 +38,7 @@ is_among() (
 is_trusted() {
   [ -n "$1" ] || return
   [ "$1" = 0 ] || is_among "$1" "$server_users" || is_administrator "$1" ||
-    is_among "$1" "$(of_server_units User)" || is_among "$1" "$(deployed_user)"
+    is_among "$1" "$(of_server_units User)" || is_among "$1" "$(deployed_users)"
 }
 # Whether the file $1, or the file to which it links, belongs to a user who is not trusted. Sets $stranger to that uid.
 is_strangers() {

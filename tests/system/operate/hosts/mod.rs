@@ -7,6 +7,7 @@ mod benchmark;
 mod check;
 mod doc_examples;
 mod import;
+mod other_users;
 mod releases;
 mod silent_host;
 mod tls_members;

@@ -1,0 +1,108 @@
+//! Installations of Apache ZooKeeper whose scripts other users can change, and other users' servers that `import` finds.
+
+use std::collections::BTreeSet;
+
+use super::{as_user, assert_no_decoy_ran, follow_advice, ran_decoys, shared_host};
+use crate::rigs::manual_apache::ManualApache;
+use crate::rigs::ssh_hosts::SshHosts;
+use harness::paths::root;
+use harness::wait::until;
+
+const INVENTORY: &str = "inventories/apache.yaml";
+const HOME: &str = "/data/zookeeper";
+
+/// Lets a user install and start a standalone server in `HOME`.
+fn install(world: &SshHosts, user: &str) {
+    world.on("zk1", &format!("install -d -o {user} {HOME}"));
+    as_user(world, "zk1", user, &ManualApache { id: 1, dir: HOME, port: 2181 }.commands(""));
+    until("the server listens", || world.listens("zk1", 2181));
+}
+
+/// Lets the installation's scripts record who runs them.
+fn record_scripts(world: &SshHosts) {
+    world.on("zk1", &format!(r#"echo 'echo "$(id -un) java.env" >>/run/ran' >>{HOME}/conf/java.env"#));
+}
+
+fn import(world: &SshHosts) -> String {
+    world.zkctl(&format!("import 192.168.10.126 --user root --name prod -i {INVENTORY}")).expect(0);
+    world.shell("rm inventories/prod.yaml").expect(0);
+    world.read(INVENTORY)
+}
+
+fn only(user: &str) -> BTreeSet<String> {
+    BTreeSet::from([user.to_owned()])
+}
+
+#[test]
+#[ignore = "restarts a JVM many times: make gate-slow"]
+fn the_scripts_of_an_account_run_as_that_account_and_an_imitation_is_not_the_server() {
+    let world = shared_host("");
+    world.on("zk1", &format!("install -d -o zookeeper {HOME}"));
+    as_user(&world, "zk1", "mallory", &format!("pose_as_apache {HOME}/conf/zoo.cfg"));
+    install(&world, "zookeeper");
+    record_scripts(&world);
+    let imported = import(&world);
+    assert!(imported.contains("user: zookeeper") && !imported.contains("skipACL"), "{imported}");
+    assert!(!world.zkctl("check").expect(0).both().contains("can change"));
+    world.zkctl("restart --yes").expect(0).says("healthy");
+    assert_eq!(world.on("zk1", "pgrep -u mallory -fc QuorumPeerMain").trim(), "1");
+    assert_eq!(world.on("zk1", "pgrep -u zookeeper -fa java | grep -c javaagent || true").trim(), "0");
+
+    // The account may replace what zkctl keeps for its next start.
+    world.on("zk1", "echo secret >/run/victim");
+    as_user(&world, "zk1", "zookeeper", "ln -sf /run/victim /var/lib/zkctl/*/run/jvm-settings");
+    let script = format!("script: {HOME}/bin/zkServer.sh");
+    let commands = format!("start: {HOME}/bin/zkServer.sh start\n  stop: cd {HOME} && bin/zkServer.sh stop");
+    world.zkctl("restart --yes").expect(0).says("healthy");
+    world.write(INVENTORY, &imported.replace(&script, &commands));
+    world.zkctl("restart --yes").expect(0).says("healthy");
+    assert_eq!(ran_decoys(&world, "zk1"), only("zookeeper"));
+    assert_eq!(world.on("zk1", "cat /run/victim"), "secret\n");
+
+    // No process tells zkctl which account to trust.
+    world.write(INVENTORY, &imported.replace("  user: zookeeper\n", ""));
+    world.zkctl("status").says("set `service.user: zookeeper`");
+    assert_ne!(world.zkctl("stop --yes").code, 0);
+}
+
+#[test]
+#[ignore = "restarts a JVM: make gate-slow"]
+fn a_server_that_runs_as_root_from_another_users_files_is_started_with_a_warning() {
+    let world = shared_host("");
+    install(&world, "root");
+    // tar gives the files to the user who has built the archive.
+    world.on("zk1", &format!("cd {HOME} && chown -R hdfs bin conf && chown hdfs ."));
+    let imported = import(&world);
+    let warning = format!("the user hdfs can change {HOME}, and can become root");
+    world.zkctl("restart --yes").expect(0).says(&warning).says("healthy");
+
+    // Only the start is an exception.
+    record_scripts(&world);
+    let commands = format!("start: {HOME}/bin/zkServer.sh start\n  stop: {HOME}/bin/zkServer.sh stop");
+    world.write(INVENTORY, &imported.replace(&format!("script: {HOME}/bin/zkServer.sh"), &commands));
+    world.zkctl("stop --yes").expect(0);
+    assert_no_decoy_ran(&world, "zk1");
+    world.zkctl("start").expect(0).says(&warning);
+
+    follow_advice(&world, &world.zkctl("check").expect(0).both(), "chown");
+    assert!(!world.zkctl("check").expect(0).both().contains("can change"));
+}
+
+#[test]
+#[ignore = "starts a JVM: make gate-slow"]
+fn import_runs_the_supervisorctl_of_another_user_only_as_that_user() {
+    let world = shared_host("");
+    install(&world, "mallory");
+    let debs = root().join("target/originals/debian");
+    let unpack = format!(
+        "for deb in {}/{{supervisor,python3-pkg}}*.deb; do dpkg-deb -x $deb /data/mallory; done",
+        debs.display()
+    );
+    world.on("zk1", &format!("{unpack} && chown -R mallory /data/mallory"));
+    as_user(&world, "zk1", "mallory", &format!("supervise {HOME}"));
+    until("supervisord's server listens", || world.listens("zk1", 2181));
+    let imported = import(&world);
+    assert!(imported.contains("runuser -u mallory -- /data/mallory/usr/bin/supervisorctl"), "{imported}");
+    world.zkctl("restart --yes").expect(0).says("healthy");
+    assert_eq!(ran_decoys(&world, "zk1"), only("mallory"));
+}
