@@ -1,5 +1,5 @@
 //! Rules of the source tree that neither the compiler nor clippy can check: which crate may use which, no import circle
-//! between folders, and the size and heading of files.
+//! between folders, the size and heading of files, and how tests read logs.
 
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
@@ -291,5 +291,98 @@ fn every_file_says_what_it_owns_and_stays_readable() {
         assert!(text.starts_with("//!"), "{} does not open with `//!`", path.display());
         let lines = text.lines().count();
         assert!(lines <= FILE_LINES_MAX, "{}: {lines} lines, more than {FILE_LINES_MAX}", path.display());
+    }
+}
+
+/// Texts by which a test names a log, or reads one without waiting.
+const LOG_READS: &[&str] = &[
+    "zkctl.log",
+    "zookeeper_audit.log",
+    "sshd.log",
+    "/logs/",
+    "join(\"stderr\")",
+    "journalctl",
+    "zkctl logs",
+    "kubectl logs",
+    "podman logs",
+    "(\"logs",
+    "[\"logs",
+    "\"logs\",",
+    "\"logs\")",
+    "\"logs -",
+    "\"logs zk",
+    "log.peek()",
+    ").peek()",
+];
+
+/// Lines below `tests/` that have one of `LOG_READS` and need no `Log`: the file, and a part of the line.
+const LOG_READS_ALLOWED: &[(&str, &str)] = &[
+    // These name a file, a directory or a command, and judge no line.
+    ("local/cli/drop_in_scripts.rs", "check(\"logs\""),
+    ("local/cli/znodes.rs", "logs --tail 5"),
+    ("local/docs/examples.rs", "strip_prefix"),
+    ("local/server_processes/startup_errors.rs", "with_file_name"),
+    ("releases/operated.rs", "\"logs\").expect(0);"),
+    ("system/containers/group_volumes.rs", "for name in"),
+    ("system/operate/bad_days/advice.rs", "READ_ONLY"),
+    ("system/operate/hosts/architectures.rs", "\"logs zk3\").expect(0);"),
+    ("system/operate/service_user.rs", "zk1/run"),
+    ("system/rigs/ssh_hosts.rs", "let (config, log)"),
+    ("system/security/sasl.rs", "--log-dir"),
+    ("system/security/sasl.rs", "own.contains"),
+    // These wait in another way.
+    ("local/cli/drop_in_scripts.rs", "for log in"),
+    ("local/cli/hung_server.rs", "logs -n 1"),
+    ("releases/operated.rs", "logs -n 5"),
+    ("releases/operated.rs", "says(\"logs\""),
+    ("system/kubernetes/scenarios.rs", "kubectl logs job/"),
+    ("system/operate/hosts/silent_host.rs", "logs -n 1"),
+    ("system/operate/hosts/variants.rs", "until grep"),
+    ("system/rigs/kubernetes.rs", "eventually("),
+    // These make the message of a failure.
+    ("system/apache/shadow/process.rs", "status.code()"),
+    ("system/rigs/podman.rs", "podman ps -a"),
+    // This chooses the moment of a power cut.
+    ("system/torture/power.rs", ".peek()"),
+];
+
+/// The lines that read a log in another way than through `harness::log::Log`.
+fn direct_log_reads(text: &str) -> Vec<&str> {
+    let lines = text.lines().map(str::trim).filter(|line| !line.starts_with("//"));
+    let is_direct = |(previous, line): &(&str, &str)| {
+        let makes_log = line.contains("Log::") || previous.contains("Log::of(") && previous.ends_with('{');
+        LOG_READS.iter().any(|read| line.contains(read) && (!makes_log || read.contains("peek")))
+    };
+    std::iter::once("").chain(lines.clone()).zip(lines).filter(is_direct).map(|(_, line)| line).collect()
+}
+
+/// A thread of the server writes the log, so a test that reads it once fails now and then.
+#[test]
+fn tests_wait_for_the_lines_of_a_log() {
+    let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
+    let (mut found, mut unused) = (Vec::new(), BTreeSet::from_iter(LOG_READS_ALLOWED));
+    let folders = ["local", "releases", "system"].map(|folder| tests.join(folder));
+    for (path, text) in folders.iter().flat_map(|folder| sources(folder)) {
+        for line in direct_log_reads(&text) {
+            match LOG_READS_ALLOWED.iter().find(|(file, part)| path.ends_with(file) && line.contains(part)) {
+                Some(allowed) => _ = unused.remove(allowed),
+                None => found.push(format!("{}: {line}", path.display())),
+            }
+        }
+    }
+    assert!(found.is_empty(), "read these logs through harness::log::Log:\n{}", found.join("\n"));
+    assert!(unused.is_empty(), "remove these from LOG_READS_ALLOWED: {unused:?}");
+}
+
+#[test]
+fn direct_reads_of_a_log_are_found() {
+    for (text, count) in [
+        ("fs::read_to_string(dir.join(\"zkctl.log\"))", 1),
+        ("project.expect(\"logs -n 5\", 0)", 1),
+        ("Log::file(path).peek()", 1),
+        ("Log::file(dir.join(\"zkctl.log\")).wait_for(\"a\");\nrun(\"journalctl\")", 1),
+        ("Log::of(|| {\n    run(\"journalctl\")\n})", 0),
+    ] {
+        assert_eq!(direct_log_reads(text).len(), count, "{text}");
     }
 }

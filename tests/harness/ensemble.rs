@@ -81,7 +81,7 @@ impl Ensemble {
                 match server.ended().map(|status| status.code()) {
                     None => {}
                     Some(Some(CLIENT_PORT_TAKEN | PEER_PORT_TAKEN)) => return Some(false),
-                    Some(code) => panic!("a server ended with {code:?}: {}", server.log()),
+                    Some(code) => panic!("a server ended with {code:?}: {}", server.log().peek()),
                 }
             }
             self.all_serve().then_some(true)

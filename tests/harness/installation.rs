@@ -58,6 +58,8 @@ impl Installation {
         let mut command = Command::new("bash");
         command.args(["-c", &format!("{PRELUDE}{snippet}")]).current_dir(self.home()).stdin(Stdio::null());
         command.env_clear().env("PATH", std::env::var_os("PATH").unwrap()).env("USER", "anna");
+        // This lets tests/fixtures/late_log.c reach the servers.
+        command.envs(std::env::var_os("LD_PRELOAD").map(|library| ("LD_PRELOAD", library)));
         command.env("ZKCTL", paths::zkctl()).env("GOLDEN", paths::root().join("tests/fixtures/golden"));
         command.envs(["P1", "P2", "P3"].into_iter().zip(self.project.ports.map(|port| port.to_string())));
         Finished::of(&mut command, snippet)

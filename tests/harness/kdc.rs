@@ -1,5 +1,6 @@
 //! Debian's MIT KDC, with two realms that trust each other, in a directory and on a port of its own.
 
+use crate::log::Log;
 use crate::paths::installed;
 use crate::ports::free_port;
 use crate::run_dir::fresh_dir;
@@ -113,8 +114,8 @@ impl Kdc {
         self.port
     }
 
-    pub fn log(&self) -> String {
-        fs::read_to_string(self.dir.join("kdc.log")).unwrap_or_default()
+    pub fn log(&self) -> Log<'static> {
+        Log::file(self.dir.join("kdc.log"))
     }
 
     /// A command that uses this KDC, and none of the machine's tickets.
@@ -228,7 +229,7 @@ impl Kdc {
     /// Starts the KDC anew, with the same principals and port.
     pub fn restart(&self) {
         self.stop();
-        let starts = || self.log().matches("commencing operation").count();
+        let starts = || self.log().peek().matches("commencing operation").count();
         let before = starts();
         let mut command = (self.launch)(&sbin("krb5kdc"));
         // With the pid file the command line names the directory, by which the next run finds a KDC that was left behind.
@@ -242,7 +243,7 @@ impl Kdc {
             (has_exited || starts() > before).then_some(has_exited)
         });
         drop(slot);
-        assert!(!has_exited, "krb5kdc has exited:\n{}", self.log());
+        assert!(!has_exited, "krb5kdc has exited:\n{}", self.log().peek());
     }
 }
 

@@ -5,6 +5,7 @@
 //! | `memory` | servers over simulated disks and links |
 //! | `history` | recorded client histories, and their checkers |
 //! | `server` `ensemble` `engine` | `zkctl serve` and Apache ZooKeeper as processes on loopback |
+//! | `log` | logs, whose text a test gets by waiting for a line |
 //! | `project` | a directory with an inventory, and the operator's commands in it |
 //! | `client` `framed` `writer` `writers` `trees` `generate` | blocking clients, loads and their checks |
 //! | `script` `dialogue` `kafka` `kdc` `apache` `certificates` `strace` `command` | other programs |
@@ -34,6 +35,7 @@ pub mod installation;
 pub mod kafka;
 pub mod kdc;
 pub mod ledger;
+pub mod log;
 pub mod memory;
 pub mod paths;
 pub mod ports;

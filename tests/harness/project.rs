@@ -1,5 +1,6 @@
 //! A directory with an inventory, and zkctl as an operator runs it there.
 
+use crate::log::Log;
 use crate::ports::free_block;
 use crate::run_dir::{fresh_dir, kill_processes_in};
 use crate::{paths, wait};
@@ -72,6 +73,11 @@ impl Project {
     /// The directory of a deployed node.
     pub fn node(&self, name: &str) -> PathBuf {
         self.path.join(".zkctl/local").join(name)
+    }
+
+    /// The log file of a deployed zkctl server.
+    pub fn log(&self, name: &str) -> Log<'static> {
+        Log::file(self.node(name).join("logs/zkctl.log"))
     }
 
     fn zkctl(&self) -> Command {

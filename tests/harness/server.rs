@@ -1,6 +1,7 @@
 //! One `zkctl serve` process: its directory, its configuration, its life.
 
 use crate::engine::Engine;
+use crate::log::{Log, whole_lines};
 use crate::run_dir::signal;
 use crate::wait::{until, within};
 use rustix::process::Signal;
@@ -16,6 +17,9 @@ use std::thread;
 use std::time::Duration;
 use zkctl_proto::wire::order::{self, Outcome};
 use zkctl_proto::wire::words::{Mode, ServerReport};
+
+/// What a zkctl server logs when it receives SIGQUIT.
+const QUIT_LINE: &str = "received SIGQUIT";
 
 /// A server that may or may not run.
 #[derive(Debug)]
@@ -34,6 +38,17 @@ pub struct Server {
     /// More variables of its environment.
     pub environment: Vec<(&'static str, PathBuf)>,
     child: Option<Child>,
+    last_start: Option<Start>,
+}
+
+/// One start of a server's process.
+#[derive(Clone, Copy, Debug)]
+struct Start {
+    engine: Engine,
+    /// Where the lines of this process begin in the log file.
+    log_offset: u64,
+    /// Whether the process has exited with an exit code, and so has written its queued lines.
+    has_exit_code: bool,
 }
 
 /// Moves the calling thread to a network namespace: what it connects and what it starts is there.
@@ -78,6 +93,7 @@ impl Server {
             arguments: Vec::new(),
             environment: Vec::new(),
             child: None,
+            last_start: None,
         };
         let fronts = std::env::var("FRONTS").ok().filter(|_| !lines.contains("zkctl.fronts="));
         let fronts = fronts.map_or(String::new(), |fronts| format!("zkctl.fronts={fronts}\n"));
@@ -150,21 +166,48 @@ impl Server {
         self.dir.join("stderr")
     }
 
-    /// Everything it wrote to stderr in all its lives.
-    pub fn log(&self) -> String {
-        fs::read_to_string(self.log_path()).unwrap_or_default()
+    /// What it writes to stderr in all its lives.
+    pub fn log(&self) -> Log<'static> {
+        Log::file(self.log_path())
+    }
+
+    /// Every line that its process has logged since the last start, for counting lines and for showing that a line is absent.
+    /// To find a line, wait for it with `log`: a server may log an event after clients have seen the event.
+    ///
+    /// Fails if the process was killed, because its queued lines are lost.
+    #[track_caller]
+    pub fn complete_log(&self) -> String {
+        let start = self.last_start.expect("the server was started");
+        let log = Log::of(|| whole_lines(&self.log_path(), start.log_offset));
+        if !self.is_running() {
+            assert!(start.has_exit_code, "{} was killed, and its log may lack lines", self.dir.display());
+            return log.peek();
+        }
+        match start.engine {
+            Engine::Zkctl => {
+                // The server handles signals before it logs its first line. The line about SIGQUIT is queued behind all others.
+                let before = log.wait_for("\n").matches(QUIT_LINE).count();
+                signal(self.pid(), Signal::QUIT);
+                log.wait_until("the server logs SIGQUIT", |text| text.matches(QUIT_LINE).count() > before)
+            }
+            Engine::Before => panic!("stop the server first: SIGQUIT may terminate an earlier release"),
+            // The thread that logs a line also writes it.
+            Engine::Apache34 | Engine::Apache38 | Engine::Apache39 | Engine::Apache310 => log.peek(),
+        }
     }
 
     /// Waits until it has written this. A thread of its own writes, which may come to it only after the server serves.
     #[track_caller]
     pub fn wait_for_log(&self, text: &str) {
-        until(&format!("it says `{text}`"), || self.log().contains(text).then_some(()));
+        self.log().wait_for(text);
     }
 
     /// Starts the process and waits for nothing.
     pub fn start(&mut self) {
         assert!(self.child.is_none(), "{} runs already", self.dir.display());
         let said = File::options().create(true).append(true).open(self.log_path()).unwrap();
+        let log_offset = said.metadata().unwrap().len();
+        self.last_start = Some(Start { engine: self.engine, log_offset, has_exit_code: false });
         let mut command = self.engine.command(&self.dir.join("zoo.cfg"));
         command.args(&self.arguments);
         if self.has_control_socket {
@@ -188,16 +231,16 @@ impl Server {
     /// Starts it and waits for it to end by itself.
     #[track_caller]
     pub fn start_and_fail(&mut self) -> Exit {
-        let before = self.log().len();
         self.start();
         let code = until("the server ends by itself", || self.ended()).code();
-        Exit { code, said: self.log()[before..].to_owned() }
+        Exit { code, said: self.complete_log() }
     }
 
     /// Its exit status, if it has ended.
     pub fn ended(&mut self) -> Option<ExitStatus> {
         let status = self.child.as_mut()?.try_wait().unwrap()?;
         self.child = None;
+        self.last_start.as_mut()?.has_exit_code = status.code().is_some();
         Some(status)
     }
 
@@ -281,8 +324,8 @@ impl Server {
         });
         match found {
             Some(Ok(mode)) => mode,
-            Some(Err(status)) => panic!("{} ended: {status}\n{}", self.dir.display(), self.log()),
-            None => panic!("{} does not serve\n{}", self.dir.display(), self.log()),
+            Some(Err(status)) => panic!("{} ended: {status}\n{}", self.dir.display(), self.log().peek()),
+            None => panic!("{} does not serve\n{}", self.dir.display(), self.log().peek()),
         }
     }
 
@@ -304,7 +347,7 @@ impl Drop for Server {
     fn drop(&mut self) {
         self.kill();
         if thread::panicking() {
-            let said = self.log();
+            let said = self.log().peek();
             let lines: Vec<_> = said.lines().collect();
             eprintln!("--- {}, its last words:", self.dir.display());
             for line in &lines[lines.len().saturating_sub(25)..] {

@@ -11,3 +11,4 @@ mod docs;
 mod server_processes;
 mod shell;
 mod test_client;
+mod test_log;

@@ -140,6 +140,10 @@ fn deployed_by_earlier_release(name: &str, settings: &str, lines: &str) -> Proje
     let mut deploy = Command::new(earlier_release());
     deploy.args(["deploy", INVENTORY, "--yes"]).current_dir(&project.path);
     Finished::of(&mut deploy, "deploy, of the earlier release").expect(0);
+    // The command `logs` must show a line of each node.
+    for node in ["zk1", "zk2", "zk3"] {
+        project.log(node).wait_for("INFO");
+    }
     project
 }
 

@@ -4,6 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use harness::command::Finished;
+use harness::log::Log;
 use harness::project::Project;
 
 /// Three local nodes in a list with brackets. `head` is put before them.
@@ -38,8 +39,9 @@ fn remove_keeps_the_encoding_the_line_ends_and_the_other_comments() {
     project.expect("remove zk2 --yes", 0);
     assert_eq!(fs::read(&file).unwrap(), gbk(&without(&text, "zk2")));
 
-    let said = project.expect("logs -n 1 --since 2000-01-01T01:00:00+01:00", 0);
-    assert!(said.contains("--since is 2000-01-01T00:00:00Z") && said.contains("Z zk1 "), "{said}");
+    let said =
+        Log::of(|| project.expect("logs -n 1 --since 2000-01-01T01:00:00+01:00", 0)).wait_for("Z zk1 ");
+    assert!(said.contains("--since is 2000-01-01T00:00:00Z"), "{said}");
 }
 
 #[test]

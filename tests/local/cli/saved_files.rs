@@ -72,11 +72,7 @@ fn bob_authenticates_with_every_form_of_jaas_file() {
         assert!(lint(&server).status.success(), "{}", said(&lint(&server)));
         server.start();
         server.wait_serving();
-        assert!(
-            authenticates(&server, "tulip") && !authenticates(&server, "rose"),
-            "{name}: {}",
-            server.log()
-        );
+        assert!(authenticates(&server, "tulip") && !authenticates(&server, "rose"), "{name}");
     }
 }
 

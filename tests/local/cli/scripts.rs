@@ -2,6 +2,7 @@
 
 use harness::client::Client;
 use harness::command::Finished;
+use harness::log::Log;
 use harness::paths::zkctl;
 use harness::project::{INVENTORY, Project};
 use harness::wait::block_on;
@@ -208,23 +209,22 @@ fn the_variable_stands_for_the_flag_unless_there_is_an_inventory(s: &Setup) {
 }
 
 fn the_log_is_filtered_and_has_no_probes(s: &Setup) {
-    let sessions = || s.run_in_project("zkctl logs -n 100000").stdout.matches("Established session").count();
+    let log = |flags: String| Log::of(move || s.run_in_project(&format!("zkctl logs {flags}")).stdout);
     // A wrong password for a session is logged as a warning, after every earlier line.
-    let wait_for_warning = |count: usize| {
+    let sessions_before_warning = |count: usize| {
         let mut stream = std::net::TcpStream::connect(&s.address).unwrap();
         let request =
             [&44u32.to_be_bytes()[..], &[0; 16], &1u64.to_be_bytes(), &16u32.to_be_bytes(), &[0; 16]];
         stream.write_all(&request.concat()).unwrap();
-        harness::wait::until("the warning is in the log", || {
-            s.run_in_project("zkctl logs --level warn").stdout.matches("Incorrect password").count() == count
-        });
+        let has_warning = |text: &str| text.matches("Incorrect password").count() == count;
+        log("--level warn".into()).wait_until("the warning passes the filter", has_warning);
+        let all = log("-n 100000".into()).wait_until("the warning is in the log", has_warning);
+        all.matches("Established session").count()
     };
-    wait_for_warning(1);
-    let before = sessions();
+    let before = sessions_before_warning(1);
     s.project.expect("status", 0);
     s.run("zkctl status", 0);
-    wait_for_warning(2);
-    assert_eq!(sessions(), before);
+    assert_eq!(sessions_before_warning(2), before);
 
     let session = block_on(async {
         let probe =
@@ -232,9 +232,8 @@ fn the_log_is_filtered_and_has_no_probes(s: &Setup) {
         probe.set("/new", b"z", -1).await.unwrap();
         probe.session()
     });
-    harness::wait::until("a probe that changes a znode is logged", || {
-        s.run_in_project(&format!("zkctl logs --session {session:#x}")).stdout.contains("Established")
-    });
-    let last = s.run_in_project("zkctl logs --level WARN -n 1").stdout;
+    // A probe that changes a znode is logged.
+    log(format!("--session {session:#x}")).wait_for("Established");
+    let last = log("--level WARN -n 1".into()).wait_for("WARN");
     assert!(last.lines().count() == 1 && last.contains(" zk1 WARN Incorrect password"), "{last}");
 }

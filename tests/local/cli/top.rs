@@ -171,11 +171,11 @@ fn viewers_are_limited_and_counting_ends_with_their_leases() {
             Some(server.admin_command(line)).filter(|said| *said != Err("the server is busy".into()))
         })
     };
-    assert!(!server.log().contains("counting requests"));
+    assert!(!server.complete_log().contains("counting requests"));
     (0..16).for_each(|viewer| assert!(ask(&format!("top {viewer} 3600 0")).is_ok()));
     assert!(ask("top 16 3600 0").unwrap_err().contains("16 viewers already"));
     (1..16).for_each(|viewer| assert!(ask(&format!("top-end {viewer}")).is_ok()));
-    assert!(!server.log().contains(STOPPED));
+    assert!(!server.complete_log().contains(STOPPED));
     assert!(ask("top 0 0 0").is_ok());
     server.wait_for_log(STOPPED);
     assert!(ask("top x").is_err());

@@ -2,6 +2,7 @@
 
 use super::{assert_none, guide, pages, read};
 use harness::examples::{blocks, commands, fits};
+use harness::log::Log;
 use harness::paths;
 use harness::project::{INVENTORY, Project};
 use harness::wait::until;
@@ -97,16 +98,22 @@ fn follow(project: &Project, bin: &Path, page: &str) -> usize {
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("exec 2>&1; {line}")]).current_dir(&project.path).stdin(Stdio::null());
         shell.env("PATH", &path).env("XDG_STATE_HOME", project.path.join("state"));
-        let output = shell.env_remove("ZKCTL_INVENTORY").output().unwrap();
-        let said = String::from_utf8_lossy(&output.stdout);
-        let is_shown = |line: &&str| !OMITTED.iter().any(|start| line.starts_with(start));
-        let found: Vec<String> = said.lines().filter(is_shown).map(unpadded).collect();
+        shell.env_remove("ZKCTL_INVENTORY");
         let mut expected: Vec<String> = example.expected.iter().map(|shown| masked(&line, shown)).collect();
         expected.dedup_by(|a, b| a == "…" && b == "…");
         let is_failure =
             |shown: &String| ["error: ", "degraded: ", "NO QUORUM: "].iter().any(|s| shown.starts_with(s));
-        let is_true = output.status.success() != expected.iter().any(is_failure)
-            && fits(&expected, &found.iter().map(String::as_str).collect::<Vec<_>>());
+        let is_expected = |said: &str| {
+            let is_shown = |line: &&str| !OMITTED.iter().any(|start| line.starts_with(start));
+            let found: Vec<String> = said.lines().filter(is_shown).map(unpadded).collect();
+            fits(&expected, &found.iter().map(String::as_str).collect::<Vec<_>>())
+        };
+        if let Some(flags) = line.strip_prefix("zkctl logs") {
+            Log::of(|| project.expect(&format!("logs{flags}"), 0)).wait_until(&line, is_expected);
+        }
+        let output = shell.output().unwrap();
+        let said = String::from_utf8_lossy(&output.stdout);
+        let is_true = output.status.success() != expected.iter().any(is_failure) && is_expected(&said);
         assert!(is_true, "{page}: {line}\n{}\n--- but it says:\n{said}", expected.join("\n"));
         if line == "zkctl init --local" {
             change_ports(project);

@@ -11,7 +11,7 @@ use zkctl::limits;
 /// What the leader's log says about the last synchronization of the server with this index.
 fn last_sync(ensemble: &Ensemble, index: usize) -> Option<String> {
     let leader = ensemble.leader();
-    let said = ensemble.servers[leader].log();
+    let said = ensemble.servers[leader].complete_log();
     let about = format!("server {}, ", index + 1);
     said.lines().rev().find(|l| l.contains(&about) && l.contains("is sent")).map(str::to_owned)
 }

@@ -79,7 +79,7 @@ fn servers_that_stop_first_replace_all_their_deleted_files() {
         let server = &mut ensemble.servers[at];
         let script = r#"cd "$0" && rm log.* snapshot.* *Epoch zkctl.database"#;
         must("sh", &["-c", script, server.database().to_str().unwrap()]);
-        assert!(server.stop().1.success(), "{}", server.log());
+        assert!(server.stop().1.success());
     }
     ensemble.servers.iter_mut().for_each(Server::start);
     ensemble.wait_serving();

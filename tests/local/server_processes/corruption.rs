@@ -143,8 +143,9 @@ fn a_lost_log_directory_is_not_voted_with() {
     fs::create_dir(&log_dir).unwrap();
     server.start();
     server.wait_serving();
-    let said = server.log();
-    assert!(said.contains("dataLogDir") && said.contains("not trusted"), "{said}");
+    server.wait_for_log("not trusted");
+    let said = server.complete_log();
+    assert!(said.contains("dataLogDir"), "{said}");
     assert!(!server.database().join("zkctl.untrusted").exists(), "a leader has sent its database");
     assert_eq!(Client::of(server.address()).get("/a").1.version, 300);
     // Alone nobody could tell what was lost.

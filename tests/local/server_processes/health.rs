@@ -50,13 +50,12 @@ fn live_needs_no_quorum_and_ready_does() {
     wait_for(&run_dir, "health --ready", 0, "ready: ");
     wait_for(&run_dir, &format!("health {by_port}"), 0, "ready: ");
 
+    let log = servers[0].complete_log();
     freeze(servers[0].pid());
     run(&run_dir, "health --live --timeout 100ms", "").expect(1).says("no answer within 100 ms");
     servers[0].kill();
     run(&run_dir, "health --live", "").expect(1).says("no server runs");
-    let log = servers[0].log();
-    // The last line may be cut off.
-    for line in log[..log.rfind('\n').unwrap()].lines() {
+    for line in log.lines() {
         let line: serde_json::Value = serde_json::from_str(line).unwrap_or_else(|_| panic!("{log}"));
         assert!(["time", "level", "message"].iter().all(|key| line[key].is_string()), "{line}");
     }

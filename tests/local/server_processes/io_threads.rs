@@ -204,7 +204,7 @@ fn requests_that_have_to_wait_come_in_their_order() {
     let metric = |key: &str| ensemble.servers[0].metric(key)?.parse::<f64>().ok();
     // On a busy machine, `mntr` answers with the threads that it has counted before.
     until("three fronts are counted", || metric("zk_fronts") == Some(3.0));
-    assert!(ensemble.servers[0].log().contains("zkctl.fronts=3, as configured"));
+    ensemble.servers[0].wait_for_log("zkctl.fronts=3, as configured");
     assert!(metric("zk_main_loop_cpu_seconds_total") > Some(0.0));
 }
 

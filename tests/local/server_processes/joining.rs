@@ -70,7 +70,7 @@ fn grow(ensemble: &mut Ensemble) {
 fn one_server_becomes_three() {
     let mut ensemble = one_with_data("one-becomes-three");
     grow(&mut ensemble);
-    assert!(ensemble.servers.iter().all(|server| !server.log().contains("zkctl.replaced")));
+    assert!(ensemble.servers.iter().all(|server| !server.complete_log().contains("zkctl.replaced")));
 }
 
 #[test]
@@ -87,8 +87,7 @@ fn a_server_with_data_that_joins_a_new_ensemble_keeps_its_files() {
     let database = ensemble.servers[0].database();
     let data = Client::of(ensemble.servers[0].address()).insist(OpCode::GetData, &get_body("/data"));
     assert_eq!(data.err, ErrorCode::NONODE);
-    let said = ensemble.servers[0].log();
-    let warning = said.lines().find(|line| line.contains("nothing in common")).expect("it says so");
+    let warning = ensemble.servers[0].log().wait_for_line(&["nothing in common"]);
     assert!(warning.contains("WARN") && warning.contains(&*database.to_string_lossy()), "{warning}");
 
     // The way back that docs/operating/membership.md describes.

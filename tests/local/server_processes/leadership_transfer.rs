@@ -62,7 +62,7 @@ fn a_leader_that_is_stopped_lets_another_one_lead_first() {
     let writers = Writers::start(&others, 4);
     writers.wait_for(200);
     let (_, status) = ensemble.servers[leader].stop();
-    assert_eq!(status.code(), Some(0), "{}", ensemble.servers[leader].log());
+    assert_eq!(status.code(), Some(0));
     writers.wait_for(200);
     ensemble.servers[leader].start();
     ensemble.wait_serving();
@@ -87,7 +87,7 @@ fn a_server_carries_out_orders_or_says_why_not() {
     );
     leads.admin_command("log-level debug").unwrap();
     TcpStream::connect(leads.address()).unwrap().write_all(&[0xff; 8]).unwrap();
-    until("debug lines are logged", || leads.log().contains("DEBUG").then_some(()));
+    leads.wait_for_log("DEBUG");
     assert_eq!(leads.admin_command("snapshot"), Err("the database is empty".into()));
     Client::of(leads.address()).create("/a", b"");
     let said = leads.admin_command("snapshot").unwrap();
@@ -104,7 +104,7 @@ fn debug_lines_tell_of_sessions_and_votes() {
     ensemble.servers[follower].admin_command("log-level debug").unwrap();
     let server = &ensemble.servers[follower];
     let debug_lines = |part: &str| {
-        let said = server.log();
+        let said = server.complete_log();
         said.lines().filter(|line| line.contains("DEBUG") && line.contains(part)).count()
     };
     let mut client = Client::of(server.address());
@@ -115,9 +115,8 @@ fn debug_lines_tell_of_sessions_and_votes() {
     client.close();
     until("its session has ended", || (debug_lines("its session is closed") == 1).then_some(()));
     let lines = debug_lines("client 127.0.0.1:");
-    assert!(lines < 5, "{}", server.log());
+    assert!(lines < 5, "{}", server.complete_log());
     ensemble.servers[leader].kill();
     ensemble.wait_serving();
-    let said = ensemble.servers[follower].log();
-    assert!(said.contains("is looking for a leader and votes for server"), "{said}");
+    ensemble.servers[follower].wait_for_log("is looking for a leader and votes for server");
 }

@@ -185,8 +185,9 @@ fn a_server_whose_disk_lags_does_not_queue_more_than_fits() {
         let (slow, mut client) = (&ensemble.servers[slow], Client::of(ensemble.servers[other].address()));
         let created = fill(&mut client, 10);
         let log = slow.data().with_file_name("strace");
-        let snaps =
-            || ensemble.servers.iter().map(|s| s.log().matches("is sent a SNAP").count()).sum::<usize>();
+        let snaps = || {
+            ensemble.servers.iter().map(|s| s.complete_log().matches("is sent a SNAP").count()).sum::<usize>()
+        };
         let snaps_before = snaps();
         if needs_snapshot {
             freeze(slow.pid());
@@ -199,7 +200,7 @@ fn a_server_whose_disk_lags_does_not_queue_more_than_fits() {
             signal(slow.pid(), Signal::CONT);
             slow.wait_for_log("looking for a leader: the connection");
             ensemble.wait_serving();
-            assert!(snaps() > snaps_before);
+            until("a snapshot is sent", || snaps() > snaps_before);
         }
         drop(slowed);
         ensemble.wait_serving();

@@ -5,7 +5,6 @@ use harness::ensemble::{Ensemble, three_servers};
 use harness::ports::free_port;
 use harness::run_dir::{freeze, fresh_dir, signal};
 use harness::server::Server;
-use harness::wait::until;
 use rustix::process::Signal;
 use std::fs;
 use std::time::{Duration, Instant};
@@ -57,7 +56,7 @@ fn a_frozen_leader_is_replaced_after_the_silence_that_is_allowed() {
     const SILENCE: Duration = Duration::from_millis(1500);
     let lines = format!("zkctl.leader.silenceMs={}\n", SILENCE.as_millis());
     let ensemble = Ensemble::three("frozen", &lines);
-    assert!(ensemble.servers[0].log().contains(lines.trim_end()), "the log names the setting");
+    ensemble.servers[0].wait_for_log(lines.trim_end());
     let leader = ensemble.leader();
     let others: Vec<_> = (0..3).filter(|i| *i != leader).map(|i| ensemble.servers[i].address()).collect();
     let mut client = Client::with_session(&others, SESSION * 5);
@@ -72,7 +71,7 @@ fn a_frozen_leader_is_replaced_after_the_silence_that_is_allowed() {
     signal(follower.pid(), Signal::CONT);
     let mut other = Client::of(follower.address());
     other.sync();
-    assert!(!follower.log().contains("did not answer in time"), "it left a leader that lives");
+    assert!(!follower.complete_log().contains("did not answer in time"), "it left a leader that lives");
     freeze(ensemble.servers[leader].pid());
     let began = Instant::now();
     client.set("/a", b"after");
@@ -129,16 +128,9 @@ fn a_new_ensemble_says_whom_it_waits_for() {
     servers[..2].iter_mut().for_each(Server::start);
     let missing = "server 3 (127.0.0.1:";
     for server in &servers[..2] {
-        until("the missing voter is named", || server.log().contains(missing).then_some(()));
-        assert!(
-            server
-                .log()
-                .lines()
-                .any(|l| l.contains("WARN") && l.contains(missing) && l.contains("does not answer")),
-            "{}",
-            server.log()
-        );
-        assert!(server.log().contains(&server.data().display().to_string()), "where `initialize` goes");
+        server.log().wait_for_line(&["WARN", missing, "does not answer"]);
+        // The log says where `initialize` goes.
+        server.wait_for_log(&server.data().display().to_string());
     }
     assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
     // The way out that the message names.

@@ -172,7 +172,7 @@ fn servers_go_on_when_a_reconfig_gives_them_ports_that_they_cannot_open() {
     // Their zoo.cfg will name another file for these lines.
     for (at, right) in [follower, leader].map(|at| (at, line_of(&ensemble, at))) {
         let server = &ensemble.servers[at];
-        let refusals = || server.log().matches("cannot be bound").count();
+        let refusals = || server.complete_log().matches("cannot be bound").count();
         let wrong = format!("server.{}=127.0.0.1:{quorum}:{election};127.0.0.1:{client}", at + 1);
         ask(&ensemble, &[wrong], &[]);
         until("it says which ports are taken", || (refusals() == 3).then_some(()));
@@ -182,7 +182,7 @@ fn servers_go_on_when_a_reconfig_gives_them_ports_that_they_cannot_open() {
         let moved = format!("server.{}=127.0.0.1:{}:{next};{}", at + 1, free_port(), server.address().port());
         ask(&ensemble, &[moved], &[]);
         until("it has another election port", || TcpStream::connect(("127.0.0.1", next)).ok());
-        assert_eq!(refusals(), 3, "{}", server.log());
+        assert_eq!(refusals(), 3);
     }
     assert_eq!((ensemble.follower(), ensemble.leader()), (follower, leader), "nobody has lost its place");
 }

@@ -217,7 +217,7 @@ fn a_server_out_of_file_descriptors_accepts_again() {
     let idle: Vec<_> = (0..30).map(|_| TcpStream::connect(server.address()).unwrap()).collect();
     let mut last = TcpStream::connect(server.address()).unwrap();
     last.write_all(b"ruok").unwrap();
-    until("it says that it cannot accept", || server.log().contains("trying again").then_some(()));
+    server.wait_for_log("trying again");
     // What the disk needs is left: the log, its mark, a directory's sync.
     writer.create("/meanwhile", b"x");
     until("the mark is renewed", || server.database().join("zkctl.durable").exists().then_some(()));

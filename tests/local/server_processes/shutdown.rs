@@ -14,7 +14,7 @@ const STOP_MAX: Duration = Duration::from_secs(5);
 #[track_caller]
 fn stop(ensemble: &mut Ensemble, index: usize) {
     let (took, status) = ensemble.servers[index].stop();
-    assert_eq!(status.code(), Some(0), "{}", ensemble.servers[index].log());
+    assert_eq!(status.code(), Some(0));
     assert!(took < STOP_MAX, "took {took:?}");
     eprintln!("SIGTERM to the end of the process: {took:?}");
 }
@@ -45,14 +45,13 @@ fn every_signal_that_stops_a_server_does_so_in_order_and_is_logged() {
     let server = &mut ensemble.servers[0];
     rustix::process::kill_process(rustix::process::Pid::from_raw(server.pid() as i32).unwrap(), Signal::QUIT)
         .unwrap();
-    until("SIGQUIT is logged", || {
-        server.log().contains("received SIGQUIT, which has no effect").then_some(())
-    });
+    server.wait_for_log("received SIGQUIT, which has no effect");
     assert!(server.is_running());
     for (signal, name) in [(Signal::TERM, "SIGTERM"), (Signal::INT, "SIGINT"), (Signal::HUP, "SIGHUP")] {
         let (_, status) = server.stop_by(signal);
-        assert_eq!(status.code(), Some(0), "{name}: {}", server.log());
-        assert!(server.log().contains(&format!("stopping: received {name}")), "{}", server.log());
+        assert_eq!(status.code(), Some(0), "{name}");
+        let log = server.complete_log();
+        assert!(log.contains(&format!("stopping: received {name}")), "{log}");
         server.start();
         server.wait_serving();
     }

@@ -73,7 +73,7 @@ fn a_quorum_port_in_use() {
     let (index, status) = until("the one that is elected gives up", || {
         servers.iter_mut().enumerate().find_map(|(i, s)| Some((i, s.ended()?)))
     });
-    let ended = Exit { code: status.code(), said: servers[index].log() };
+    let ended = Exit { code: status.code(), said: servers[index].complete_log() };
     assert_refused(&ended, exit_code::PEER_PORT, &["quorum port", &ports[index].to_string()]);
 }
 
@@ -172,7 +172,7 @@ fn each_warning_of_a_start_is_given_once() {
     let mut ensemble =
         Ensemble::standalone("warnings", "db.autocreate=true\nforceSync=no\nskipACL=yes\nunknown=1\n");
     ensemble.servers[0].stop();
-    let log = ensemble.servers[0].log();
+    let log = ensemble.servers[0].complete_log();
     let warnings: Vec<_> = log.lines().filter_map(|line| Some(line.split_once(" WARN ")?.1)).collect();
     assert_eq!(warnings.iter().filter(|text| text.contains("db.autocreate")).count(), 1, "{log}");
     assert_eq!(warnings.iter().collect::<std::collections::BTreeSet<_>>().len(), warnings.len(), "{log}");

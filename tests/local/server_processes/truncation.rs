@@ -66,8 +66,8 @@ fn rejoin(ensemble: &mut Ensemble) -> String {
     let read = Client::of(one.address()).insist(OpCode::GetData, &get_body("/app/alone"));
     assert_eq!(read.err, ErrorCode::NONODE);
 
-    let (copy, log) = (one.database().join("zkctl.truncated.1"), one.log());
-    let error = log.lines().find(|line| line.contains("ERROR")).expect(&log);
+    let copy = one.database().join("zkctl.truncated.1");
+    let error = one.log().wait_for_line(&["ERROR"]);
     assert!(error.contains(copy.to_str().unwrap()), "{error}");
     let data = |words: &[&str]| {
         let mut zkctl = Command::new(env!("CARGO_BIN_EXE_zkctl"));
@@ -131,7 +131,7 @@ fn writes_that_a_majority_has_lost_with_its_disks_are_kept_before_a_snap() {
     ensemble.servers[0].start();
     ensemble.wait_serving();
     let leader = &ensemble.servers[ensemble.leader()];
-    until("the leader has logged both", || leader.log().matches("is sent a SNAP").count() >= 2);
+    leader.log().wait_until("the leader has logged both", |log| log.matches("is sent a SNAP").count() >= 2);
     for copy in ["zkctl.truncated.2", "zkctl.tail.1"] {
         assert!(!ensemble.servers[0].database().join(copy).exists(), "{copy}");
     }
@@ -172,7 +172,7 @@ fn a_sole_voter_that_is_elected_has_the_others_keep_their_writes() {
         for server in &ensemble.servers[1..] {
             let mut client = Client::of(server.address());
             assert_eq!([client.get("/app").0, client.get("/app/alone").0], [&b"of all"[..], b"acknowledged"]);
-            assert!(server.database().join("zkctl.truncated.1").is_dir(), "{}", server.log());
+            assert!(server.database().join("zkctl.truncated.1").is_dir());
         }
     }
 }
@@ -229,7 +229,7 @@ fn a_standalone_database_that_was_copied_to_all_servers_is_no_loss() {
     ensemble.servers.iter_mut().for_each(|server| server.start());
     ensemble.wait_serving();
     for server in &ensemble.servers {
-        assert!(!server.database().join("zkctl.truncated.1").exists(), "{}", server.log());
+        assert!(!server.database().join("zkctl.truncated.1").exists());
     }
 }
 

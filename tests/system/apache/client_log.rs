@@ -39,11 +39,11 @@ fn dial(server: &Server) -> Framed {
 
 /// Waits for a line with these words. zkctl's must also name the client's address and its session.
 fn expect(server: &Server, words: &str, session: i64) {
-    let is_it = |line: &&str| {
+    let is_it = |line: &str| {
         let names_client = line.contains("127.0.0.1:") && line.contains(&format!("{session:#x}"));
         line.contains(words) && (names_client || server.engine != Engine::Zkctl)
     };
-    until(&format!("{:?} logs `{words}`", server.engine), || server.log().lines().any(|line| is_it(&line)));
+    server.log().wait_until(&format!("{:?} logs `{words}`", server.engine), |log| log.lines().any(is_it));
 }
 
 fn sessions_that_fail(server: &Server) {
@@ -78,7 +78,7 @@ fn requests_that_fail(server: &Server) {
         client.send(&bytes).unwrap();
         expect(server, words, session);
     }
-    assert!(!server.log().contains("secret"));
+    assert!(!server.complete_log().contains("secret"));
 }
 
 fn delete_container_gets_no_reply(server: &Server) {

@@ -6,7 +6,7 @@ use harness::client::{Client, ephemeral_body};
 use harness::ensemble::Ensemble;
 use harness::ports::free_port;
 use harness::run_dir::fresh_dir;
-use harness::wait::{DEADLINE, until};
+use harness::wait::DEADLINE;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
@@ -143,9 +143,8 @@ fn clients_that_do_not_read_are_cut_off(ensemble: &Ensemble, open: &dyn Fn() -> 
     let is_cut_off = |log: &str, client: &Connection| {
         log.contains(&format!("Closing the connection of {}: the unsent output", client.name))
     };
-    until("four are cut off", || {
-        let log = server.log();
-        deaf.iter().filter(|client| is_cut_off(&log, client)).count() >= 4
+    server.log().wait_until("four are cut off", |log| {
+        deaf.iter().filter(|client| is_cut_off(log, client)).count() >= 4
     });
     server.wait_for_log("bytes unsent); one of its watches is on /a");
 }

@@ -177,7 +177,7 @@ fn each_dialect_serves_the_volumes_of_apache_alone_and_as_an_ensemble() {
             writers.wait_for(200);
             until(image.check, || podman.exec(server, image.check).code == 0);
             podman.exec(server, "cat /proc/1/status").says(&format!("Uid:\t{0}\t{0}", image.uid));
-            let log = podman.log(server);
+            let log = podman.startup_log(server);
             assert!(log.contains(&format!("dialect: {}, by its database", image.name)), "{log}");
             assert!(
                 !log.contains("no effect") && !log.contains("unknown key") && !log.contains("is lost when"),
@@ -219,12 +219,12 @@ fn with_only_data_named_the_anonymous_log_carries_over_and_its_loss_is_reported(
                 format!("/var/lib/containers/storage/volumes/{}/_data:/datalog", anonymous(id)).into();
         });
         assert_eq!(znodes_of_apache(&podman, "zk1"), ZNODES);
-        assert!(podman.log("zk1").contains("dataLogDir /datalog is on an anonymous volume"));
+        podman.log("zk1").wait_for("dataLogDir /datalog is on an anonymous volume");
 
         down(&podman, true);
         up(&podman, &OFFICIAL, count, |service| drop(service["volumes"].as_array_mut().unwrap().pop()));
         assert!(znodes_of_apache(&podman, "zk1") > 0, "the snapshot is served");
-        assert!(podman.log("zk1").contains("/datalog holds no transaction log"));
+        podman.log("zk1").wait_for("/datalog holds no transaction log");
         down(&podman, false);
     }
 }
@@ -259,7 +259,8 @@ fn bitnamis_protections_hold_with_sasl_tls_and_secrets() {
     }
     let tls = "-s 127.0.0.1:3181 --ca /secrets/ca.pem --cert /secrets/client.pem";
     podman.exec("zk2", &format!("ZKCTL_PASSWORD=bobsecret zkctl shell {tls} --user bob create /a")).expect(0);
-    let log = podman.run(&["logs", &container("zk1")]).stderr;
+    podman.stop("zk1");
+    let log = podman.log("zk1").wait_for("stopping: received SIGTERM");
     assert!(
         log.lines().count() > 5 && log.lines().all(|line| serde_json::from_str::<Value>(line).is_ok()),
         "{log}"
@@ -286,7 +287,7 @@ fn a_mounted_configuration_wins_and_two_databases_are_refused() {
     });
     let script = "echo conf | nc localhost 2181; cat /proc/1/status; curl -fs localhost:8080/";
     podman.exec("zk1", script).expect(0).says("tickTime=2345").says("Uid:\t1234").says("<title>");
-    assert!(podman.log("zk1").contains("did you mean ZOO_TICK_TIME?"));
+    podman.log("zk1").wait_for("did you mean ZOO_TICK_TIME?");
     podman.stop("zk1");
     let nested = "zkServer.sh start && until zkctl health; do sleep 0.1; done";
     podman

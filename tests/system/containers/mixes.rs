@@ -24,7 +24,7 @@ fn serve(podman: &Podman, options: &str, command: &[&str]) -> String {
     podman.remove_all();
     podman.detach("zk", &format!("{options} localhost/zkctl"), command);
     podman.wait_ready(&["zk"]);
-    podman.log("zk")
+    podman.startup_log("zk")
 }
 
 #[test]

@@ -52,8 +52,9 @@ fn the_compose_file_gives_an_ensemble_that_keeps_every_write() {
     let written = writers.end();
     let tree = trees::dump(&mut Client::of(podman.address(leader)));
     written.iter().for_each(|written| written.check(&tree));
-    let log = until("the second start is logged", || {
-        Some(podman.log(leader)).filter(|log| log.contains("official, by its database"))
+    let log = podman.log(leader).wait_until("the second start is logged", |log| {
+        log.split_once("official, by its database")
+            .is_some_and(|(_, rest)| rest.contains(podman::DATABASE_LOADED))
     });
     assert!(!log.contains("is lost when"), "{log}");
 

@@ -35,9 +35,10 @@ fn assert_stops(server: &mut Server) {
     let (pid, status) = fs::read_dir("/proc").unwrap().flatten().find_map(child).unwrap();
     assert!(status.lines().any(|line| line.starts_with("NSpid:") && line.ends_with("\t1")), "{status}");
     signal(pid, Signal::TERM);
-    assert_eq!(until("SIGTERM ends the server", || server.ended()).code(), Some(0), "{}", server.log());
-    assert!(server.log().contains("stopping: received SIGTERM"), "{}", server.log());
-    assert!(!server.log().contains("has not stopped within"), "{}", server.log());
+    assert_eq!(until("SIGTERM ends the server", || server.ended()).code(), Some(0));
+    let log = server.complete_log();
+    assert!(log.contains("stopping: received SIGTERM"), "{log}");
+    assert!(!log.contains("has not stopped within"), "{log}");
 }
 
 /// Makes a file that blocks whatever opens it, like a file server that hangs.
@@ -64,7 +65,7 @@ fn while_it_loads_its_database() {
     start(server);
     until("it has locked its directory", || server.database().join("zkctl.lock").exists());
     assert_stops(server);
-    assert!(!server.log().contains("database: zxid"), "{}", server.log());
+    assert!(!server.complete_log().contains("database: zxid"));
 }
 
 #[test]

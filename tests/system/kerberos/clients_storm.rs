@@ -63,7 +63,7 @@ fn storm(count: u64) -> Duration {
     let calm = other.since(0);
     let before = calm.longest_wait();
     let authenticated = |log: String| log.matches("Successfully authenticated").count();
-    let at_leader = authenticated(ensemble.servers[leader].log());
+    let at_leader = authenticated(ensemble.servers[leader].complete_log());
     assert_eq!(at_leader, 0, "all clients begin at the server that is killed");
     ensemble.servers[victim].kill();
     let began = Instant::now();

@@ -91,7 +91,7 @@ fn a_failover_in_the_read_only_image_needs_neither_kdc_nor_dns() {
         names.iter().flat_map(|from| names.iter().map(move |to| (from, to))).filter(|(a, b)| a != b)
     {
         let line = format!("zookeeper/{}@EXAMPLE.TEST for zookeeper/{}@", domain_name(from), domain_name(to));
-        until(&line, || kdc.log().contains(&line));
+        kdc.log().wait_for(&line);
     }
     kdc.stop();
     dns.zone().outage = Some(Outage::ServFail);

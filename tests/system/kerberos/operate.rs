@@ -54,7 +54,7 @@ fn kerberos_is_enabled_and_disabled_in_a_running_ensemble() {
     let said = deploy(&section(&kdc, &keytab, ""));
     assert!(said.contains("In the end servers connect only with logins"), "{said}");
     assert!(zoo_cfg().contains("\nquorum.auth.serverRequireSasl=true\n"), "{}", zoo_cfg());
-    until("a server has got a ticket", || kdc.log().contains(&format!("for {PRINCIPAL}@")));
+    kdc.log().wait_for(&format!("for {PRINCIPAL}@"));
     writers.wait_for(10);
     let written = writers.end();
     let tree = trees::dump(&mut Client::of(servers[0]));

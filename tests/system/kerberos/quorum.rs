@@ -211,7 +211,7 @@ fn a_new_server_is_admitted_once_it_is_announced_and_until_it_is_removed() {
     site.start();
     let refusal = "the principal zookeeper/zk4.test@EXAMPLE.TEST is not authorized to connect: its host";
     let refusals = |site: &Site| {
-        site.ensemble.servers[..3].iter().map(|s| s.log().matches(refusal).count()).sum::<usize>()
+        site.ensemble.servers[..3].iter().map(|s| s.complete_log().matches(refusal).count()).sum::<usize>()
     };
     let new = site.add(&format!("{}{}:observer\npeerType=observer\n", STEPS.concat(), member(4)));
     new.enable_control_socket();
@@ -289,23 +289,23 @@ fn tickets_are_renewed_before_they_expire_and_when_a_key_is_replaced() {
                 .map(String::as_str),
         )
     };
-    let issued = |site: &Site, from: usize, to: usize| {
-        site.kdc.log().matches(&format!("{}@EXAMPLE.TEST for {}@", principal(from), principal(to))).count()
+    let issued = |log: &str, from: usize, to: usize| {
+        log.matches(&format!("{}@EXAMPLE.TEST for {}@", principal(from), principal(to))).count()
     };
     let pairs = [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)];
     set_lifetime(&site.kdc, "8s");
     site.start();
     // A ticket is renewed after a quarter of its time, so the first ones have expired by then.
-    until("each ticket is renewed several times", || {
-        pairs.iter().all(|(from, to)| issued(&site, *from, *to) > 8)
+    site.kdc.log().wait_until("each ticket is renewed several times", |log| {
+        pairs.iter().all(|(from, to)| issued(log, *from, *to) > 8)
     });
     set_lifetime(&site.kdc, "1h");
-    until("the renewals end", || {
-        let before = site.kdc.log().len();
-        harness::wait::within(std::time::Duration::from_secs(4), || {
-            (site.kdc.log().len() > before).then_some(())
-        })
-        .is_none()
+    let (mut length, mut grown_at) = (0, std::time::Instant::now());
+    site.kdc.log().wait_until("the renewals end", |log| {
+        if log.len() > length {
+            (length, grown_at) = (log.len(), std::time::Instant::now());
+        }
+        grown_at.elapsed() >= std::time::Duration::from_secs(4)
     });
     site.kdc.stop();
     let killed = site.kill_leader();

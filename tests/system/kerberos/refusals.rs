@@ -11,7 +11,6 @@ use harness::client::{Client, Reply};
 use harness::command::Finished;
 use harness::engine::Engine;
 use harness::server::Server;
-use harness::wait::until;
 use harness::writer::Writer;
 use zkctl_gssapi::{Credentials, Initiator, Library};
 use zkctl_proto::jute::{self, Reader};
@@ -21,10 +20,10 @@ use zkctl_proto::wire::opcode::OpCode;
 /// Waits for the line that refuses a client for this cause.
 #[track_caller]
 fn has_logged(server: &Server, cause: &str) {
-    let is_it = |line: &&str| {
-        line.contains("client 127.0.0.1:") && line.contains(&format!("SASL authenticate: {cause}"))
-    };
-    println!("{}", until(cause, || server.log().lines().find(is_it).map(str::to_owned)));
+    println!(
+        "{}",
+        server.log().wait_for_line(&["client 127.0.0.1:", &format!("SASL authenticate: {cause}")])
+    );
 }
 
 pub(super) fn send(client: &mut Client, token: &[u8]) -> Reply {

@@ -66,7 +66,7 @@ fn members_change_under_the_unit_and_a_failover_needs_neither_kdc_nor_dns() {
         hosts.iter().flat_map(|from| hosts.iter().map(move |to| (from.1, to.1))).filter(|(a, b)| a != b)
     {
         let line = format!("zookeeper/{}@EXAMPLE.TEST for zookeeper/{}@", domain_name(from), domain_name(to));
-        until(&line, || kdc.log().contains(&line));
+        kdc.log().wait_for(&line);
     }
     kdc.stop();
     dns.zone().outage = Some(Outage::ServFail);

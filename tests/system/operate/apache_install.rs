@@ -6,6 +6,7 @@ use std::process::Command;
 use super::apache_settings::{authenticates_bob, deletes_containers_soon, holds_a_large_znode, jaas_file};
 use crate::rigs::library_client::write_in_one_session;
 use harness::apache;
+use harness::log::Log;
 use harness::project::Project;
 use harness::wait::{DEADLINE, block_on, until};
 use zkctl::client::Options;
@@ -77,7 +78,7 @@ fn apache_is_installed_upgraded_and_exchanged_while_clients_write() {
     assert_eq!(said.matches("Apache 3.9.6").count(), 3, "{said}");
     authenticates_bob(project.ports[0]);
     // Each release logs through its own library.
-    assert!(project.expect("logs zk1 -n 1000", 0).contains("Server environment:zookeeper.version=3.9.6"));
+    Log::of(|| project.expect("logs zk1 -n 1000", 0)).wait_for("Server environment:zookeeper.version=3.9.6");
     let said = project.expect("rollback --yes", 0);
     assert_eq!(said.matches("Apache 3.8.0").count(), 3, "{said}");
     let said = project.expect("migrate --to zkctl --yes", 0);

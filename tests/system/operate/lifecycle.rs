@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use zkctl::client::{Client, ClientError, CreateMode, ErrorCode, Options, four_letter_word};
 
+use harness::log::Log;
 use harness::project::Project;
 use harness::wait::block_on;
 
@@ -144,8 +145,8 @@ fn the_first_command_brings_up_three_servers_and_the_client_works() {
         status.contains("\nzk2") && !status.contains("\nzk3 ") && status.contains("healthy: 3 of 3"),
         "{status}"
     );
-    let logs = project.expect("logs -n 5 zk2", 0);
-    assert!(logs.lines().filter(|line| line.contains("Z zk2 ")).count() == 5, "{logs}");
+    let has_five = |log: &str| log.lines().filter(|line| line.contains("Z zk2 ")).count() == 5;
+    Log::of(|| project.expect("logs -n 5 zk2", 0)).wait_until("five lines are shown", has_five);
     assert!(project.expect("exec -- echo here", 0).contains("zk1,zk2,zk3: here"));
     assert!(project.expect("exec zk2 -- false", 1).contains("zk2: it ended with exit code 1"));
     let json = project.run("exec zk2 -o json -- echo here");
@@ -342,9 +343,9 @@ fn a_write_is_proven_while_clients_hold_all_connections_of_any_address() {
         project.write("inventories/local.yaml", &inventory);
         project.expect("deploy inventories/local.yaml --yes", 0);
         let mut held = Vec::new();
-        harness::wait::until("the server refuses clients", || {
+        project.log("zk1").wait_until("the server refuses clients", |log| {
             held.push(std::net::TcpStream::connect((host, port)).unwrap());
-            let log = fs::read_to_string(project.node("zk1").join("logs/zkctl.log")).unwrap();
+
             held.len() > 2 && log.contains(&format!("({setting})"))
         });
         project.wait_until_healthy();

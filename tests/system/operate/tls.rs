@@ -10,6 +10,7 @@ use zkctl::client::{Client, CreateMode, Options, Tls};
 use zkctl::config::{Store, TlsSettings};
 
 use crate::rigs::library_client::write_in_one_session;
+use harness::log::Log;
 use harness::project::Project;
 use harness::wait::{block_on, until};
 
@@ -362,9 +363,12 @@ fn a_new_server_joins_a_locked_ensemble() {
     assert!(said.contains("4 of 4 voters serve"), "{said}");
     // The operator's questions are no writes of anybody.
     project.expect("status", 0);
+    project.expect("stop --yes", 0);
+    let has_stopped =
+        |log: &str| log.lines().last().is_some_and(|line| line.contains("operation=serverStop"));
     for node in ["zk1", "zk2", "zk3"] {
-        let log = project.path.join(format!(".zkctl/local/{node}/logs/zookeeper_audit.log"));
-        let lines = fs::read_to_string(log).unwrap_or_default();
+        let log = Log::file(project.node(node).join("logs/zookeeper_audit.log"));
+        let lines = log.wait_until("the stop is recorded", has_stopped);
         assert!(lines.contains("operation=serverStart") && !lines.contains("failure"), "{node}: {lines}");
     }
 }

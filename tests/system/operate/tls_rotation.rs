@@ -1,7 +1,6 @@
 //! `tls rotate` and `tls revoke` on real servers, with Apache's Java client and kazoo.
 
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -183,10 +182,6 @@ fn the_ca_is_rotated_under_load_and_with_interruptions() {
     load.0[0].writes();
 }
 
-fn logs(dir: &Path) -> String {
-    fs::read_to_string(dir.join("logs/zkctl.log")).unwrap()
-}
-
 #[test]
 #[ignore = "takes a minute or more: make gate-slow"]
 fn a_revoked_client_stays_out_until_it_gets_a_new_certificate() {
@@ -205,9 +200,9 @@ fn a_revoked_client_stays_out_until_it_gets_a_new_certificate() {
     project.expect("tls client anna --to new", 0);
     says(&project, "deploy --dry-run", 0, "nothing to change");
     let is_out = || !admits(&project, Some(("anna.pem", "ca.pem")), BRIEFLY);
-    until("the refusal is logged", || {
+    project.log("zk1").wait_until("the refusal is logged", |log| {
         assert!(is_out());
-        logs(&project.node("zk1")).contains("CN=anna, is refused: the certificate was revoked")
+        log.contains("CN=anna, is refused: the certificate was revoked")
     });
     for file in ["annabel.pem", "new/anna.pem"] {
         assert!(admits(&project, Some((file, "ca.pem")), DEADLINE), "{file}");

@@ -73,7 +73,7 @@ impl DiskEnsemble {
         until("all serve again, unaided", || {
             for server in &mut self.ensemble.servers {
                 if let Some(status) = server.ended() {
-                    panic!("{} did not start: {status}\n{}", server.data().display(), server.log());
+                    panic!("{} did not start: {status}", server.data().display());
                 }
             }
             self.ensemble.all_serve().then_some(())

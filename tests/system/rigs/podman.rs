@@ -1,6 +1,7 @@
 //! Podman in the namespaces of `podman-sandbox`, with the image of the binary under test.
 
 use harness::command::{Finished, must, require_root_and};
+use harness::log::Log;
 use harness::paths::{root, zkctl};
 use harness::run_dir::fresh_dir;
 use harness::server::enter;
@@ -15,6 +16,9 @@ use std::{fs, thread};
 pub(crate) fn container(service: &str) -> String {
     format!("zk_{service}_1")
 }
+
+/// A server logs this after all warnings about its configuration.
+pub(crate) const DATABASE_LOADED: &str = "database: zxid";
 
 /// Dropping it ends all containers.
 pub(crate) struct Podman {
@@ -89,8 +93,19 @@ impl Podman {
         self.run(&["exec", &container(service), "sh", "-c", script])
     }
 
-    pub(crate) fn log(&self, service: &str) -> String {
-        self.run(&["logs", &container(service)]).expect(0).both()
+    /// What the container writes to stdout and stderr.
+    pub(crate) fn log(&self, service: &str) -> Log<'_> {
+        let name = container(service);
+        Log::of(move || {
+            let printed = self.run(&["logs", &name]).expect(0);
+            printed.stdout + &printed.stderr
+        })
+    }
+
+    /// The log of a container's first start, with every line about its dialect, volumes and settings.
+    #[track_caller]
+    pub(crate) fn startup_log(&self, service: &str) -> String {
+        self.log(service).wait_for(DATABASE_LOADED)
     }
 
     fn inspect(&self, service: &str, format: &str) -> String {

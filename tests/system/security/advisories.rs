@@ -199,13 +199,14 @@ fn no_secret_is_in_the_log_or_in_any_answer() {
     let mut ensemble = Ensemble::standalone("secrets", &lines);
     let server = &mut ensemble.servers[0];
     server.stop();
+    let mut told = vec![("the first log".to_owned(), server.complete_log())];
     server.enable_control_socket();
     server.start();
     server.wait_serving();
     assert!(server.admin_command("log-level trace").is_ok());
     bob(server).create("/own", acl(&[(31, "auth", "")]).list());
     server.wait_for_log("its session begins");
-    let mut told = vec![("the log".to_owned(), server.log())];
+
     for word in ["conf", "envi", "cons", "dump", "mntr", "stat"] {
         told.push((word.into(), server.word(word).unwrap()));
     }
@@ -216,6 +217,7 @@ fn no_secret_is_in_the_log_or_in_any_answer() {
         let bytes = fs::read(format!("/proc/{}/{file}", server.pid())).unwrap();
         told.push((file.into(), String::from_utf8_lossy(&bytes).into_owned()));
     }
+    told.push(("the log".into(), server.complete_log()));
     for (place, text) in &told {
         assert!(!text.is_empty() && !text.contains(CANARY), "{place}: {text}");
     }

@@ -98,7 +98,7 @@ fn a_refused_certificate_is_logged_with_address_and_cause() {
     let refusals = || server.metric("zk_unsuccessful_handshake").unwrap().parse::<usize>().unwrap() - 1;
     until("some refusals are not logged", || {
         refuse();
-        (server.log().matches(LINE).count() + 2 < refusals()).then_some(())
+        (server.complete_log().matches(LINE).count() + 2 < refusals()).then_some(())
     });
 }
 

@@ -181,7 +181,7 @@ fn a_missing_key_is_reported_before_the_database_is_read() {
     let (mut ensemble, made, _) = locked("missing-key", "p12", "");
     let server = &mut ensemble.servers[0];
     harness::client::Client::of(server.address()).create("/a", b"");
-    assert!(server.log().contains(READ));
+    server.wait_for_log(READ);
     server.stop();
     std::fs::remove_file(made.join("server.p12")).unwrap();
     let ended = server.start_and_fail();
@@ -217,9 +217,9 @@ fn an_empty_file_of_authorities_changes_nothing() {
     let of_clients = make(&fresh_dir("empty-authorities-of-clients"));
     assert!(shell(&of_clients, port, "client", &["ls", "/"]).contains("zookeeper"));
     std::fs::write(made.join("ca.pem"), "").unwrap();
-    until("the server has looked at its files", || {
+    ensemble.servers[0].log().wait_until("the server has looked at its files", |log| {
         assert!(shell(&of_clients, port, "client", &["ls", "/"]).contains("zookeeper"));
-        ensemble.servers[0].log().contains("ca.pem holds no certificate").then_some(())
+        log.contains("ca.pem holds no certificate")
     });
 }
 
@@ -245,7 +245,7 @@ fn who_is_no_member_cannot_connect_as_a_server() {
             let place = peer_port(server, ensemble.leader() + 1, field);
             let mut stranger = connect(&made, "printer", place.port(), "127.0.0.9");
             until("the server closes the connection", || stranger.try_wait().unwrap());
-            server.log().contains(&refusal).then_some(())
+            server.complete_log().contains(&refusal)
         });
     }
 }

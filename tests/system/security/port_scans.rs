@@ -119,7 +119,8 @@ fn strangers_at_every_port_are_noticed_by_no_client() {
     let (leader, before) = (ensemble.leader(), epochs(&ensemble));
     let writers = Writers::start(&ensemble.addresses(), 6);
     writers.wait_for(10);
-    let said = || ensemble.servers.iter().map(|server| server.log().lines().count()).collect::<Vec<_>>();
+    let said =
+        || ensemble.servers.iter().map(|server| server.complete_log().lines().count()).collect::<Vec<_>>();
     let (end, quiet) = (Instant::now() + Duration::from_secs(seconds), said());
     let (connected, scans) = thread::scope(|scope| {
         let scans = scope.spawn(|| scan(&ports, end));

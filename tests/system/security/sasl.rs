@@ -3,6 +3,7 @@
 use crate::clients::kazoo;
 use harness::client::Client;
 use harness::ensemble::{COMMON, Ensemble};
+use harness::log::Log;
 use harness::ports::free_port;
 use harness::run_dir::fresh_dir;
 use harness::server::Server;
@@ -95,7 +96,7 @@ fn the_audit_log_is_a_file_beside_the_servers_log() {
     client.create("/a", b"");
     client.close();
     server.stop();
-    let log = fs::read_to_string(dir.join("logs/zookeeper_audit.log")).unwrap();
+    let log = Log::file(dir.join("logs/zookeeper_audit.log")).wait_for("operation=serverStop");
     let lines: Vec<_> =
         log.lines().map(|line| line.split_once(" audit.Slf4jAuditLogger: ").unwrap()).collect();
     let ends =
@@ -104,6 +105,6 @@ fn the_audit_log_is_a_file_beside_the_servers_log() {
     // As Apache's logging writes it: 2026-12-31 18:00:00,123 INFO
     let (time, level) = lines[1].0.rsplit_once(' ').unwrap();
     assert!(level == "INFO" && time.len() == 23 && time.as_bytes()[19] == b',', "{log}");
-    let own = fs::read_to_string(dir.join("logs/zkctl.log")).unwrap();
+    let own = Log::file(dir.join("logs/zkctl.log")).wait_for("stopping: received SIGTERM");
     assert!(own.contains("zookeeper_audit.log") && !own.contains("znode=/a"), "{own}");
 }

@@ -11,7 +11,7 @@ use harness::ensemble::{Ensemble, three_servers};
 use harness::ledger;
 use harness::server::Server;
 use harness::trees::{CONFIG, Dump, assert_equal, assert_same, dump};
-use harness::wait::{setting, until, within};
+use harness::wait::{setting, within};
 use harness::writers::Writers;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -113,7 +113,6 @@ impl Pristine {
         fs::remove_dir_all(server.data()).unwrap();
         copy(&self.copy, &server.data());
         server.configure(&self.zoo_cfg);
-        fs::write(home(server).join("stderr"), b"").unwrap();
     }
 }
 
@@ -127,7 +126,7 @@ fn judge(server: &mut Server, flip: &Flip, expected: &Dump) -> Verdict {
     });
     match serves {
         None => {
-            assert_eq!(flip.kind, Kind::ZooCfg, "{flip}: it neither serves nor ends: {}", server.log());
+            assert_eq!(flip.kind, Kind::ZooCfg, "{flip}: it neither serves nor ends");
             Verdict::Isolated
         }
         Some(Err(status)) => {
@@ -145,16 +144,16 @@ fn judge(server: &mut Server, flip: &Flip, expected: &Dump) -> Verdict {
             assert!(mismatches.is_none_or(|count| count == "0"), "{flip}: digests differ");
             let untrusted = server.database().join("zkctl.untrusted");
             assert!(!untrusted.exists(), "{flip}: it serves what is not trusted");
-            if server.log().contains("Set aside") { Verdict::Repaired } else { Verdict::Unharmed }
+            if server.complete_log().contains("Set aside") { Verdict::Repaired } else { Verdict::Unharmed }
         }
     }
 }
 
 /// Only what a server is told about itself may keep it from starting.
 fn assert_refusal(server: &Server, flip: &Flip, code: Option<i32>) {
-    let said = server.log();
     let known = [exit_code::CONFIG, exit_code::DATA_DIR, exit_code::PEER_PORT, exit_code::CLIENT_PORT];
-    assert!(known.iter().any(|c| Some(i32::from(*c)) == code), "{flip}: exit code {code:?}: {said}");
+    assert!(known.iter().any(|c| Some(i32::from(*c)) == code), "{flip}: exit code {code:?}");
+    let said = server.complete_log();
     assert!(said.contains("zkctl serve: "), "{flip}: no reason: {said}");
     let own = matches!(flip.kind, Kind::MyId | Kind::ZooCfg);
     assert!(own, "{flip}: the others could have repaired it: {said}");
@@ -244,9 +243,7 @@ fn without_a_trusted_majority_nobody_serves_and_the_way_out_is_named() {
     }
     ensemble.servers.iter_mut().for_each(Server::start);
     for index in others {
-        let said = until("it says what it lost", || {
-            Some(ensemble.servers[index].log()).filter(|s| s.contains("this database is not trusted"))
-        });
+        let said = ensemble.servers[index].log().wait_for("this database is not trusted");
         for part in ["is corrupt at offset", "; the txns after", "remove zkctl.untrusted"] {
             assert!(said.contains(part), "{part:?} is not said: {said}");
         }

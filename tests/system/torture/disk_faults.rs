@@ -61,13 +61,13 @@ fn trace_file(server: &Server) -> PathBuf {
 }
 
 /// The server ends by itself, saying which file and why.
-fn assert_ends(server: &mut Server, writers: &Writers, words: &str, said_before: usize) {
+fn assert_ends(server: &mut Server, writers: &Writers, words: &str) {
     let status = until("the server whose disk failed ends", || {
         // Writers that hold back must go on: a server that finds no room for a snapshot skips it, and only its log fills the disk.
         writers.wait_for(1);
         server.ended()
     });
-    let said = server.log()[said_before..].to_owned();
+    let said = server.complete_log();
     assert_eq!(status.code(), Some(DISK_FAILED), "{said}");
     let reason = said.lines().find(|l| l.starts_with("zkctl serve: ")).unwrap_or_else(|| panic!("{said}"));
     let directory = server.data().display().to_string();
@@ -118,9 +118,8 @@ fn assert_not_retried(strace: &Strace) {
 
 fn strike(ensemble: &mut Ensemble, writers: &Writers, victim: usize, fault: Fault) {
     let server = &mut ensemble.servers[victim];
-    let before = server.log().len();
     let strace = Strace::of_process(server.pid(), fault.calls, fault.how, &trace_file(server));
-    assert_ends(server, writers, fault.words, before);
+    assert_ends(server, writers, fault.words);
     assert_not_retried(&strace);
     drop(strace);
     writers.wait_for(GOES_ON);
@@ -179,18 +178,16 @@ fn a_leader_whose_disk_stalls_hands_over() {
     for _ in 0..rounds() {
         let leader = ensemble.leader();
         let server = &ensemble.servers[leader];
-        let before = server.log().len();
+        let stalls =
+            || server.complete_log().matches("disk has not finished a write within syncLimit").count();
+        let before = stalls();
         let strace = Strace::of_log(server.pid(), "fdatasync", FOR_EVER, &trace_file(server));
         let others = || (0..3).filter(|i| *i != leader);
         until("another leads", || others().find(|i| ensemble.servers[*i].mode() == Some(Mode::Leader)));
         writers.wait_for(GOES_ON);
         // It answers, and serves nobody what it cannot keep up with.
         assert_eq!(server.mode(), None, "it neither leads nor follows");
-        assert!(
-            server.log()[before..].contains("disk has not finished a write within syncLimit"),
-            "{}",
-            server.log()
-        );
+        until("the stall is logged", || stalls() > before);
         assert!(server.word("ruok").is_some(), "it lives");
         drop(strace);
         until("it follows when its disk has answered", || {
@@ -281,9 +278,9 @@ fn a_full_disk_ends_the_server_and_room_brings_it_back() {
         }
         writers.wait_for(GOES_ON);
         let victim = if round % 2 == 0 { disks.ensemble.follower() } else { disks.ensemble.leader() };
-        let before = disks.ensemble.servers[victim].log().len();
+
         let ballast = fill(&disks.ensemble.servers[victim].data(), 200 << 10);
-        assert_ends(&mut disks.ensemble.servers[victim], &writers, "No space left on device", before);
+        assert_ends(&mut disks.ensemble.servers[victim], &writers, "No space left on device");
         writers.wait_for(GOES_ON);
         fs::remove_file(ballast).unwrap();
         disks.ensemble.servers[victim].start();

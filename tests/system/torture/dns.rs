@@ -50,9 +50,7 @@ fn a_failover_needs_no_dns() {
         client.set("/a", b"without DNS");
         let (leader, follower) = (ensemble.leader() + 1, &ensemble.servers[ensemble.follower()]);
         let warning = format!("its last known address 127.0.1.{leader} is used");
-        follower.wait_for_log(&warning);
-        let log = follower.log();
-        let line = log.lines().find(|line| line.contains(&warning)).unwrap();
+        let line = follower.log().wait_for_line(&[&warning]);
         assert!(line.contains(&format!("the name zk{leader}.test does not resolve")), "{outage:?}: {line}");
     }
 }
@@ -93,7 +91,7 @@ fn a_new_pod_waits_for_its_own_name_and_answers_probes_meanwhile() {
         [(1, "the address does not belong to this machine"), (2, "the name zk3.test does not resolve")]
     {
         ensemble.servers[server].wait_for_log(cause);
-        let log = ensemble.servers[server].log();
+        let log = ensemble.servers[server].complete_log();
         assert_eq!(
             log.lines().filter(|line| line.contains(cause) && line.contains("trying again")).count(),
             1,
@@ -115,7 +113,7 @@ fn the_retries_end_as_the_setting_says() {
     }
     for (server, times) in ensemble.servers.iter_mut().zip([1, 3, 4]) {
         let status = until("it gives up", || server.ended());
-        let log = server.log();
+        let log = server.complete_log();
         assert_eq!(status.code(), Some(exit_code::PEER_PORT.into()), "{log}");
         assert!(log.contains(&format!("trying again every second, up to {times} times")), "{log}");
         let refusal = log.split("zkctl serve: ").nth(1).unwrap();

@@ -203,7 +203,8 @@ fn clients_of_a_follower_notice_no_failover() {
             }
         });
     }
-    assert!(ensemble.servers[1].log().contains("(zkctl.leader.silenceMs)"), "syncLimit was not awaited");
+    // The follower has not waited for syncLimit.
+    ensemble.servers[1].wait_for_log("(zkctl.leader.silenceMs)");
     drop(probes);
     trees::assert_equal(&ensemble);
 }
@@ -328,8 +329,9 @@ fn curator_in_a_minority_is_suspended_at_most_one_hold_later_than_with_apache() 
 }
 
 fn assert_no_election_during(ensemble: &Ensemble, work: impl FnOnce()) {
-    let elections =
-        || ensemble.servers.iter().map(|server| server.log().matches("looking for a leader").count());
+    let elections = || {
+        ensemble.servers.iter().map(|server| server.complete_log().matches("looking for a leader").count())
+    };
     let before: Vec<usize> = elections().collect();
     work();
     assert_eq!(elections().collect::<Vec<_>>(), before, "elections that each server has begun");

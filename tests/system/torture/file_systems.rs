@@ -42,7 +42,7 @@ fn serves_and_keeps_its_data(server: &mut Server, is_exercised: impl Fn() -> boo
     });
     server.admin_command("snapshot").unwrap();
     assert_eq!(server.stop().1.code(), Some(0));
-    let log = server.log();
+    let log = server.complete_log();
     server.start();
     server.wait_serving();
     assert_eq!(Client::of(server.address()).get("/a").0, value);

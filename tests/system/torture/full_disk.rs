@@ -71,13 +71,13 @@ fn finish(ensemble: &mut Ensemble, writers: Writers, fault: &str, count: u64) {
 }
 
 /// A write is answered with the error, a read behind it on the same connection with the data.
-fn assert_refuses(server: &Server, client: &mut Client) {
+fn assert_refuses(client: &mut Client) {
     let write = (OpCode::Create, create_body("/never", b""));
     let replies = until("a write and a read are answered", || {
         client.pipeline(&[write.clone(), (OpCode::GetData, get_body("/load"))]).ok()
     });
     let errors: Vec<_> = replies.iter().map(|r| r.err).collect();
-    assert_eq!(errors, [ErrorCode::OPERATIONTIMEOUT, ErrorCode::OK], "{}", server.log());
+    assert_eq!(errors, [ErrorCode::OPERATIONTIMEOUT, ErrorCode::OK]);
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn a_leader_with_little_room_hands_over_and_without_any_stays_away_until_there_i
         until("it says so", || metric_is(server, "zk_disk_room", "low"));
         writers.wait_for(GOES_ON);
         leave(server, NONE);
-        until("it leaves", || server.log().contains("this server's disk is full").then_some(()));
+        server.wait_for_log("this server's disk is full");
         until("it serves nobody", || server.mode().is_none().then_some(()));
         assert!(server.word("ruok").is_some(), "it lives");
         writers.wait_for(GOES_ON);
@@ -120,7 +120,7 @@ fn with_all_disks_full_reads_are_served_and_writes_refused_until_there_is_room()
         let leader = until("the leader refuses writes", || leads(&disks.ensemble, refusing));
         let follower = disks.ensemble.follower();
         for index in [leader, follower] {
-            assert_refuses(&servers[index], &mut clients[index]);
+            assert_refuses(&mut clients[index]);
         }
         servers.iter().for_each(empty);
         wait_ample(&disks.ensemble);
@@ -147,7 +147,7 @@ fn followers_without_room_leave_one_by_one_and_the_last_stays() {
     leave(&servers[second], NONE);
     until("there is no quorum with room", || metric_is(&servers[leader], "zk_writes_refused", "1"));
     until("the second stays", || (servers[second].mode() == Some(Mode::Follower)).then_some(()));
-    assert_refuses(&servers[second], &mut client);
+    assert_refuses(&mut client);
     empty(&servers[first]);
     writers.wait_for(GOES_ON);
     empty(&servers[second]);
@@ -199,7 +199,7 @@ fn a_server_alone_without_room_keeps_its_sessions() {
         }
         metric_is(server, "zk_writes_refused", "1")
     });
-    assert_refuses(server, &mut client);
+    assert_refuses(&mut client);
     let end = ending.call(OpCode::CloseSession, Vec::new()).unwrap();
     assert_eq!(end.err, ErrorCode::OPERATIONTIMEOUT, "its session is not over yet");
     assert!(!opens_session(server), "there is no room for another session");
@@ -207,7 +207,7 @@ fn a_server_alone_without_room_keeps_its_sessions() {
     until("sessions should have expired", || {
         (number(server, "zk_uptime") > began + SILENCE_MS).then_some(())
     });
-    assert_eq!(number(server, "zk_stale_sessions_expired"), expired, "{}", server.log());
+    assert_eq!(number(server, "zk_stale_sessions_expired"), expired);
     assert_eq!((client.get("/load").0, client.expired), (b"x".to_vec(), 0), "its session goes on");
     empty(server);
     until("what is silent expires when there is room", || {
@@ -239,7 +239,7 @@ fn a_server_that_fills_its_disk_itself_does_not_end() {
     until("the disk is full", || {
         // What is in flight at once is more than the reserve.
         let burst: Vec<_> = (0..200).map(|_| (OpCode::SetData, set_body("/load", &data))).collect();
-        let replies = client.pipeline(&burst).unwrap_or_else(|e| panic!("{e}: {}", server.log()));
+        let replies = client.pipeline(&burst).unwrap();
         let ok = replies.iter().filter(|r| r.err.is_ok()).count();
         assert!(replies.iter().all(|r| r.err.is_ok() || r.err == ErrorCode::OPERATIONTIMEOUT));
         done += ok;

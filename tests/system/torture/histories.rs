@@ -195,7 +195,7 @@ fn torment(
     until("every server serves again, unaided", || {
         for server in &mut ensemble.servers {
             if let Some(status) = server.ended() {
-                panic!("{} ended: {status}\n{}", server.data().display(), server.log());
+                panic!("{} ended: {status}", server.data().display());
             }
         }
         ensemble.all_serve().then_some(())

@@ -231,7 +231,7 @@ impl Run<'_> {
 /// How often any server has said that it brings this one up to date.
 fn about(disks: &DiskEnsemble, index: usize) -> usize {
     let text = format!("server {}, at ", index + 1);
-    disks.ensemble.servers.iter().map(|s| s.log().matches(&text).count()).sum()
+    disks.ensemble.servers.iter().map(|s| s.log().peek().matches(&text).count()).sum()
 }
 
 #[test]

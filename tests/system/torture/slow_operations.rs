@@ -34,7 +34,7 @@ fn assert_named(server: &Server, mut client: Client, why: &str) {
     // On a busy machine another write may have been slow before, and then this one is left out.
     let line = until("a slow write is logged", || {
         client.set("/slow", b"x");
-        let said = server.log();
+        let said = server.complete_log();
         said.lines().find(|line| line.contains("slow operation: setData /slow took ")).map(str::to_owned)
     });
     for part in [&format!(" ms, most of it waiting for {why} ("), "; client 127.0.0.1:", ", session 0x"] {
@@ -88,7 +88,7 @@ fn a_slow_sync_is_named() {
             syncing.join()
         });
         syncing.unwrap();
-        let said = leader.log();
+        let said = leader.complete_log();
         said.lines().find(|line| line.contains("slow operation: sync took ")).map(str::to_owned)
     });
     assert!(line.contains(" ms, most of it waiting for answers of the other servers (quorum "), "{line}");

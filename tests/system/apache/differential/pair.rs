@@ -230,7 +230,7 @@ impl Pair {
     pub(crate) fn stop(mut self) -> [String; 2] {
         [&mut self.apache, &mut self.ours].map(|side| {
             side.server.stop();
-            side.server.log()
+            side.server.complete_log()
         })
     }
 

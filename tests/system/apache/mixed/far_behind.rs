@@ -17,7 +17,7 @@ fn apache_followers_far_behind_get_the_log_of_a_zkctl_leader() {
         client.set_many("/1", b"1", limits::COMMITTED_WINDOW_TXNS + 20_000);
         ensemble.servers[follower].start();
         ensemble.wait_serving();
-        let said = ensemble.servers[2].log();
+        let said = ensemble.servers[2].complete_log();
         let about = format!("server {}, ", follower + 1);
         let how = said.lines().rev().find(|line| line.contains(&about) && line.contains("is sent")).unwrap();
         assert!(how.contains("read from the log on disk"), "{how}");

@@ -66,9 +66,7 @@ fn zkctl_goes_by_the_voters_that_an_apache_leader_has_changed() {
     // Their own zoo.cfg still says otherwise.
     ensemble.servers[1].stop();
     ensemble.servers[1].start();
-    until("the second server misses the third", || {
-        ensemble.servers[1].log().contains("2 of 2 voters are needed, and only 1 can vote").then_some(())
-    });
+    ensemble.servers[1].wait_for_log("2 of 2 voters are needed, and only 1 can vote");
     assert_eq!((ensemble.servers[0].mode(), ensemble.servers[1].mode()), (None, None));
     ensemble.servers[2].start();
     ensemble.wait_serving();

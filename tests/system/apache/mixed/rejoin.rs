@@ -3,7 +3,6 @@
 
 use crate::apache::mixed::setup::{RECONFIGURABLE, elections, failed_by_4394, start};
 use harness::engine::Engine::{self, Apache38, Apache39, Zkctl};
-use harness::ensemble::Ensemble;
 use harness::trees::assert_equal;
 use harness::wait::until;
 use harness::writers::Writers;
@@ -21,16 +20,13 @@ pub(crate) fn come_back(name: &str, engines: [Engine; 3], lines: &str) {
     for victim in 0..3 {
         ensemble.servers[victim].kill();
         writers.wait_for(BETWEEN);
-        let count = |e: &Ensemble| {
-            let (server, leader) = (&e.servers[victim], e.leader());
-            let excused = if engines[leader] == Zkctl { 0 } else { failed_by_4394(server) };
-            elections(server) - excused
-        };
-        let before = count(&ensemble);
+
         ensemble.servers[victim].start();
         until("the killed server serves again", || ensemble.servers[victim].mode());
         writers.wait_for(BETWEEN);
-        let begun = count(&ensemble) - before;
+        let server = &ensemble.servers[victim];
+        let excused = if engines[ensemble.leader()] == Zkctl { 0 } else { failed_by_4394(server) };
+        let begun = elections(server) - excused;
         assert!(begun <= ELECTIONS_MAX, "{:?} began {begun} elections to come back", engines[victim]);
     }
     let written = writers.end();

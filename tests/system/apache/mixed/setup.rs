@@ -51,14 +51,14 @@ pub(crate) fn start(name: &str, engines: [Engine; 3], lines: &str) -> Ensemble {
 /// How often Apache 3.8.0 has failed to join another Apache server by a fault of its own: a COMMIT before UPTODATE of
 /// what was proposed before NEWLEADER (ZOOKEEPER-4394). A zkctl leader sends none.
 pub(crate) fn failed_by_4394(server: &Server) -> usize {
-    server.log().matches("because \"pif\" is null").count()
+    server.complete_log().matches("because \"pif\" is null").count()
 }
 
-/// How often a server has begun to look for a leader since its first start.
+/// How often a server has begun to look for a leader since its last start.
 pub(crate) fn elections(server: &Server) -> usize {
     let begins = match server.engine {
         Engine::Zkctl | Engine::Before => "looking for a leader",
         Engine::Apache34 | Engine::Apache38 | Engine::Apache39 | Engine::Apache310 => "QuorumPeer - LOOKING",
     };
-    server.log().matches(begins).count()
+    server.complete_log().matches(begins).count()
 }

@@ -67,7 +67,7 @@ fn take_over(server: &mut Server) {
     server.engine = Zkctl;
     server.start();
     until("zkctl serves from Apache's directory", || server.mode());
-    assert_eq!(server.files("zkctl.damaged.log."), [] as [std::path::PathBuf; 0], "{}", server.log());
+    assert_eq!(server.files("zkctl.damaged.log."), [] as [std::path::PathBuf; 0]);
 }
 
 #[test]

@@ -280,7 +280,10 @@ fn without_consent_digests_or_an_apache_leader_there_is_no_success() {
     let (ensemble, project) =
         (one_voter(Apache39, "digest.enabled=false\n"), Project::empty("shadow-nothing"));
     let said = project.expect(&format!("shadow {}", server_flag(&ensemble)), 9);
-    assert!(said.contains("about 1 MB") && !ensemble.servers[0].log().contains("Follower sid"), "{said}");
+    assert!(
+        said.contains("about 1 MB") && !ensemble.servers[0].complete_log().contains("Follower sid"),
+        "{said}"
+    );
     let shadow = Shadow::start(&project, &server_flag(&ensemble));
     shadow.wait_for(": following", 1);
     Client::of(ensemble.addresses()[0]).create("/a", b"");

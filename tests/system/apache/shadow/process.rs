@@ -1,5 +1,6 @@
 //! A running `zkctl shadow`.
 
+use harness::log::Log;
 use harness::project::Project;
 use harness::run_dir::signal;
 use harness::wait::until;
@@ -31,15 +32,14 @@ impl Shadow {
         harness::command::must("pgrep", &["-P", &self.pid().to_string()]).trim().parse().unwrap()
     }
 
-    fn log(&self) -> String {
-        fs::read_to_string(self.directory.join("shadow.log")).unwrap()
+    fn log(&self) -> Log<'static> {
+        Log::file(self.directory.join("shadow.log"))
     }
 
     /// Waits until it has printed the text so many times.
     #[track_caller]
     pub(crate) fn wait_for(&self, text: &str, times: usize) {
-        until(text, || {
-            let log = self.log();
+        self.log().wait_until(text, |log| {
             let is_there = log.matches(text).count() >= times;
             assert!(is_there || !log.contains("error"), "{log}");
             is_there
@@ -56,7 +56,7 @@ impl Shadow {
     #[track_caller]
     pub(crate) fn exits(mut self, code: i32) -> Value {
         let status = until("the shadow exits", || self.child.try_wait().unwrap());
-        assert_eq!(status.code(), Some(code), "{}", self.log());
+        assert_eq!(status.code(), Some(code), "{}", self.log().peek());
         serde_json::from_slice(&fs::read(self.directory.join("shadow.json")).unwrap()).unwrap()
     }
 }

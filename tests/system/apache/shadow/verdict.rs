@@ -5,6 +5,7 @@ use crate::apache::mixed::setup::start;
 use harness::client::{Client, create_body, delete_body, ephemeral_body, multi_body, set_body};
 use harness::engine::Engine::{Apache39, Apache310};
 use harness::ensemble::Ensemble;
+use harness::log::Log;
 use harness::project::Project;
 use harness::run_dir::{freeze, signal};
 use harness::wait::{until, within};
@@ -94,7 +95,7 @@ fn a_machine_keeps_its_id_and_a_lost_terminal_leaves_the_report() {
     let log = project.path.join("hang-up.log");
     let mut command = project.command(&format!("shadow --yes -o json {flags}"));
     let mut first = command.stdout(Stdio::piped()).stderr(File::create(&log).unwrap()).spawn().unwrap();
-    until("the shadow follows", || fs::read_to_string(&log).unwrap().contains(": following"));
+    Log::file(log).wait_for(": following");
     let second = follow(&other, &flags);
     Client::of(ensemble.addresses()[0]).close();
     drop(first.stdout.take());

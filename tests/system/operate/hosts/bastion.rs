@@ -5,6 +5,7 @@ use std::io::{BufRead as _, BufReader};
 use crate::operate::hosts::{json, prod_with};
 use crate::rigs::load::Operator as _;
 use crate::rigs::ssh_hosts::SshHosts;
+use harness::log::Log;
 use harness::wait::until;
 
 const BEHIND: [(&str, &str, u32); 3] =
@@ -82,7 +83,7 @@ fn many_hosts_neither_overrun_a_bastion_nor_fail_there_one_by_one() {
     let is_told =
         |line: &&str| line.starts_with("zk") && line.contains("root@192.168.10.5: Permission denied");
     assert_eq!(refused.stderr.lines().filter(is_told).count(), COUNT);
-    let failures = || world.read("gate.sshd.log").matches("closed by authenticating user").count();
-    until("sshd has logged the failure", || failures() > 0);
-    assert_eq!(failures(), 1);
+    let failure = "closed by authenticating user";
+    let log = Log::of(|| world.read("gate.sshd.log")).wait_for(failure);
+    assert_eq!(log.matches(failure).count(), 1);
 }

@@ -1,6 +1,7 @@
 //! Hosts that an earlier release has deployed, operated over ssh. `tests/releases/operated.rs` tries the other commands.
 
 use harness::engine::build_of;
+use harness::log::Log;
 use harness::paths;
 
 use super::prod;
@@ -14,7 +15,7 @@ fn hosts_of_an_earlier_release_are_operated() {
     world.shell(&format!("'{earlier}' deploy inventories/prod.yaml --yes")).expect(0);
     world.zkctl("status").expect(0).says(&before);
     world.zkctl("import 192.168.10.126 --user root -i -").expect(0).says("192.168.10.128");
-    world.zkctl("logs").expect(0).says(" zk3 ");
+    Log::of(|| world.zkctl("logs").expect(0).stdout).wait_for(" zk3 ");
     world.zkctl("shell create /kept value").expect(0);
 
     world.add_host("zk4", "192.168.10.129", 2000);

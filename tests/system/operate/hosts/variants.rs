@@ -537,7 +537,7 @@ const VARIANTS: &[Variant] = &[
                 4,
                 &["no valid password was given"],
             ),
-            Run("grep -c 'Failed password' zk1.sshd.log", 0, &["1\n"]),
+            Run("timeout 60 sh -c 'until grep -q Failed.password zk1.sshd.log; do sleep 0.1; done'; grep -c 'Failed password' zk1.sshd.log", 0, &["1\n"]),
         ],
         ..PLAIN
     },

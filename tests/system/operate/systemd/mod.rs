@@ -5,6 +5,7 @@ mod unit_file;
 
 use crate::rigs::load::Operator;
 use harness::apache;
+use harness::log::Log;
 use std::path::Path;
 
 use crate::rigs::load::Load;
@@ -100,8 +101,8 @@ fn writes_survive_reboots_crashes_and_commands_typed_on_the_hosts() {
     let writes = load.stop();
     println!("writes: {writes:?}");
     assert!(writes.acknowledged > 0 && writes.lost == 0, "{writes:?}");
-    let journal = world.on("zk2", "journalctl --boot --output=cat --unit=zkctl-prod-zk2");
-    assert!(journal.contains("follow") || journal.contains("lead"), "{journal}");
+    let journal = Log::of(|| world.on("zk2", "journalctl --boot --output=cat --unit=zkctl-prod-zk2"));
+    journal.wait_until("the journal names its role", |text| text.contains("follow") || text.contains("lead"));
 }
 
 /// The old server of a replaced node counted as the same voter as the new one: after a power cut there were two leaders.
@@ -122,10 +123,8 @@ fn a_replaced_server_does_not_return_and_its_old_data_get_no_vote() {
     world.switch_off("spare");
     world.switch_on("zk3");
     world.until_up("zk3");
-    let log = "cat /data/server/zk2/logs/*";
-    until("the old server is kept out", || {
-        world.on("zk2", log).contains("a server with id 3 is not allowed to join")
-    });
+    Log::of(|| world.on("zk2", "cat /data/server/zk2/logs/*"))
+        .wait_for("a server with id 3 is not allowed to join");
     let asked = world.try_on("zk3", "exec 3<>/dev/tcp/127.0.0.1/2181 && printf srvr >&3 && cat <&3");
     assert!(!asked.stdout.contains("Mode: "), "{}", asked.stdout);
     for name in ["zk1", "spare"] {
@@ -136,7 +135,7 @@ fn a_replaced_server_does_not_return_and_its_old_data_get_no_vote() {
 
     let back = world.zkctl(&format!("replace zk3 --host {} --yes", HOSTS[2].1)).expect(0);
     back.says("healthy: 3 of 3 voters serve");
-    assert!(world.on("zk3", "cat /data/server/zk3/logs/*").contains("another one has had it since"));
+    Log::of(|| world.on("zk3", "cat /data/server/zk3/logs/*")).wait_for("another one has had it since");
     let writes = load.stop();
     assert!(writes.acknowledged > 0 && writes.lost == 0, "{writes:?}");
 }

@@ -38,7 +38,7 @@ pub(super) fn outgrow_a_follower(limited: &mut Limited, mb: u64) -> bool {
         exit = limited.ensemble.servers[small].ended();
     }
     if let Some(exit) = exit {
-        let log = limited.ensemble.servers[small].log();
+        let log = limited.ensemble.servers[small].complete_log();
         assert!(exit.code() == Some(1) && log.contains("its memory is nearly used up"), "{exit}: {log}");
     }
     limited.ensemble.servers[small].kill();

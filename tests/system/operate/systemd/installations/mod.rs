@@ -9,6 +9,7 @@ use super::{HOSTS, until_serving};
 use crate::rigs::load::{Load, Operator as _};
 use crate::rigs::systemd_hosts::SystemdHosts;
 use harness::command::Finished;
+use harness::log::Log;
 use harness::wait::{setting, until};
 
 struct Installation {
@@ -164,7 +165,9 @@ impl Site {
         until("the same is visible as before the reboot", || self.now_visible() == visible);
         self.visible = visible;
         assert_eq!(self.world.on("zk1", "ps -eo comm | grep -x 'java\\|zkctl'").trim(), server);
-        let journal = self.world.on("zk1", "journalctl --boot --output=cat");
+        self.world.on("zk1", "echo the test reads the journal | systemd-cat");
+        let journal = Log::of(|| self.world.on("zk1", "journalctl --boot --output=cat"))
+            .wait_for("the test reads the journal");
         assert!(journal.matches("Started broker").count() <= 1, "{journal}");
         assert!(
             server == "java"
@@ -194,7 +197,8 @@ fn life(installation: &Installation, count: usize) {
     site.import();
     assert_eq!(site.inventory().contains("\n  unit: "), installation.unit.is_some(), "{}", site.inventory());
     site.until_healthy();
-    assert!(site.run("logs zk1", 0).stdout.lines().count() > 1);
+    Log::of(|| site.world.zkctl("logs zk1").expect(0).stdout)
+        .wait_until("lines are shown", |log| log.lines().count() > 1);
     assert_eq!(site.run("restart --yes", 0).both().contains("broker.service"), has_broker);
     site.world.on("zk1", &format!("{KILL} && while pgrep -x java -O 2; do sleep 0.1; done"));
     if installation.script.contains("BindsTo") || installation.script.contains("Restart=on-abnormal") {

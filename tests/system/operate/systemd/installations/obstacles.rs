@@ -7,7 +7,7 @@ use crate::rigs::load::Operator as _;
 use crate::rigs::systemd_hosts::SystemdHosts;
 use harness::command::must;
 use harness::kdc::{Kdc, jaas_section};
-use harness::wait::until;
+use harness::log::Log;
 
 const MIGRATE: &str = "migrate --to zkctl --yes";
 
@@ -254,7 +254,7 @@ fn a_server_with_only_tls_on_port_2182_has_a_status_at_once() {
         echo 'SERVER_JVMFLAGS=\"-Dzookeeper.ssl.keyStore.location=node.pem -Dzookeeper.ssl.trustStore.location=ca.pem\"' >conf/java.env";
     let world = SystemdHosts::boot(&super::HOSTS[..1]);
     world.on("zk1", &format!("id=1\n{}{}", include_str!("common.sh"), in_unit("3.9", tls)));
-    until("it serves", || world.on("zk1", "journalctl -u zookeeper").contains("Using checkIntervalMs"));
+    Log::of(|| world.on("zk1", "journalctl -u zookeeper")).wait_for("Using checkIntervalMs");
     world.zkctl("import 192.168.10.126 --name prod").expect(0).says("would change nothing either");
     world.zkctl("status").expect(0).says("healthy");
     let imported = std::fs::read_to_string(world.path(INVENTORY)).unwrap();
