@@ -64,6 +64,19 @@ cat $2.key $2.crt ca.pem >$2.pem
     assert!(done.as_ref().unwrap().status.success(), "{done:?}");
 }
 
+/// Adds `forged.pem`: the key and subject of `client`, signed by another CA that has the name of the real one.
+pub fn forge(made: &Path) {
+    const SCRIPT: &str = r#"
+set -e
+cd "$1"
+openssl req -x509 -newkey rsa:2048 -nodes -keyout forged-ca.key -out forged-ca.pem -days 3650 -subj "/O=Example/CN=Test authority"
+openssl x509 -req -in client.csr -CA forged-ca.pem -CAkey forged-ca.key -CAcreateserial -days 3650 -out forged.crt -extfile client.ext
+cat client.key forged.crt forged-ca.pem >forged.pem
+"#;
+    let done = Command::new("sh").args(["-c", SCRIPT, "sh"]).arg(made).output().unwrap();
+    assert!(done.status.success(), "{done:?}");
+}
+
 /// A connection from this address with the certificate of this name. It stays open until it is killed or the server closes it.
 pub fn connect(made: &Path, name: &str, port: u16, from: &str) -> Child {
     Command::new("openssl")

@@ -2,16 +2,17 @@
 
 use crate::clients::kazoo;
 use crate::security::unauthenticated_peers::peer_port;
-use harness::certificates::{PASSWORD, add, connect, lines, make, with_own_authority};
+use harness::certificates::{PASSWORD, add, connect, forge, lines, make};
 use harness::ensemble::Ensemble;
 use harness::ports::free_port;
 use harness::run_dir::fresh_dir;
+use harness::server::Server;
 use harness::wait::until;
 use rustls::ClientConnection;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 use zkctl::config::{Store, TlsSettings};
 use zkctl::tls::Secrets;
@@ -70,13 +71,36 @@ fn apaches_shell_works_over_tls() {
     assert!(acl.contains(&format!("'x509,'{}", ANNA.replace(',', "%2C"))), "{acl}");
 }
 
-/// Our shell runs one command with the certificate of this name; returns what it prints.
-fn shell(made: &Path, port: u16, certificate: &str, command: &[&str]) -> String {
+/// Our shell, with the certificate of this name.
+fn shell_command(made: &Path, port: u16, certificate: &str) -> Command {
     let mut shell = Command::new(env!("CARGO_BIN_EXE_zkctl"));
     let server = format!("127.0.0.1:{port}");
     shell.current_dir(made).args(["shell", "--server", &server, "--timeout", "4000"]);
     shell.args(["--ca", "ca.pem", "--cert", &format!("{certificate}.pem")]);
-    let done = shell.args(command).output().unwrap();
+    shell
+}
+
+/// Our shell tries to connect until the server logs this refusal, and gets no session. It would keep trying for ten seconds.
+#[track_caller]
+fn assert_refused(server: &Server, made: &Path, port: u16, certificate: &str, refusal: &str) {
+    // Each session is a txn.
+    let last = || server.report().unwrap().zxid;
+    let before = last();
+    let mut shell = shell_command(made, port, certificate)
+        .args(["ls", "/"])
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    server.wait_for_log(refusal);
+    shell.kill().unwrap();
+    assert_eq!(shell.wait_with_output().unwrap().stdout, b"");
+    assert_eq!(last(), before);
+}
+
+/// Our shell runs one command with the certificate of this name; returns what it prints.
+fn shell(made: &Path, port: u16, certificate: &str, command: &[&str]) -> String {
+    let done = shell_command(made, port, certificate).args(command).output().unwrap();
     format!("{}{}", String::from_utf8_lossy(&done.stdout), String::from_utf8_lossy(&done.stderr))
 }
 
@@ -134,10 +158,10 @@ fn a_znode_of_a_certificate_is_written_through_a_follower() {
 #[test]
 fn a_client_must_come_from_the_address_in_its_certificate() {
     let (ensemble, made, port) = locked("client-names", "p12", "ssl.clientHostnameVerification=true\n");
-    assert_eq!(shell(&made, port, "server", &["create", "/a"]), "Created /a\n");
-    assert!(!shell(&made, port, "client", &["get", "/a"]).is_empty());
+
     let refusal = format!("its certificate, {ANNA}, does not name 127.0.0.1");
-    ensemble.servers[0].wait_for_log(&refusal);
+    assert_refused(&ensemble.servers[0], &made, port, "client", &refusal);
+    assert_eq!(shell(&made, port, "server", &["create", "/a"]), "Created /a\n");
 }
 
 /// 127.0.0.1 is called localhost wherever one asks for its name. That proves nothing: whoever runs the name server could say so.
@@ -161,15 +185,12 @@ fn a_certificate_must_name_the_address_itself() {
 #[test]
 fn a_certificate_of_another_authority_opens_no_session() {
     let (ensemble, made, port) = locked("other-authority", "pem", "");
-    let other = with_own_authority(&fresh_dir("other-authority-certificates"));
-    std::fs::copy(other.join("client.pem"), made.join("forged.pem")).unwrap();
+    forge(&made);
     // Each session is a txn, and so is its expiry. The valid client comes last, because it abandons a session that opens too slowly.
     let last = || ensemble.servers[0].report().unwrap().zxid;
     let before = last();
-    let refused = shell(&made, port, "forged", &["ls", "/"]);
-    assert!(!refused.contains("zookeeper"), "{refused}");
-    ensemble.servers[0].wait_for_log("closed a connection from 127.0.0.1 to the client port: TLS: ");
-    assert_eq!(last(), before);
+    let refusal = "closed a connection from 127.0.0.1 to the client port: TLS: its certificate";
+    assert_refused(&ensemble.servers[0], &made, port, "forged", refusal);
     assert_ne!(ensemble.servers[0].metric("zk_unsuccessful_handshake").as_deref(), Some("0"));
     assert!(shell(&made, port, "client", &["ls", "/"]).contains("zookeeper"));
     assert!(last() > before);
@@ -204,7 +225,7 @@ fn what_this_library_lacks_is_refused_by_name() {
     ] {
         let text = format!("secureClientPort={}\n{settings}{line}\n", free_port());
         let dir = fresh_dir("refused-tls");
-        let mut server = harness::server::Server::new(dir.join("1"), free_port(), &text);
+        let mut server = Server::new(dir.join("1"), free_port(), &text);
         let ended = server.start_and_fail();
         assert!(ended.refusal().contains(says), "{line}: {}", ended.refusal());
     }
