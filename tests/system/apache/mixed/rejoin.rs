@@ -24,10 +24,19 @@ pub(crate) fn come_back(name: &str, engines: [Engine; 3], lines: &str) {
         ensemble.servers[victim].start();
         until("the killed server serves again", || ensemble.servers[victim].mode());
         writers.wait_for(BETWEEN);
-        let server = &ensemble.servers[victim];
-        let excused = if engines[ensemble.leader()] == Zkctl { 0 } else { failed_by_4394(server) };
+        let leader = engines[ensemble.leader()];
+        let server = &mut ensemble.servers[victim];
+        if server.engine == Engine::Before {
+            // Only then is the log of an earlier release complete.
+            server.stop();
+        }
+        let excused = if leader == Zkctl { 0 } else { failed_by_4394(server) };
         let begun = elections(server) - excused;
         assert!(begun <= ELECTIONS_MAX, "{:?} began {begun} elections to come back", engines[victim]);
+        if !server.is_running() {
+            server.start();
+            ensemble.wait_serving();
+        }
     }
     let written = writers.end();
     let tree = assert_equal(&ensemble);
