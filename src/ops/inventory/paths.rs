@@ -179,6 +179,6 @@ pub(super) fn local(base: &Path, path: &str) -> PathBuf {
 }
 
 /// Resolves the path of a `file:` reference. Earlier releases took `~` for a directory's name, so a file there wins.
-pub(super) fn secret_file(base: &Path, path: &str) -> PathBuf {
+pub(crate) fn secret_file(base: &Path, path: &str) -> PathBuf {
     Some(base.join(path)).filter(|file| file.exists()).unwrap_or_else(|| local(base, path))
 }

@@ -2,6 +2,7 @@
 //!
 //! `check`, `--dry-run` and the run itself get their findings from `preflight`.
 
+mod admin_port;
 mod conditions;
 mod host;
 mod kerberos;
@@ -9,6 +10,7 @@ mod kerberos_script;
 mod network;
 pub(crate) mod other_engine;
 mod preflight;
+mod readable_secrets;
 mod run;
 #[cfg(test)]
 mod tests;

@@ -7,8 +7,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::task::JoinSet;
 
 use super::conditions::Conditions;
+
 use super::kerberos_script::{self, KerberosReport};
-use super::{CheckedHost, HostReport, Preflight, Reach, Trouble, clock, lacks_quorum, read, ways};
+use super::{
+    CheckedHost, HostReport, Preflight, Reach, Trouble, admin_port, clock, lacks_quorum, read,
+    readable_secrets, ways,
+};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::{Finding, Severity};
 use crate::features::deploy_goal::GoalInputs;
@@ -54,6 +58,13 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     verdict.append(restartable::check(job, &plan, &views).await);
     verdict.append(check_start(job, &plan, &views).await);
     verdict.warn(job.inquiry().second_ensemble(&views).await);
+    // `deploy` does not repeat these warnings: no step depends on them.
+    let (ports, secrets) = tokio::join!(
+        admin_port::warnings(job, &views),
+        readable_secrets::on_hosts(job, &goal.state.renderer, &views)
+    );
+    verdict.warn(merged(ports.into_iter().chain(secrets)));
+    verdict.warn(readable_secrets::on_this_machine(&inventory.ensemble));
     job.fleet.close().await;
     context.reporter.report(&Event::Done { node: cluster.clone(), text: String::new() });
     // A host that gave no facts has its own finding.
@@ -71,6 +82,18 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
             nodes.map(|node| node.host.clone()).filter(|host| known.insert(host.clone())).collect();
     }
     Ok(Checked { cluster, hosts: by_host(&job.ensemble, &job.ensemble.nodes).len(), findings })
+}
+
+/// Joins the findings that differ only in their nodes.
+fn merged(findings: impl Iterator<Item = Finding>) -> Vec<Finding> {
+    let mut all: Vec<Finding> = Vec::new();
+    for finding in findings {
+        match all.iter_mut().find(|known| known.is_like(&finding)) {
+            Some(known) => known.nodes.extend(finding.nodes),
+            None => all.push(finding),
+        }
+    }
+    all
 }
 
 /// Asks all hosts of an ensemble. If `thorough`, it also times their disks.

@@ -20,6 +20,8 @@ const COMMANDS: &str = "configuration connections dirs dump environment get_trac
 
 /// The addresses of one port. `None` stands for all.
 pub(crate) type Addresses = BTreeSet<Option<IpAddr>>;
+/// The ports on which a server listens.
+pub(crate) type Ports = BTreeMap<u16, Addresses>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Anonymous {
@@ -33,7 +35,7 @@ enum Anonymous {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Surface {
     /// Without the ports for peers, some of which only a leader opens.
-    pub(crate) ports: BTreeMap<u16, Addresses>,
+    pub(crate) ports: Ports,
     pub(crate) words: BTreeSet<String>,
     /// The port of the admin server, if that runs.
     pub(crate) admin_port: Option<u16>,
@@ -55,6 +57,14 @@ pub(crate) fn in_effect(view: &NodeView, key: &str) -> Option<String> {
 
 fn port_in_effect(view: &NodeView, key: &str) -> Option<u16> {
     in_effect(view, key)?.parse().ok()
+}
+
+/// The ports of the node's running server, without connecting to any. Empty if they cannot be seen.
+pub(crate) async fn ports(fleet: &Fleet, ensemble: &Ensemble, view: &NodeView) -> Ports {
+    let Some(process) = view.process() else { return Ports::new() };
+    let command = Command::host_script(include_str!("surface.sh"), [process.pid.to_string()]);
+    let said = fleet.run(ensemble, &view.node, command).await.and_then(|output| output.into_text());
+    Surface::read(&said.unwrap_or_default()).ports
 }
 
 /// Asks the node's running server.
