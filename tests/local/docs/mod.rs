@@ -4,6 +4,7 @@ mod comparisons;
 mod examples;
 mod references;
 mod tables;
+mod threat_model;
 mod wording;
 
 use harness::paths;

@@ -31,7 +31,7 @@ pub(crate) fn port_of(server: &Server, key: &str) -> u16 {
 }
 
 /// Status and body of an answer; `None` if there is none.
-fn get(port: u16, path: &str) -> Option<(u16, String)> {
+pub(crate) fn get(port: u16, path: &str) -> Option<(u16, String)> {
     request(port, &format!("GET {path} HTTP/1.0\r\nHost: localhost"))
 }
 

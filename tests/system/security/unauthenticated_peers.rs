@@ -24,6 +24,11 @@ const LATE: Epoch = Epoch(0x7fff_ffff);
 
 /// A FOLLOWERINFO in a voter's name, as an Apache server sends it.
 fn claim(sid: usize) -> Vec<u8> {
+    learner_info(sid, false)
+}
+
+/// The first packet of a follower or an observer.
+fn learner_info(sid: usize, observer: bool) -> Vec<u8> {
     let info = LearnerInfo {
         sid: Sid(sid as i64),
         protocol: 0x10000,
@@ -32,7 +37,7 @@ fn claim(sid: usize) -> Vec<u8> {
         joined: None,
     };
     let mut bytes = Vec::new();
-    Message::Info { accepted_epoch: LATE, info, observer: false }.encode(&mut bytes);
+    Message::Info { accepted_epoch: LATE, info, observer }.encode(&mut bytes);
     bytes
 }
 
@@ -192,6 +197,7 @@ fn servers_that_prove_who_they_are_tell_strangers_nothing() {
             assert_eq!(answer(peer_port(server, leader + 1, 1), &claim(other)), b"", "{name}");
             assert_eq!(answer(peer_port(server, leader + 1, 2), &vote(other)), b"", "{name}");
         }
+        assert_eq!(answer(quorum_port(server, leader + 1), &learner_info(4, true)), b"", "{name}");
         client.set("/held", b"on");
         assert_eq!((server.mode(), epochs(&ensemble)), (Some(Mode::Leader), before));
     }
