@@ -134,6 +134,8 @@ fn check_finds_what_keeps_kerberos_from_working() {
     require_root_and(&["faketime", "kinit", "unshare"]);
     let (project, kdc) = (Project::empty("kerberos-check"), Kdc::start());
     let good = kdc.keytab("good", &["HTTP/localhost", PRINCIPAL, "zookeeper/other.test"]);
+    harness::command::must("chown", &["nobody", good.to_str().unwrap()]);
+    fs::set_permissions(&good, fs::Permissions::from_mode(0o400)).unwrap();
     let closed = kdc.keytab("closed", &[PRINCIPAL]);
     fs::set_permissions(&closed, fs::Permissions::from_mode(0o600)).unwrap();
     let outdated = kdc.keytab("outdated", &["old/localhost", "gone/localhost"]);

@@ -345,7 +345,6 @@ fn a_write_is_proven_while_clients_hold_all_connections_of_any_address() {
         let mut held = Vec::new();
         project.log("zk1").wait_until("the server refuses clients", |log| {
             held.push(std::net::TcpStream::connect((host, port)).unwrap());
-
             held.len() > 2 && log.contains(&format!("({setting})"))
         });
         project.wait_until_healthy();

@@ -206,7 +206,6 @@ fn no_secret_is_in_the_log_or_in_any_answer() {
     assert!(server.admin_command("log-level trace").is_ok());
     bob(server).create("/own", acl(&[(31, "auth", "")]).list());
     server.wait_for_log("its session begins");
-
     for word in ["conf", "envi", "cons", "dump", "mntr", "stat"] {
         told.push((word.into(), server.word(word).unwrap()));
     }

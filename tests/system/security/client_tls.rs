@@ -158,7 +158,6 @@ fn a_znode_of_a_certificate_is_written_through_a_follower() {
 #[test]
 fn a_client_must_come_from_the_address_in_its_certificate() {
     let (ensemble, made, port) = locked("client-names", "p12", "ssl.clientHostnameVerification=true\n");
-
     let refusal = format!("its certificate, {ANNA}, does not name 127.0.0.1");
     assert_refused(&ensemble.servers[0], &made, port, "client", &refusal);
     assert_eq!(shell(&made, port, "server", &["create", "/a"]), "Created /a\n");

@@ -278,7 +278,6 @@ fn a_full_disk_ends_the_server_and_room_brings_it_back() {
         }
         writers.wait_for(GOES_ON);
         let victim = if round % 2 == 0 { disks.ensemble.follower() } else { disks.ensemble.leader() };
-
         let ballast = fill(&disks.ensemble.servers[victim].data(), 200 << 10);
         assert_ends(&mut disks.ensemble.servers[victim], &writers, "No space left on device");
         writers.wait_for(GOES_ON);

@@ -20,7 +20,6 @@ pub(crate) fn come_back(name: &str, engines: [Engine; 3], lines: &str) {
     for victim in 0..3 {
         ensemble.servers[victim].kill();
         writers.wait_for(BETWEEN);
-
         ensemble.servers[victim].start();
         until("the killed server serves again", || ensemble.servers[victim].mode());
         writers.wait_for(BETWEEN);
