@@ -54,7 +54,7 @@ fn kerberos_is_enabled_and_disabled_in_a_running_ensemble() {
     let said = deploy(&section(&kdc, &keytab, ""));
     assert!(said.contains("In the end servers connect only with logins"), "{said}");
     assert!(zoo_cfg().contains("\nquorum.auth.serverRequireSasl=true\n"), "{}", zoo_cfg());
-    until("a server has got a ticket", || kdc.log().contains(&format!("for {PRINCIPAL}@")));
+    kdc.log().wait_for(&format!("for {PRINCIPAL}@"));
     writers.wait_for(10);
     let written = writers.end();
     let tree = trees::dump(&mut Client::of(servers[0]));
@@ -134,6 +134,8 @@ fn check_finds_what_keeps_kerberos_from_working() {
     require_root_and(&["faketime", "kinit", "unshare"]);
     let (project, kdc) = (Project::empty("kerberos-check"), Kdc::start());
     let good = kdc.keytab("good", &["HTTP/localhost", PRINCIPAL, "zookeeper/other.test"]);
+    harness::command::must("chown", &["nobody", good.to_str().unwrap()]);
+    fs::set_permissions(&good, fs::Permissions::from_mode(0o400)).unwrap();
     let closed = kdc.keytab("closed", &[PRINCIPAL]);
     fs::set_permissions(&closed, fs::Permissions::from_mode(0o600)).unwrap();
     let outdated = kdc.keytab("outdated", &["old/localhost", "gone/localhost"]);
