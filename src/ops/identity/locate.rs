@@ -15,6 +15,7 @@ use super::records::{cluster_files, cluster_id};
 use super::survivors::has_database;
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
+use crate::hosts::agent::protocol::NodeSpec;
 use crate::hosts::agent::{Directory, static_settings};
 use crate::hosts::facts::search::{self, FoundNode, SearchReport};
 use crate::hosts::facts::{Judgement, NodeView, Standing, Unreachable};
@@ -179,7 +180,14 @@ impl Inquiry<'_> {
 
 /// Whether the node is deployed in the inventory's directory. The zoo.cfg of an imported server lies elsewhere, and does not show that.
 fn is_at_home(view: &NodeView) -> bool {
-    view.is_deployed() && view.node_file().is_some_and(|spec| spec.dir == view.node.paths.dir)
+    let paths = &view.node.paths;
+    // After `migrate --finish`, zkctl's server gets a zoo.cfg of its own in place of the imported one, and keeps its database.
+    let gets_own_zoo_cfg = |spec: &NodeSpec| {
+        let has_database = spec.data == paths.data && spec.txlog == paths.txlog;
+        spec.zoo_cfg.is_some() && paths.zoo_cfg.is_none() && !spec.is_foreign() && has_database
+    };
+    view.node_file()
+        .is_some_and(|spec| spec.dir == paths.dir && (view.is_deployed() || gets_own_zoo_cfg(&spec)))
 }
 
 /// Whether the found node has the name and the host that the inventory gives it.

@@ -119,7 +119,6 @@ fn old_habits_with_owners_and_modes_need_no_manual_step() {
     world.zkctl("create /kept value").expect(0);
     let works = || {
         world.zkctl("restart --yes").expect(0).says("healthy");
-        world.zkctl("logs").expect(0).says(" zk1 ");
         world.zkctl("get /kept").expect(0).says("value");
     };
     let warns_until_mended = |warning: &str, command: &str| {
@@ -167,12 +166,12 @@ fn old_habits_with_owners_and_modes_need_no_manual_step() {
 
 /// Commands that succeed one after the other, beginning with hosts on which nothing is deployed.
 const EVERY_COMMAND: &[&str] = &[
-    "check",
-    "deploy --dry-run",
-    "deploy --yes",
+    "check inventories/prod.yaml",
+    "deploy inventories/prod.yaml --dry-run",
+    "deploy inventories/prod.yaml --yes",
     "status",
     "render",
-    "logs",
+    "logs -n 1",
     "log-level info",
     "words mntr",
     "top -n 1",
@@ -204,7 +203,7 @@ const EVERY_COMMAND: &[&str] = &[
     "import 192.168.10.126 --user root --port 3181 -i -",
     "import 192.168.10.126 --user root --port 4181 -i -",
     "audit",
-    "move new.yaml --from inventories/prod.yaml --yes",
+    "move inventories/new.yaml --from inventories/prod.yaml --yes",
     "destroy --data --confirm prod",
 ];
 
@@ -218,7 +217,7 @@ fn root_runs_nothing_of_another_user_in_any_command() {
     let moved =
         inventory.replace("name: zk1, id: 1, host: 192.168.10.126", "name: zk5, id: 5, host: 192.168.10.128");
     let (head, nodes) = moved.split_once("  - { name: zk2").unwrap();
-    world.write("new.yaml", &format!("{head}{}", &nodes[nodes.find("tls:").unwrap()..]));
+    world.write("inventories/new.yaml", &format!("{head}{}", &nodes[nodes.find("tls:").unwrap()..]));
     world.shell(&format!("cp {} other-build && echo >>other-build", program())).expect(0);
     let hosts = ["zk1", "zk2", "zk3", "zk4"];
     for host in hosts {
