@@ -19,7 +19,7 @@ fn safe_walk(path: &Path) -> io::Result<Walk> {
     if let Some((link, meta)) = walk.links().find(|(_, meta)| is_unsafe(meta.uid())) {
         let (link, owner, me) = (link.display(), name_of(meta.uid()), name_of(uzers::get_effective_uid()));
         return Err(io::Error::other(format!(
-            "{link} is a link of the user {owner}, so zkctl does not write through it; if it leads to the right place, \
+            "{link} is a link of the user {owner}, so zkctl does not follow it; if it leads to the right place, \
              run `chown -h {me} {link}`"
         )));
     }

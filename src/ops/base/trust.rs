@@ -38,7 +38,7 @@ fn is_open_to_others(path: &Path, meta: &Metadata) -> bool {
     meta.mode() & 0o002 != 0 || (meta.mode() & 0o020 != 0 && (has_acl() || !is_private_group(meta.gid())))
 }
 
-/// Whether a group is named after an administrator, and has no other member. With umask 002, it may write to all that user's files.
+/// Whether a group has only administrators as members. With umask 002, a user's private group may write to all that user's files.
 fn is_private_group(gid: u32) -> bool {
     let Some(group) = uzers::get_group_by_gid(gid) else { return false };
     let accounts = fs::read_to_string("/etc/passwd").unwrap_or_default();
@@ -47,7 +47,9 @@ fn is_private_group(gid: u32) -> bool {
         (fields.get(3)?.parse() == Ok(gid)).then(|| fields[0].as_ref())
     });
     let listed = group.members().iter().map(|name| name.as_os_str());
-    let mut members = [group.name()].into_iter().chain(listed).chain(by_primary_group);
+    // A directory service may have further members, except for a user's private group and the system's first groups.
+    let namesake = Some(group.name()).filter(|name| gid >= 100 || uzers::get_user_by_name(name).is_some());
+    let mut members = namesake.into_iter().chain(listed).chain(by_primary_group);
     members.all(|name| uzers::get_user_by_name(name).is_some_and(|user| is_administrator(user.uid())))
 }
 

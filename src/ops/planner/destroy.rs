@@ -25,7 +25,8 @@ pub(crate) fn destroy(cluster: &str, data: bool, older: Option<&str>, views: &[N
         return plan;
     }
     for view in named().filter(|view| view.facts.is_err()) {
-        plan.later.push(format!("{}: its host cannot be reached", view.node.name));
+        let why = view.why_unknown().filter(|_| view.extra.stranger.is_some());
+        plan.later.push(why.unwrap_or_else(|| format!("{}: its host cannot be reached", view.node.name)));
     }
     let there: Vec<&NodeView> = named().filter(|view| has_something_left(view, data)).collect();
     if there.is_empty() {

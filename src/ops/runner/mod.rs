@@ -118,9 +118,12 @@ async fn checked_plan<O: Operation>(job: &Job<'_>, operation: &O, facts: &O::Fac
         });
         job.context.report_all(unfinished.map(|finding| finding.to_string()), Event::Warning);
     }
-    // Once the ensemble exists, one host cannot keep the others from being deployed.
-    if operation.intent() == Intent::Deploy && !facts.views().iter().any(NodeView::is_deployed) {
-        let refusals = Verdict::refusing(exit::PREFLIGHT, other_users::occupied(facts.views())).refusals();
+    // One host does not keep a command from the others, unless the command would found the ensemble.
+    let is_founding =
+        operation.intent() == Intent::Deploy && !facts.views().iter().any(NodeView::is_deployed);
+    let subjects = operation.subjects(facts);
+    if is_founding || subjects.iter().all(|view| view.facts.is_err()) {
+        let refusals = Verdict::refusing(exit::PREFLIGHT, other_users::occupied(&subjects)).refusals();
         if !refusals.is_empty() {
             return Ok(Plan { refusals, ..Plan::default() });
         }

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Severity, Verdict};
 use crate::hosts::facts::NodeView;
-use crate::hosts::facts::other_users::{self, Held, Opening, OtherUsers, WeakSpot};
+use crate::hosts::facts::other_users::{self, Held, Opening, OtherUsers, Position, WeakSpot};
 use crate::hosts::transport::Output;
 use crate::inventory::Paths;
 use crate::planner::{Action, Plan};
@@ -18,76 +18,107 @@ use crate::runner::job::{Job, in_order};
 /// The nodes that are examined.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Extent {
-    /// Those that the plan changes. Warnings are only for a node's first deploy, and for the start of a server that runs as root.
+    /// Those that the plan changes. Open directories get a warning only at a first deploy, and if a server starts as root.
     Plan,
     /// All, with every warning.
     Everything,
 }
 
+/// What a plan does to one node.
+#[derive(Default)]
+struct Work {
+    stops: bool,
+    starts: bool,
+    /// It gets configuration files or a release.
+    installs: bool,
+    /// Its files change in another way, as by a restore or `destroy`.
+    changes_files: bool,
+}
+
+impl Work {
+    fn of(plan: &Plan, view: &NodeView) -> Work {
+        let mut work = Work::default();
+        for step in plan.steps.iter().filter(|step| step.nodes.contains(&view.node.name)) {
+            match &step.action {
+                Action::Upload | Action::Lead | Action::Reconfigure(_) => {}
+                Action::Stop => work.stops = true,
+                Action::Configure(_) => work.installs = true,
+                Action::Start(update) | Action::Restart(update) => {
+                    work.starts = true;
+                    work.installs |= update.members.is_some() || update.release.is_some();
+                }
+                _ => work.changes_files = true,
+            }
+        }
+        work
+    }
+
+    /// Whether the node's files are used. A server can always be stopped.
+    fn uses_files(&self) -> bool {
+        self.starts || self.installs || self.changes_files
+    }
+}
+
 pub(crate) async fn check(job: &Job<'_>, plan: &Plan, views: &[NodeView], extent: Extent) -> Verdict {
-    let steps = |view: &NodeView| {
-        Vec::from_iter(plan.steps.iter().filter(|step| step.nodes.contains(&view.node.name)))
-    };
-    // A server can always be stopped, and can lead.
-    let is_changed = |view: &NodeView| {
-        let is_harmless = |action: &Action| {
-            matches!(action, Action::Stop | Action::Upload | Action::Lead | Action::Reconfigure(_))
-        };
-        steps(view).iter().any(|step| !is_harmless(&step.action))
-    };
     let mut tasks = JoinSet::new();
-    for (at, view) in views.iter().enumerate() {
-        if view.facts.is_ok() && (is_changed(view) || (extent == Extent::Everything && view.in_inventory)) {
+    for (at, view) in views.iter().enumerate().filter(|(_, view)| view.facts.is_ok()) {
+        let work = Work::of(plan, view);
+        if work.stops || work.uses_files() || (extent == Extent::Everything && view.in_inventory) {
             let command = other_users::command(view, &view.node.unit(&job.ensemble.name));
             let (fleet, ensemble, node) =
                 (Arc::clone(&job.fleet), Arc::clone(&job.ensemble), view.node.clone());
             tasks.spawn(async move {
-                (at, (at, fleet.run(&ensemble, &node, command).await.and_then(Output::into_text)))
+                (at, (at, work, fleet.run(&ensemble, &node, command).await.and_then(Output::into_text)))
             });
         }
     }
     let mut verdict = Verdict::default();
-    for (at, answer) in in_order(tasks).await {
+    for (at, work, answer) in in_order(tasks).await {
         let view = &views[at];
-        let on_node = |finding: Finding| finding.on(&view.node.name);
-        let found = match answer {
-            Ok(text) => OtherUsers::read(&text),
-            Err(why) => {
+        match answer {
+            Ok(text) => verdict.append(judge(view, &work, &OtherUsers::read(&text), extent)),
+            Err(why) if work.uses_files() => {
                 let what =
                     format!("cannot tell whether other users have put files into its directories: {why}");
-                let finding = on_node(Finding::new(Severity::Unreachable, what, "run the command again"));
-                verdict.refuse(exit::PARTIAL, is_changed(view).then_some(finding));
-                continue;
+                let finding = Finding::new(Severity::Unreachable, what, "run the command again");
+                verdict.refuse(exit::PARTIAL, [finding.on(&view.node.name)]);
             }
-        };
-        let runs_files = steps(view).iter().any(|step| step.update().is_some());
-        let files = strangers_files(&found).filter(|_| runs_files || extent == Extent::Everything);
-        let obstacles = files.into_iter().chain(links(&found)).map(on_node);
-        if is_changed(view) {
-            verdict.refuse(exit::PREFLIGHT, obstacles);
+            Err(_) => {}
+        }
+    }
+    verdict
+}
+
+fn judge(view: &NodeView, work: &Work, found: &OtherUsers, extent: Extent) -> Verdict {
+    let mut verdict = Verdict::default();
+    let mut report = |finding: Option<Finding>, refuses: bool| {
+        let finding = finding.map(|finding| finding.on(&view.node.name));
+        if refuses {
+            verdict.refuse(exit::PREFLIGHT, finding);
         } else {
-            verdict.warn(obstacles.map(|finding| Finding { severity: Severity::Warning, ..finding }));
+            verdict.warn(finding.map(|finding| Finding { severity: Severity::Warning, ..finding }));
         }
-        let starts_as_root = found.runs_as == "root" && steps(view).iter().any(|step| step.starts());
-        let is_wanted =
-            extent == Extent::Everything || starts_as_root || (runs_files && other_users::is_new(view));
-        if is_wanted && found.strangers_files.is_empty() {
-            verdict.warn(weak_spots(&found, &view.node.paths).map(on_node));
-        }
+    };
+    let (paths, runs_files) = (&view.node.paths, work.starts || work.installs);
+    report(strangers_files(found), runs_files);
+    report(link(found, &found.links), work.uses_files());
+    if work.installs || work.changes_files || extent == Extent::Everything {
+        report(link(found, &found.links_of_installation), work.installs || work.changes_files);
+    }
+    report(needs_root(found, paths), work.starts);
+    let starts_as_root = work.starts && found.runs_as == "root";
+    let is_wanted =
+        extent == Extent::Everything || starts_as_root || (runs_files && other_users::is_new(view));
+    if is_wanted && found.strangers_files.is_empty() && found.needs_root.is_empty() {
+        report(weak_spots(found, paths), false);
     }
     verdict
 }
 
 /// The findings about the nodes in whose place a stranger has records or a server. They have no facts, and so get no step.
 pub(crate) fn occupied(views: &[NodeView]) -> impl Iterator<Item = Finding> {
-    let strangers = views.iter().filter(|view| view.in_inventory);
-    strangers.filter_map(|view| Some(view.extra.stranger.as_ref()?.finding().on(&view.node.name)))
-}
-
-fn quoted<'a>(entries: impl IntoIterator<Item = &'a Held>) -> String {
-    let mut paths = Vec::from_iter(entries.into_iter().map(|entry| &entry.path));
-    paths.dedup();
-    shell_words::join(paths)
+    let nodes = views.iter().filter(|view| view.in_inventory);
+    nodes.filter_map(|view| Some(view.extra.stranger.as_ref()?.finding().on(&view.node.name)))
 }
 
 fn strangers_files(found: &OtherUsers) -> Option<Finding> {
@@ -103,56 +134,67 @@ fn strangers_files(found: &OtherUsers) -> Option<Finding> {
     ))
 }
 
-fn links(found: &OtherUsers) -> Option<Finding> {
-    let Held { by, path } = found.links.first()?;
+fn link(found: &OtherUsers, links: &[Held]) -> Option<Finding> {
+    let Held { by, path } = links.first()?;
+    let chown = format!("chown -h {} {}", found.login, shell_words::quote(path));
     Some(Finding::error(
         format!("{path} is a link of the user {by}, so zkctl does not write through it"),
+        format!("if it leads to the right place, run `{chown}` on the host; otherwise remove it"),
+    ))
+}
+
+fn needs_root(found: &OtherUsers, paths: &Paths) -> Option<Finding> {
+    let Held { by: account, path } = found.needs_root.first()?;
+    Some(Finding::error(
         format!(
-            "if it leads to the right place, run `chown -h {} {}` on the host",
-            found.login,
-            shell_words::quote(path)
+            "other users can change {path}, so zkctl runs it as {account} and not as root, but it uses su, runuser or systemctl"
         ),
+        format!("run `{}` on the host, or let `service` name a script of root's", protection(found, paths)),
     ))
 }
 
 fn weak_spots(found: &OtherUsers, paths: &Paths) -> Option<Finding> {
-    let WeakSpot { opening, entry: Held { by, path }, .. } = found.weak_spots.first()?;
-    let who = match opening {
-        Opening::Owner => format!("the user {by}"),
-        Opening::Group => format!("the group {by}"),
-        Opening::Everybody => "every user".to_owned(),
+    let WeakSpot { opening, entry: Held { by, path }, position } = found.weak_spots.first()?;
+    let (who, unless) = match opening {
+        Opening::Owner => (format!("the user {by}"), format!(", unless {by} needs to write there")),
+        Opening::Group => (format!("the group {by}"), String::new()),
+        Opening::Everybody => ("every user".to_owned(), String::new()),
     };
+    let what = if *position == Position::Jars { format!("the jars in {path}") } else { path.clone() };
     let risk = match found.runs_as.as_str() {
         "root" => "and can become root through the server, which runs as root",
         _ => "and with it the files of the server",
     };
-    // The server must be able to write its database, and Apache ZooKeeper rewrites its zoo.cfg.
+    Some(Finding::warning(
+        format!("{who} can change {what}, {risk}"),
+        format!("run `{}` on the host{unless}; or move the node's files", protection(found, paths)),
+    ))
+}
+
+/// The command line that closes all weak spots.
+fn protection(found: &OtherUsers, paths: &Paths) -> String {
+    // The server must be able to write its database and its log, and Apache ZooKeeper rewrites its zoo.cfg.
     let zoo_cfg_dir = paths.zoo_cfg.as_deref().and_then(|file| Path::new(file).parent());
-    let written = || [Path::new(&paths.data), Path::new(&paths.txlog)].into_iter().chain(zoo_cfg_dir);
-    let command_for = |spot: &WeakSpot| match spot.opening {
-        Opening::Owner if written().any(|dir| Path::new(&spot.entry.path).starts_with(dir)) => {
-            format!("chown -h {}", found.runs_as)
-        }
-        Opening::Owner => format!("chown -h {}", found.login),
-        // Others can go on creating their own files there.
-        _ if spot.is_above => "chmod +t".to_owned(),
-        _ => "chmod go-w".to_owned(),
-    };
-    let mut commands: Vec<(String, Vec<&Held>)> = Vec::new();
-    for spot in &found.weak_spots {
-        let command = command_for(spot);
+    let written = || [&paths.data, &paths.txlog, &paths.logs].map(Path::new).into_iter().chain(zoo_cfg_dir);
+    let mut commands: Vec<(String, Vec<String>)> = Vec::new();
+    for WeakSpot { opening, entry: Held { path, .. }, position } in &found.weak_spots {
+        let command = match (opening, position) {
+            (Opening::Owner, _) if written().any(|dir| Path::new(path).starts_with(dir)) => {
+                format!("chown -h {}", found.runs_as)
+            }
+            (Opening::Owner, _) => format!("chown -h {}", found.login),
+            // Others can go on creating their own files there.
+            (_, Position::Above) => "chmod +t".to_owned(),
+            _ => "chmod go-w".to_owned(),
+        };
+        let end = if *position == Position::Jars { "/*.jar" } else { "" };
+        let word = format!("{}{end}", shell_words::quote(path));
         match commands.iter_mut().find(|(known, _)| *known == command) {
-            Some((_, entries)) => entries.push(&spot.entry),
-            None => commands.push((command, vec![&spot.entry])),
+            Some((_, words)) if words.contains(&word) => {}
+            Some((_, words)) => words.push(word),
+            None => commands.push((command, vec![word])),
         }
     }
-    let lines = commands.into_iter().map(|(command, entries)| format!("{command} {}", quoted(entries)));
-    let unless = match opening {
-        Opening::Owner => format!(", unless {by} needs to write there"),
-        _ => String::new(),
-    };
-    Some(Finding::warning(
-        format!("{who} can change {path}, {risk}"),
-        format!("run `{}` on the host{unless}; or move the node's files", Vec::from_iter(lines).join(" && ")),
-    ))
+    let lines = commands.into_iter().map(|(command, words)| format!("{command} {}", words.join(" ")));
+    Vec::from_iter(lines).join(" && ")
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
 
 use super::apply::{Done, write};
 use super::protocol::NodeSpec;
@@ -11,6 +12,7 @@ use super::state::Unit;
 use super::{apache, units};
 use crate::base::pinned;
 use crate::base::trust::{self, is_administrator, is_named, is_protected};
+use crate::base::walk::Walk;
 
 /// The system's units that may run the node's server.
 fn roots_units(node: &NodeSpec) -> impl Iterator<Item = Unit> {
@@ -62,6 +64,12 @@ pub(super) fn read_record(node: &NodeSpec, path: &str) -> io::Result<String> {
 /// The node as it was deployed.
 pub(super) fn deployed(node: &NodeSpec) -> Option<NodeSpec> {
     NodeSpec::from_node_file(&read_record(node, &node.node_file()).ok()?)
+}
+
+/// Whether a stranger's link is on the way to a path. Root then starts and stops the server without changing anything there.
+pub(super) fn is_behind_strangers_link(node: &NodeSpec, path: &str) -> bool {
+    let is_strangers = |uid| !is_administrator(uid) && !is_servers(node, uid);
+    Walk::along(Path::new(path)).is_ok_and(|walk| walk.links().any(|(_, link)| is_strangers(link.uid())))
 }
 
 /// Whether a process can be the node's server. Any user can start one with the server's arguments, also through a setuid program.

@@ -54,8 +54,7 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
     // The host would start this engine at its next boot.
     node.engine.profile().driver.check_database(&node.layout())?;
     let mut changed = Vec::new();
-    // Parent directories must be world-readable, whatever the caller's umask.
-    rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
+    set_umask();
     // What root executes or trusts stays owned by root; the server's user owns only what the server writes.
     for (sub, owner) in [("", None), ("/conf", None), ("/run", owner)] {
         directory(&format!("{}{sub}", node.dir), 0o755, 0o755, owner, &mut changed)?;
@@ -123,6 +122,11 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
         changed.push(format!("gave {given} {entries} to {user}"));
     }
     Ok(changed)
+}
+
+/// New directories must be readable for all and writable only for their owner, whatever the caller's umask.
+fn set_umask() {
+    rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
 }
 
 /// Removes the node's key, certificates and JAAS file if its new zoo.cfg does not name them any more.
@@ -272,6 +276,7 @@ fn hide(path: &str, owner: Option<Account>) -> Done<()> {
 /// the release just abandoned.
 pub(super) fn switch(node: &NodeSpec, programs: &str, release: &str) -> Done<Vec<String>> {
     let mut changed = Vec::new();
+    set_umask();
     install(node, programs, release, &mut changed)?;
     let (before, previous) = (linked(node, "bin"), linked(node, "previous"));
     if link(node, "bin", release, &mut changed)? {

@@ -192,8 +192,10 @@ impl Launch<'_> {
 /// Spawns the server detached from the agent's session. Root starts a server that runs as root even if other users can change its
 /// files; the plan has warned of that.
 fn detached(node: &NodeSpec) -> Result<Child, String> {
-    let console = Path::new(&node.logs).join("console.log");
-    pinned::create_dir(&node.logs).map_err(|e| format!("creating {}: {e}", node.logs))?;
+    let is_linked = accounts::is_behind_strangers_link(node, &node.logs);
+    let logs = if is_linked { format!("{}/run", node.dir) } else { node.logs.clone() };
+    let console = Path::new(&logs).join("console.log");
+    pinned::create_dir(&logs).map_err(|e| format!("creating {logs}: {e}"))?;
     let failed = |e: io::Error| format!("opening {}: {e}", console.display());
     let out = open_console(&console).map_err(failed)?;
     let err = out.try_clone().map_err(failed)?;
@@ -282,12 +284,22 @@ async fn stop_locked(node: &NodeSpec) -> Result<bool, String> {
         }
     }
     // Apache's script starts no server while any process has the id in this file.
-    let _ = pinned::remove(Path::new(&node.data).join(PID_FILE));
+    remove_pid_file(node);
     // systemd may have started another one meanwhile.
     if state::running(node).is_none() {
         let _ = pinned::remove(node.state_file());
     }
     Ok(true)
+}
+
+/// Behind a stranger's link, the server's account removes the file, as Apache's script would.
+fn remove_pid_file(node: &NodeSpec) {
+    let file = Path::new(&node.data).join(PID_FILE);
+    if !accounts::is_behind_strangers_link(node, &node.data) {
+        let _ = pinned::remove(file);
+    } else if let Ok(mut rm) = owner::spawn(node, Command::new("rm").arg("-f").arg(file)) {
+        let _ = rm.wait();
+    }
 }
 
 /// Sends a server SIGTERM, and waits until it has exited.

@@ -11,6 +11,7 @@ use jiff::tz::TimeZone;
 
 use super::protocol::{LogPart, LogPlace, NodeSpec};
 use super::{apache, process, state};
+use crate::base::pinned;
 use crate::engine::is_side_log;
 
 /// Most log bytes in one response.
@@ -28,7 +29,7 @@ pub(super) fn read(node: &NodeSpec, from: Option<LogPlace>, lines: usize) -> Res
         None => logs.join("zkctl.log"),
     };
     let failed = |e: std::io::Error| format!("reading {}: {e}", path.display());
-    let mut file = fs::File::open(&path).map_err(failed)?;
+    let mut file = pinned::open(&path).and_then(|log| fs::File::open(log.path())).map_err(failed)?;
     let meta = file.metadata().map_err(failed)?;
     // After a rotation, read the new file from its start.
     let same = from.filter(|place| place.inode == meta.ino() && place.offset <= meta.len());

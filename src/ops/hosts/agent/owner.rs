@@ -7,6 +7,7 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 
+use super::accounts::is_behind_strangers_link;
 use super::apply::{Account, Done, account_of, at, remove};
 use super::protocol::NodeSpec;
 use crate::base::durable::TEMPORARY;
@@ -96,20 +97,20 @@ pub(super) fn settle(node: &NodeSpec) -> Done<usize> {
     }
     let mut given = 0;
     let run = format!("{}/run", node.dir);
-    if let Some(dir) = open_directory(&run)?.filter(|_| !Path::new(&run).is_symlink()) {
+    if let Some(dir) = open_directory(node, &run)?.filter(|_| !Path::new(&run).is_symlink()) {
         given += chown_tree(&dir, account)?;
     }
     for path in [&node.data, &node.txlog, &node.logs] {
-        if let Some(dir) = open_directory(path)? {
+        if let Some(dir) = open_directory(node, path)? {
             given += chown_directory(node, Path::new(path), &dir, account)?;
         }
     }
     Ok(given)
 }
 
-/// `None` if there is no such directory.
-fn open_directory(path: &str) -> Done<Option<Entry>> {
-    if !Path::new(path).is_dir() {
+/// `None` if there is no such directory, or if a stranger's link leads there.
+fn open_directory(node: &NodeSpec, path: &str) -> Done<Option<Entry>> {
+    if !Path::new(path).is_dir() || is_behind_strangers_link(node, path) {
         return Ok(None);
     }
     at(path, "changing the owner of", pinned::open(path)).map(Some)

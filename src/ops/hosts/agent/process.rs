@@ -264,7 +264,10 @@ struct LogFile {
 }
 
 fn log_files(node: &NodeSpec) -> Vec<LogFile> {
-    let entries = fs::read_dir(&node.logs).into_iter().flatten().flatten();
+    let entries_of = |dir: &str| fs::read_dir(dir).into_iter().flatten().flatten();
+    // The server's output goes there if a stranger's link leads to `logs`.
+    let in_run = entries_of(&format!("{}/run", node.dir)).filter(|entry| entry.file_name() == "console.log");
+    let entries = entries_of(&node.logs).chain(in_run);
     let mut files: Vec<LogFile> = entries
         .filter_map(|entry| {
             let meta = entry.metadata().ok()?;

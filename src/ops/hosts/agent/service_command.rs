@@ -54,9 +54,11 @@ impl<'a> ServiceCommand<'a> {
         let output = self.spawn()?.wait_with_output().map_err(|error| format!("service.{key}: {error}"))?;
         let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim().to_owned();
         if output.status.success() {
-            Ok(())
-        } else {
-            Err(format!("service.{key} failed ({}): {said}", output.status))
+            return Ok(());
         }
+        let demoted = self
+            .exposed
+            .map(|file| format!("; it ran as service.user, because other users can change {file}"));
+        Err(format!("service.{key} failed ({}): {said}{}", output.status, demoted.unwrap_or_default()))
     }
 }

@@ -35,17 +35,21 @@ impl Stranger {
 
     pub(crate) fn finding(&self) -> Finding {
         let user = &self.user;
-        let what = match &self.has {
-            Holding::Record(path) => {
-                format!("{path} belongs to the user {user}, so zkctl does not believe it")
-            }
-            Holding::Server(pid) => {
-                format!("the user {user} runs a server with the node's files, as process {pid}")
-            }
+        let (what, if_ours) = match &self.has {
+            Holding::Record(path) => (
+                format!("{path} belongs to the user {user}, so zkctl does not believe it"),
+                format!(
+                    " If an administrator has given the node's directory to {user}, give it back with `chown -hR`."
+                ),
+            ),
+            Holding::Server(pid) => (
+                format!("the user {user} runs a server with the node's files, as process {pid}"),
+                String::new(),
+            ),
         };
         let fix = format!(
-            "if {user} is the server's own account, set `service.user: {user}` or log in as that user. Otherwise give the \
-             node other `paths`"
+            "if {user} is the server's own account, set `service.user: {user}` or log in as that user.{if_ours} Otherwise give \
+             the node other `paths`"
         );
         Finding::error(what, fix)
     }

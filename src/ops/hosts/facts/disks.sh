@@ -34,7 +34,7 @@ ls -l /proc/[0-9]*/fd 2>/dev/null | awk -v wanted=" $(printf '%s\n' "$sockets" |
   }' | while read -r inode pid; do echo "holder $inode $pid $(cat "/proc/$pid/comm" 2>/dev/null)"; done
 # Whoever may write to directory $1 could replace a file there with a link, so the file gets a directory of its own.
 time_syncs() {
-  walk "$1" links && [ -z "$(unsafe_links is_trusted)" ] && enter "$1" || return
+  enter "$1" || return
   find . -maxdepth 1 -name '.zkctl-check.??????' -mmin +5 -exec rm -rf {} + 2>/dev/null
   file=$(mktemp -u "$PWD/.zkctl-check.XXXXXX") || return
   if enter_new "$file" 700; then print_syncs "$2"; fi
@@ -120,7 +120,7 @@ while [ $# -gt 0 ]; do
     [ -d "$place" ] || access="file"
     # shellcheck disable=SC2046 # five words
     describe $(stat -f -c '%a %S %c %d %T' "$place")
-    [ "$what$access$thorough" != txlogyesyes ] || device=$(stat -L -c %d "$place")
+    [ "$what$access$thorough" != txlogyesyes ] || [ -n "$(walk "$place" links && unsafe_links is_trusted)" ] || device=$(stat -L -c %d "$place")
     echo "place $node $access $kind $free $files $device $what $place"
     [ -z "$user" ] || [ "$me" != 0 ] || [ "$access" = file ] || try_as_user
     case "$timed- " in *" $device "*) continue ;; esac

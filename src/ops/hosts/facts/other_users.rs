@@ -23,12 +23,20 @@ pub(crate) enum Opening {
     Everybody,
 }
 
+/// What an entry is to the path that was examined.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Position {
+    Above,
+    Itself,
+    /// It is the directory of the jars that others can change.
+    Jars,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct WeakSpot {
     pub(crate) opening: Opening,
     pub(crate) entry: Held,
-    /// Whether it is a directory above the path that was examined.
-    pub(crate) is_above: bool,
+    pub(crate) position: Position,
 }
 
 #[derive(Debug, Default)]
@@ -41,6 +49,10 @@ pub(crate) struct OtherUsers {
     pub(crate) strangers_files: Vec<Held>,
     /// Links that zkctl does not write through, on the way to the node's files.
     pub(crate) links: Vec<Held>,
+    /// The same on the way to an installation that zkctl did not make. A mere start writes nothing there.
+    pub(crate) links_of_installation: Vec<Held>,
+    /// The scripts of `service` commands that need root and would not get it, each with the account that would run it.
+    pub(crate) needs_root: Vec<Held>,
     pub(crate) weak_spots: Vec<WeakSpot>,
 }
 
@@ -59,11 +71,18 @@ pub(crate) fn command(view: &NodeView, unit: &str) -> Command {
     let databases = vec![format!("{}/version-2", paths.data), format!("{}/version-2", paths.txlog)];
 
     ask("own", below(&[&format!("conf/{JVM_OPTIONS}"), "run/jvm-settings", "run/jvm-directory"]));
+    ask("written", below(&["conf", "run"]));
+    let of_server = [databases.clone(), vec![paths.zoo_cfg(), paths.logs.clone()]].concat();
+    ask(if node.is_foreign() { "configured" } else { "written" }, of_server);
+    let log_files = ["zkctl.log", "zookeeper"].map(|start| format!("{}/{start}", paths.logs));
+    let database_files = databases.iter().map(|dir| format!("{dir}/"));
     ask(
-        "written",
-        [below(&["conf", "run"]), databases.clone(), vec![paths.zoo_cfg(), paths.logs.clone()]].concat(),
+        "written_by_server",
+        database_files.chain(log_files).chain([format!("{}/zookeeper", paths.data)]).collect(),
     );
     ask("of_server", [databases, vec![paths.zoo_cfg()]].concat());
+    // Elsewhere this would warn of every /var/log that belongs to the group syslog.
+    ask("of_roots_server", vec![paths.logs.clone()]);
     if node.needs_java() {
         let java = node.apache.java.as_ref().or(view.host.java.as_ref().map(|java| &java.home));
         ask("of_server", Vec::from_iter(java.map(|home| format!("{home}/bin/java"))));
@@ -79,15 +98,25 @@ pub(crate) fn command(view: &NodeView, unit: &str) -> Command {
         ask("own", vec![paths.base(), uploads.clone(), paths.dir.clone()]);
         ask("own_entries", vec![uploads, paths.programs(), paths.dir.clone(), paths.conf()]);
     }
-    match node.service.start_method().filter(|_| node.is_foreign()) {
-        Some(StartMethod::Unit(unit)) if node.service.scope == Scope::System => ask("unit", vec![unit]),
-        Some(StartMethod::Script(script)) => ask("of_server", files_of_program(&script, &paths.zoo_cfg())),
-        Some(StartMethod::Commands(commands)) => {
-            let files = commands.entries().flat_map(|(_, line)| files_of_command(line, &paths.zoo_cfg()));
-            ask("of_server", files.collect());
+    let launch_files = match node.service.start_method().filter(|_| node.is_foreign()) {
+        Some(StartMethod::Unit(unit)) if node.service.scope == Scope::System => {
+            ask("unit", vec![unit]);
+            Vec::new()
         }
-        _ => {}
-    }
+        Some(StartMethod::Script(script)) => files_of_program(&script, &paths.zoo_cfg()),
+        Some(StartMethod::Commands(commands)) => {
+            let files = Vec::from_iter(
+                commands.entries().flat_map(|(_, line)| files_of_command(line, &paths.zoo_cfg())),
+            );
+            ask("command", files.clone());
+            files
+        }
+        _ => Vec::new(),
+    };
+    let installations = launch_files.iter().filter_map(|file| file.strip_suffix("/zkServer.sh"));
+    let jars = Vec::from_iter(installations.flat_map(|bin| [format!("{bin}/../lib"), format!("{bin}/..")]));
+    ask("of_server", launch_files);
+    ask("jars", jars);
     Command::host_scripts(&[UNIT_FUNCTIONS, include_str!("other_users.sh")], values)
 }
 
@@ -106,11 +135,7 @@ impl OtherUsers {
                 ("login", _) => value.clone_into(&mut found.login),
                 ("runs_as", _) => value.clone_into(&mut found.runs_as),
                 (kind, [by, position, path]) => {
-                    found.add(
-                        kind,
-                        Held { by: (*by).to_owned(), path: (*path).to_owned() },
-                        *position == "above",
-                    );
+                    found.add(kind, Held { by: (*by).to_owned(), path: (*path).to_owned() }, position);
                 }
                 _ => {}
             }
@@ -118,16 +143,23 @@ impl OtherUsers {
         found
     }
 
-    fn add(&mut self, kind: &str, entry: Held, is_above: bool) {
+    fn add(&mut self, kind: &str, entry: Held, position: &str) {
         let opening = match kind {
             "stranger" => return add_once(&mut self.strangers_files, entry),
+            "link" if position == "configured" => return add_once(&mut self.links_of_installation, entry),
             "link" => return add_once(&mut self.links, entry),
+            "needs_root" => return add_once(&mut self.needs_root, entry),
             "owner" => Opening::Owner,
             "group" => Opening::Group,
             "everybody" => Opening::Everybody,
             _ => return,
         };
-        add_once(&mut self.weak_spots, WeakSpot { opening, entry, is_above });
+        let position = match position {
+            "above" => Position::Above,
+            "jars" => Position::Jars,
+            _ => Position::Itself,
+        };
+        add_once(&mut self.weak_spots, WeakSpot { opening, entry, position });
     }
 }
 

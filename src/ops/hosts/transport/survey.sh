@@ -65,13 +65,15 @@ session() {
     printf "\0\0\0\010\0\0\0\0\377\377\377\365" >&3
     cat <&3 >/dev/null' "$1" "$2" "$(connect_request)" 2>/dev/null
 }
+# BusyBox's date may have whole seconds only.
+now_ns() { date +%s%N | sed 's/%\{0,1\}N$/000000000/'; }
 # Asks the server at $1:$2 for its state, and opens a session if that is wanted and the server answers.
 examine() {
   said=$(srvr "$1" "$2")
   echo "srvr $said"
   [ "$sessions" = yes ] && [ -n "$said" ] || return 0
-  begun=$(date +%s%N)
-  echo "session $(session "$1" "$2") $((($(date +%s%N) - begun) / 1000000))"
+  begun=$(now_ns)
+  echo "session $(session "$1" "$2") $((($(now_ns) - begun) / 1000000))"
 }
 echo "arch $(uname -m)"
 echo "glibc $(getconf GNU_LIBC_VERSION 2>/dev/null)"

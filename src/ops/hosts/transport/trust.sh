@@ -98,13 +98,15 @@ walk() {
   reached=${reached:-/}
   if [ -z "$only_links" ] || [ "$hops" -gt 0 ]; then way=$(stat -c '%u %g %A %n' "$@"); fi
 }
-# Whether group $1 is the private group of a user whom the function $3 accepts, and the file $2 has no ACL.
+# Whether group $1 has only members whom the function $3 accepts, and the file $2 has no ACL.
 is_private_group() (
   case $(ls -ld "$2") in ??????????+*) exit 1 ;; esac
   set -f
   group=$(getent group "$1" 2>/dev/null || awk -F : -v gid="$1" '$3 == gid' /etc/group)
-  members="${group%%:*} $(printf '%s' "${group##*:}" | tr , ' ') $(awk -F : -v gid="$1" '$4 == gid { print $1 }' /etc/passwd)"
+  members="$(printf '%s' "${group##*:}" | tr , ' ') $(awk -F : -v gid="$1" '$4 == gid { print $1 }' /etc/passwd)"
   [ -n "$group" ] || exit 1
+  # A directory service may have further members, except for a user's private group and the system's first groups.
+  if [ "$1" -ge 100 ] || id -u "${group%%:*}" >/dev/null 2>&1; then members="${group%%:*} $members"; fi
   for member in $members; do "$3" "$(id -u "$member" 2>/dev/null)" || exit 1; done
 )
 # Prints the entries on the way to path $1 by which a user whom the function $2 does not accept could change that path: `owner UID`,

@@ -2,7 +2,11 @@
 # `$1` the base directory, `$2` the release, `$3` its SHA-256, `$4` the file's name; the content on standard input. Keeps the
 # three newest binaries and the three newest archives. A host that an inventory names in two ways gets two uploads at once.
 umask 022
-no_place() { echo "other users can change $1/.zkctl/programs, and also $(state_directory) and /tmp" >&2; exit 73; }
+no_place() {
+  echo "other users can change $1/.zkctl/programs, and neither $(state_directory) nor /tmp/zkctl-$(id -u) can be a private directory; \
+create one of these two with mode 700, where only root can change the directories above it" >&2
+  exit 73
+}
 programs=$(upload_directory "$1/.zkctl/programs") || no_place "$1"
 part="$programs/.$2-$$.part"
 fail() { printf '%s\n' "$1" >&2; rm -rf "$part"; exit 65; }

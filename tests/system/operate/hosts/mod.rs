@@ -10,6 +10,7 @@ mod import;
 mod other_users;
 mod releases;
 mod silent_host;
+mod timing;
 mod tls_members;
 mod tls_names;
 mod variants;

@@ -71,7 +71,12 @@ fn a_server_that_runs_as_root_from_another_users_files_is_started_with_a_warning
     let world = shared_host("");
     install(&world, "root");
     // tar gives the files to the user who has built the archive.
-    world.on("zk1", &format!("cd {HOME} && chown -R hdfs bin conf && chown hdfs ."));
+    world.on(
+        "zk1",
+        &format!(
+            "cd {HOME} && mv lib link && cp -rL link lib && chown -R hdfs bin conf lib logs && chown hdfs ."
+        ),
+    );
     let imported = import(&world);
     let warning = format!("the user hdfs can change {HOME}, and can become root");
     world.zkctl("restart --yes").expect(0).says(&warning).says("healthy");
@@ -86,6 +91,36 @@ fn a_server_that_runs_as_root_from_another_users_files_is_started_with_a_warning
 
     follow_advice(&world, &world.zkctl("check").expect(0).both(), "chown");
     assert!(!world.zkctl("check").expect(0).both().contains("can change"));
+    assert_eq!(
+        world.on("zk1", &format!("cd {HOME} && find bin lib/*.jar conf/java.env conf/zoo.cfg -user hdfs")),
+        ""
+    );
+}
+
+#[test]
+#[ignore = "restarts a JVM: make gate-slow"]
+fn an_installation_behind_another_users_link_restarts_and_a_script_that_needs_root_stops_nothing() {
+    let world = shared_host("");
+    install(&world, "zookeeper");
+    let imported = import(&world);
+    world.on(
+        "zk1",
+        &format!("mv {HOME} /data/release && ln -s release {HOME} && chown -h hdfs {HOME} /data/release"),
+    );
+    world.zkctl("restart --yes").expect(0).says("healthy");
+    world.on("zk1", &format!("[ ! -e {HOME}/logs/console.log ]"));
+    world.zkctl("check").expect(0).says(&format!("{HOME} is a link of the user hdfs"));
+
+    let wrapper = format!(
+        "printf '#!/bin/sh\\nexec su -s /bin/sh zookeeper -c \"{HOME}/bin/zkServer.sh $1\"\\n' >/data/control"
+    );
+    world.on("zk1", &format!("{wrapper} && chmod 755 /data/control && chown zookeeper /data/control"));
+    let start = "start: timeout 60 /data/control start";
+    world.write(INVENTORY, &imported.replace(&format!("script: {HOME}/bin/zkServer.sh"), start));
+    let refused = world.zkctl("restart --yes").expect(8);
+    refused.says("zkctl runs it as zookeeper and not as root").says("nothing was changed");
+    follow_advice(&world, &refused.both(), "chown");
+    world.zkctl("restart --yes").expect(0).says("healthy");
 }
 
 #[test]

@@ -37,6 +37,12 @@ fn root_writes_chowns_and_deletes_through_no_link_of_another_user() {
     link("zookeeper", "/data/disk", "txlog/version-2");
     world.zkctl("start").expect(0).says("healthy");
 
+    // The server itself would write through this one.
+    world.on("zk1", "chmod 777 /data/server/zk1/logs");
+    link("mallory", "/run/victim/file", "logs/zkctl.log");
+    world.zkctl("restart --yes").expect(8).says("zkctl.log is a link of the user mallory");
+    assert!(!world.zkctl("logs -n 1").both().contains("secret"));
+
     as_user(&world, "zk1", "mallory", "cd /data/server/zk1 && mv logs old && ln -s /data/mallory logs");
     let refused = world.zkctl("restart --yes").expect(8);
     refused.says("/data/server/zk1/logs is a link of the user mallory").says("nothing was changed");
