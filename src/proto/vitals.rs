@@ -32,6 +32,8 @@ pub struct Vitals {
     pub is_empty: bool,
     /// Its database lacks something that it has acknowledged.
     pub is_incomplete: bool,
+    /// Its incomplete database is a copy of its files. Holds the ids of the voters that it waits for.
+    pub copy_waits_for: Option<Vec<i64>>,
     /// A digest has shown that its tree is not the leader's.
     pub has_diverged: bool,
     /// Apache ZooKeeper's count, which also rises without divergence.

@@ -134,6 +134,12 @@ pub fn was_alone(server: &mut Server, mark: AloneMark) {
     }
 }
 
+/// Lets a server vote with an untrusted database for which `storage::is_copy` holds, once all voters have shown their databases. Must
+/// be called before `Server::start`.
+pub fn start_from_copy(server: &mut Server) {
+    server.replica.drive(|zab, _| zab.start_from_copy());
+}
+
 impl std::fmt::Debug for Server {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Server")

@@ -131,6 +131,12 @@ pub trait Disk {
     fn spaces(&mut self) -> Option<Spaces> {
         None
     }
+    /// A number that stays with a file when it is written or renamed, and that a copy of the file does not have. `None` if the file
+    /// is missing, or if the disk has no such numbers.
+    #[doc(hidden)]
+    fn file_identity(&mut self, _file: &FileRef) -> Option<u128> {
+        None
+    }
     /// Stores a copy durably where no server reads it, and tells the operator. After an error nothing is deleted.
     fn keep_copy(&mut self, _copy: &SafetyCopy) -> Result<(), DiskError> {
         Ok(())

@@ -40,6 +40,19 @@ pub(super) fn write_missing(disk: &mut dyn Disk, accepted: Epoch) -> Result<(), 
     }
 }
 
+/// Lowers `currentEpoch` to the epoch of a copy's last txn. The file may be newer than the log, and would then win an election for a
+/// history that lacks writes. `acceptedEpoch` is a promise, and only rises: it may have been copied before `currentEpoch`.
+pub(super) fn fit_to_copy(disk: &mut dyn Disk, last: Zxid) -> Result<(), DiskError> {
+    let (accepted, current) = read_both(disk, last)?;
+    if read(disk, names::ACCEPTED_EPOCH)? != Some(accepted) {
+        replace(disk, &FileRef::data(names::ACCEPTED_EPOCH), accepted.0.to_string().as_bytes())?;
+    }
+    if current > last.epoch() {
+        replace(disk, &FileRef::data(names::CURRENT_EPOCH), last.epoch().0.to_string().as_bytes())?;
+    }
+    Ok(())
+}
+
 /// Looks for corrupt epoch files: `acceptedEpoch` is missing or lower than `currentEpoch`.
 ///
 /// `read_both` replaces such values by a guess. That is enough for a server that cannot get a database from others. Any

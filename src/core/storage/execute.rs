@@ -8,6 +8,7 @@ use super::disk::{self, Disk, DiskError};
 use super::disk_space::Spaces;
 use super::identity;
 use super::install;
+use super::known_segments;
 use super::log_part::{self, LogPart};
 use super::operation::{Batch, DiskOp, Lane, Rest};
 use super::purge;
@@ -63,7 +64,10 @@ fn execute_op(disk: &mut dyn Disk, op: DiskOp) -> Result<Option<Found>, DiskErro
         DiskOp::SyncDir(dir) => disk.sync_dir(dir)?,
         DiskOp::Rename { dir, from, to } => disk.rename(dir, &from, &to)?,
         DiskOp::Remove(file) => disk.remove(&file)?,
-        DiskOp::Replace { file, bytes } => disk::replace(disk, &file, &bytes)?,
+        DiskOp::Replace { file, bytes } => match known_segments::mark_in(&file, &bytes) {
+            Some(mark) => known_segments::write(disk, mark)?,
+            None => disk::replace(disk, &file, &bytes)?,
+        },
         DiskOp::DeleteAfter { after, rest } => {
             let result = delete_after(disk, after, rest);
             let result = untrusted::record_corruption(disk, result);

@@ -65,7 +65,7 @@ pub struct LogReader {
 const SEARCH_MAX: u64 = 512 << 20;
 
 /// The least that a disk writes at once, in bytes.
-const SECTOR: usize = 512;
+pub(super) const SECTOR: usize = 512;
 
 /// Whether the disk has written all of `bytes`, which stand at `offset` and whose last byte was written. Before a sector is
 /// written, it holds zeros after the end of the log. So if it does not end with a zero, nothing is missing in it.

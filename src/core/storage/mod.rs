@@ -16,8 +16,10 @@ mod disk_space;
 mod durable_mark;
 mod epochs;
 mod execute;
+mod file_copy;
 mod identity;
 mod install;
+mod known_segments;
 mod log_part;
 mod log_reader;
 mod member_file;
@@ -44,6 +46,7 @@ pub use disk::{
 pub use disk_space::{DiskSpaceMarks, Space, Spaces};
 pub use durable_mark::DurableMark;
 pub use execute::{BatchDone, Found, execute};
+pub use file_copy::{accept_copy, is_copy, is_only_short};
 pub use log_part::{LogPart, LogPosition};
 pub use log_reader::{End, LogReader, Record};
 pub use names::{SnapshotName, TEMPORARY, log_name, parse as parse_name};

@@ -9,8 +9,10 @@ use super::cut::cut_segment;
 use super::disk::{self, Dir, Disk, DiskError, FileRef, Part, read_small};
 use super::durable_mark::DurableMark;
 use super::epochs;
+use super::file_copy;
 use super::identity;
 use super::install;
+use super::known_segments;
 use super::log_reader::{End, LogReader, Record, Span};
 use super::member_file;
 use super::names::{self, SnapshotName, TEMPORARY};
@@ -110,6 +112,8 @@ struct Replay {
     segment_after: Option<Option<Zxid>>,
     /// Whether a zkctl server began the present segment.
     is_own: bool,
+    /// The files are a copy (`file_copy`), so they may be of different moments.
+    is_copy: bool,
     /// The last gap, until a digest has shown whether txns are missing there.
     gap: Option<Gap>,
     replayed: LogAmount,
@@ -133,6 +137,7 @@ impl Replay {
             last: None,
             segment_after: None,
             is_own: false,
+            is_copy: false,
             gap: None,
             replayed: LogAmount::default(),
             holds_snapshot_txn: false,
@@ -207,6 +212,12 @@ impl Replay {
         if self.last.is_some_and(|last| zxid <= last) {
             return Err(error());
         }
+        // The first txn of an epoch follows any txn. A copy may lack the snapshot or the segment that came before that one, so there
+        // the header must agree as well. An Apache server also writes snapshots with counter 0, which no txn has.
+        let disagrees = |named: Zxid| named > after || (named < after && after.counter() != 0);
+        if self.is_copy && zxid > from && segment_after.flatten().is_some_and(disagrees) {
+            return Err(error());
+        }
         // Txns up to `from` are already in the snapshot, so some of them may be missing in the log, as after a SNAP. The
         // first txn after `from` must follow the snapshot, and each later one the txn before it.
         let continues = zxid <= from || History::follows(after, zxid) || segment_after == Some(Some(after));
@@ -218,6 +229,12 @@ impl Replay {
         }
         self.gap = Some(Gap { error: error(), needs_proof: segment_after.is_some() });
         Ok(())
+    }
+
+    /// The time of the last txn, in milliseconds since 1970. `None` if only the snapshot holds that txn.
+    fn last_time(&self) -> Option<i64> {
+        let last = self.window.txns.back().filter(|txn| txn.zxid == self.tree.last_zxid())?;
+        Some(TxnRecord::decode(&last.bytes).ok()?.header.time)
     }
 
     /// Checks what only the end of the log can show.
@@ -266,9 +283,12 @@ pub(super) fn write_missing_files(
 pub(super) fn read_at_start(disk: &mut dyn Disk, options: &RecoveryOptions) -> Result<Recovered, DiskError> {
     awaited_log::review(disk)?;
     identity::check(disk, options)?;
+    file_copy::recognize(disk)?;
     install::complete(disk)?;
     remove_temporaries(disk)?;
-    read_back(disk, options, false)
+    let recovered = read_back(disk, options, false)?;
+    known_segments::renew(disk)?;
+    Ok(recovered)
 }
 
 /// Reads the database back in a running server. Temporary files stay, because the bulk lane may be writing them. A torn
@@ -286,7 +306,11 @@ fn read_back(disk: &mut dyn Disk, options: &RecoveryOptions, running: bool) -> R
     let mut notes = Vec::new();
     let snapshots = SnapshotName::all(&disk.list(Dir::Data)?);
     let mut trust = DatabaseState::Trusted;
-    if let Some(reasons) = read_small(disk, &FileRef::data(names::UNTRUSTED))? {
+    let reasons = read_small(disk, &FileRef::data(names::UNTRUSTED))?;
+    let is_copy = reasons.as_deref() == Some(file_copy::REASON);
+    if is_copy {
+        trust = DatabaseState::Lost;
+    } else if let Some(reasons) = reasons {
         trust = DatabaseState::Lost;
         if identity::awaits_log(disk)? {
             notes.push(AWAITS_LOG.to_owned());
@@ -305,7 +329,7 @@ fn read_back(disk: &mut dyn Disk, options: &RecoveryOptions, running: bool) -> R
     let has_damaged_snapshots = !newest.damaged.is_empty();
     let lacks_snapshot =
         newest.damaged.len() == snapshots.len() && (has_damaged_snapshots || !logs.is_empty());
-    let mut replay = Replay::begin(newest, notes);
+    let mut replay = Replay { is_copy, ..Replay::begin(newest, notes) };
     let from = replay.tree.last_zxid();
     let marks = LogMarks { running, ..LogMarks::read(disk, logs.last().copied(), trust)? };
     let segment = replay_logs(disk, &logs, from, &marks, &mut replay)?;
@@ -320,6 +344,10 @@ fn read_back(disk: &mut dyn Disk, options: &RecoveryOptions, running: bool) -> R
         count => return Err(RecoveryError::Acl { count }.into()),
     }
     let last = replay.tree.last_zxid();
+    if is_copy && !running {
+        epochs::fit_to_copy(disk, last)?;
+        replay.notes.push(file_copy::describe(last, replay.last_time()));
+    }
     let (accepted_epoch, current_epoch) = epochs::read_both(disk, last)?;
     // The setting is needed for one start only (ZOOKEEPER-3781).
     if lacks_snapshot && options.trust_empty && !running {
@@ -600,7 +628,11 @@ fn check_end(
     let mut is_rewritten = false;
     if let Some(mark) = marks.durable.filter(|m| m.segment == first) {
         if mutant!(end.offset < mark.offset, CorruptionCutAsTorn => false) {
-            let why = end.damage.clone().unwrap_or("the records end here".into());
+            let mut why = end.damage.clone().unwrap_or("the records end here".into());
+            if !end.record_follows && !end.cannot_be_torn {
+                why += ", although zkctl.durable records a longer log (either the file has lost data, or an older copy was \
+                        written over it)";
+            }
             return corrupt(why, mark.offset);
         }
         // Another record at the marked offset: an Apache server has truncated the segment and written to it since.

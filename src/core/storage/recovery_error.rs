@@ -52,9 +52,9 @@ pub enum RecoveryError {
     },
     /// The newest log segment is missing.
     #[error(
-        "{file} is missing, although it had been synced to disk up to offset {offset}; restore the file, \
-         or move the whole data directory away and let the server synchronize from the others. If another \
-         server truncated the log on purpose, remove zkctl.durable instead"
+        "{file} is missing, although it had been synced to disk up to offset {offset} (either it was deleted, \
+         or older files were put back); restore the file, or move the whole data directory away and let the \
+         server synchronize from the others. If the log was shortened on purpose, remove zkctl.durable instead"
     )]
     Missing {
         file: String,
@@ -96,7 +96,9 @@ impl RecoveryError {
                 format!("{file}: zxid {got} follows {after}: a part of the log is missing")
             }
             RecoveryError::NoSnapshot { why } => format!("no snapshot can be read ({why})"),
-            RecoveryError::Missing { file, .. } => format!("{file}, the newest log file, is missing"),
+            RecoveryError::Missing { file, .. } => format!(
+                "{file}, the newest log file, is missing (either it was deleted, or older files were put back)"
+            ),
             RecoveryError::LogDirectory(what) => what.to_string(),
             RecoveryError::DamagedSnapshot { file, last } => {
                 format!(

@@ -178,7 +178,7 @@ pub enum Action {
     },
     /// Write a first, empty snapshot (snapshot.0) into an empty data directory, which makes it a trusted database.
     Initialise { ticket: Ticket },
-    /// Delete the mark that the database is untrusted: this server has synchronized with a leader.
+    /// Delete the mark that the database is untrusted: this server has synchronized with a leader, or no voter has more than its copy.
     MarkTrusted { ticket: Ticket },
     /// Write the member lists to disk.
     WriteMembers {

@@ -7,11 +7,14 @@
 //! votes ends early when all voters are known to run zkctl and no vote is missing. A vote is not missing if the voter
 //! was unreachable in this round, or is an observer by its own member list.
 
+mod copies;
+
 use super::members::Members;
 use super::quorum::Majority;
 use super::votes::{
     Appointment, NO_VOTE, ReceivedVote, Vote, observes_by_its_own_list, votes_by_unnamed_list,
 };
+use copies::ShownDatabases;
 use std::collections::{BTreeMap, BTreeSet};
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
@@ -19,6 +22,7 @@ use zkctl_proto::limits;
 use zkctl_proto::mutant;
 use zkctl_proto::time::Millis;
 use zkctl_proto::wire::vote::{NOTIFICATION_VERSION, Notification, PeerState};
+use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// How long to wait for a server to connect to us after it has closed the link that we opened, in milliseconds.
 const UNANSWERED_MS: u64 = 10;
@@ -50,6 +54,8 @@ pub(super) enum ElectionAction {
     Elected(Sid),
     /// All voters have reported empty disks, so an empty database may be trusted.
     AllVotersNew,
+    /// No voter has a later history than this server's copy, so the copy may be trusted. Holds the latest epoch that a voter has entered.
+    CopyIsLatest(Epoch),
 }
 
 #[derive(Clone, Debug)]
@@ -76,6 +82,8 @@ pub(super) struct OwnState {
     pub(super) zxid: i64,
     /// Whether this server has never had any data.
     pub(super) is_new: bool,
+    /// The last zxid on disk, if the untrusted database is a copy (`copies`).
+    pub(super) copy: Option<Zxid>,
     /// How long to let other candidates go first, in milliseconds: our disk has little space, or followers could not reach us.
     pub(super) yields_ms: u64,
 }
@@ -93,6 +101,7 @@ pub(super) struct Election {
     /// Voters by our member list that are observers by their own.
     known_observers: BTreeSet<Sid>,
     new_voters: BTreeSet<Sid>,
+    shown: ShownDatabases,
     /// The voters heard from in this election, and whether each one has a complete database.
     heard: BTreeMap<Sid, bool>,
     /// Voters that have not answered, and when to give up their links: an unauthenticated peer can open a link in a
@@ -133,7 +142,7 @@ impl Election {
         Election {
             setup,
             round: 0,
-            own_state: OwnState { epoch: 0, zxid: 0, is_new: false, yields_ms: 0 },
+            own_state: OwnState { epoch: 0, zxid: 0, is_new: false, copy: None, yields_ms: 0 },
             yields_until: None,
             vote: NO_VOTE,
             looking: false,
@@ -142,6 +151,7 @@ impl Election {
             unreachable: BTreeSet::new(),
             known_observers: BTreeSet::new(),
             new_voters: BTreeSet::new(),
+            shown: ShownDatabases::default(),
             heard: BTreeMap::new(),
             unanswered: BTreeMap::new(),
             zkctl: BTreeMap::new(),
@@ -224,6 +234,9 @@ impl Election {
     }
 
     fn own_vote(&self, members: &Members) -> Vote {
+        if let Some(last) = self.voting_copy(members) {
+            return copies::announcement(self.setup.me, last);
+        }
         if !self.may_lead(members, self.setup.me) {
             return NO_VOTE;
         }
@@ -239,8 +252,11 @@ impl Election {
     }
 
     /// The better of our vote and a received one. While other candidates go first and we have not voted for any, every
-    /// candidate that has all our txns is better than none, whatever its id.
+    /// candidate that has all our txns is better than none, whatever its id. A copy chooses in `review_copy`.
     fn better_vote(&self, members: &Members, mine: Vote, received: Vote) -> Vote {
+        if self.voting_copy(members).is_some() {
+            return mine;
+        }
         let own = self.own_vote(members);
         if self.yields_until.is_some() && mine.zxid < 0 {
             let holds_all = (received.epoch, received.zxid) >= (own.epoch, own.zxid);
@@ -303,6 +319,7 @@ impl Election {
                 self.on_looking(ctx, from, &n);
             }
         }
+        self.review_copy(ctx);
         self.count(ctx);
     }
 
@@ -439,6 +456,9 @@ impl Election {
 
     /// A link to a peer is up. The peer has not received our vote yet.
     pub(super) fn on_link_up(&mut self, ctx: &mut ElectionCtx<'_>, peer: Sid) {
+        if self.own_state.copy.is_some() && ctx.members.find(peer).is_some() {
+            self.shown.new_links.insert(peer);
+        }
         if !self.looking {
             return;
         }
@@ -472,6 +492,7 @@ impl Election {
         {
             self.apache_lists.insert(from, list);
         }
+        self.note_shown(ctx, from, n);
         let listed = ctx.members.is_elector(from);
         if listed {
             self.unreachable.remove(&from);
@@ -516,6 +537,7 @@ impl Election {
                     ctx.out.push(ElectionAction::Notify(from, answer));
                 }
                 self.on_looking(ctx, from, n);
+                self.review_copy(ctx);
             }
             PeerState::Following | PeerState::Leading => self.on_elected_elsewhere(ctx, from, n),
             // A voter by our lists that has missed the reconfig: the leader will count it.
@@ -583,9 +605,10 @@ impl Election {
     }
 
     /// Whether we adopt this notification's round. During a reconfig the others may need our vote although we have no
-    /// candidate, and may be in an earlier round.
+    /// candidate, and may be in an earlier round. The same holds for a copy, whose rounds no server adopts.
     fn is_of_other_round(&self, members: &Members, n: &Notification) -> bool {
-        match self.vote == NO_VOTE && members.needs_every_vote() {
+        let is_waiting_copy = self.voting_copy(members).is_some() && self.vote.zxid < 0;
+        match is_waiting_copy || (self.vote == NO_VOTE && members.needs_every_vote()) {
             true => n.round != self.round,
             false => n.round > self.round,
         }
@@ -593,7 +616,7 @@ impl Election {
 
     pub(super) fn why_ignored(&self, members: &Members, n: &Notification) -> Option<&'static str> {
         // Without a trusted database we do not vote, but wait until the other voters have an established leader.
-        if self.is_voter(members) && self.own_state.zxid < 0 {
+        if self.is_voter(members) && self.own_state.zxid < 0 && self.own_state.copy.is_none() {
             Some(
                 "this server's own database is incomplete, so it waits until the other servers have elected a leader",
             )
@@ -740,6 +763,7 @@ impl Election {
             return;
         }
         self.stop_yielding(ctx);
+        self.review_copy(ctx);
         self.count(ctx);
         if self.looking && ctx.now >= self.resend_at {
             if self.resend_every == self.setup.resend_ms.1 && self.candidate_is_silent(ctx.members) {

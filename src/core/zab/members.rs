@@ -337,6 +337,14 @@ impl Members {
         self.quorum.voters().iter().chain(heard).copied().collect()
     }
 
+    /// The voters that may lead by our lists, or by later ones that another server has named.
+    pub(super) fn known_candidates(&self) -> BTreeSet<Sid> {
+        let quorums = [&self.quorum].into_iter().chain(self.heard.as_ref().map(|(_, quorum)| quorum));
+        quorums
+            .flat_map(|quorum| quorum.voters().iter().copied().filter(|sid| quorum.may_lead(*sid)))
+            .collect()
+    }
+
     /// The servers that an election asks. Without the lists, that is all known ones: our own voters may be gone.
     pub(super) fn asked(&self) -> BTreeSet<Sid> {
         let mut asked = self.electors();

@@ -11,6 +11,7 @@ mod disk_full;
 mod disk_space;
 mod divergence;
 mod election;
+mod file_copy;
 mod history;
 mod leader;
 mod leader_transfer;
@@ -459,7 +460,8 @@ impl Zab {
                     let ticket = self.shared.begin_write(now, DiskWrite::Initialise);
                     out.push(Action::Initialise { ticket });
                 }
-                ElectionAction::AllVotersNew => {}
+                ElectionAction::CopyIsLatest(epoch) if looking => self.trust_copy(now, epoch, out),
+                ElectionAction::AllVotersNew | ElectionAction::CopyIsLatest(_) => {}
                 ElectionAction::Elected(leader) => {
                     assert!(looking, "an election ends only while looking");
                     let round = self.election.round();
@@ -478,6 +480,9 @@ impl Zab {
         }
         self.silent_leader = None;
         self.shared.failover.on_elected();
+        if let Some(copy) = &mut self.shared.copy {
+            copy.supports_leader = self.election.copy_supports_leader(&self.shared.members);
+        }
         let mut ctx = Ctx { now, shared: &mut self.shared, out };
         let next = if leader == ctx.shared.cfg.me {
             let (leader, next) = Leader::begin(&mut ctx);
@@ -585,9 +590,11 @@ impl Zab {
                 return;
             }
             Role::Looking => {
-                if done.contains(&DiskWrite::Initialise) {
+                if done.contains(&DiskWrite::Initialise) || done.contains(&DiskWrite::Trust) {
                     let own_state = self.shared.own_state();
                     self.run_election(now, out, |election, ctx| election.trusted(ctx, own_state));
+                } else {
+                    self.run_election(now, out, |election, ctx| election.review_copy(ctx));
                 }
                 return;
             }

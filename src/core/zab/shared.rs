@@ -99,6 +99,13 @@ impl DatabaseState {
     }
 }
 
+/// An untrusted database that is a copy of the server's files (`election::copies`).
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct FileCopy {
+    /// The present leader has the latest history of all voters, and may count this server's promise.
+    pub(super) supports_leader: bool,
+}
+
 #[derive(Clone, Debug)]
 pub struct Recovered {
     pub accepted_epoch: Epoch,
@@ -168,6 +175,7 @@ pub(super) struct Shared {
     pub(super) current_epoch: Epoch,
     pub(super) durable: Zxid,
     pub(super) database: DatabaseState,
+    pub(super) copy: Option<FileCopy>,
     /// A leader's epoch and the zxid it has sent in a TRUNC, if our log may not hold this zxid. Set while the log is
     /// read back, and kept if the zxid is not found: then we ask for a SNAP, also when a later leader sends the same
     /// TRUNC.
@@ -214,6 +222,7 @@ impl Shared {
             current_epoch: recovered.current_epoch,
             durable: recovered.last,
             database: recovered.trust,
+            copy: None,
             missing_trunc_point: None,
             gap_in: None,
             alone_in: None,
@@ -290,7 +299,7 @@ impl Shared {
             DiskSpace::Full => 2 * limits::DISK_SPACE_YIELD_MS,
         };
         let yields_ms = yields_ms.max(self.failover.yield_ms());
-        OwnState { epoch: epoch.0.into(), zxid, is_new, yields_ms }
+        OwnState { epoch: epoch.0.into(), zxid, is_new, copy: self.copy.map(|_| self.durable), yields_ms }
     }
 
     /// The disk is stalled after `limit_ms` without any completion while a write is pending. A slow disk is not.
@@ -327,7 +336,7 @@ impl Shared {
                 DiskWrite::Truncate { reload: true, .. } => {}
                 DiskWrite::Install(zxid) => self.durable = zxid,
                 DiskWrite::Initialise => self.database = DatabaseState::Trusted,
-                DiskWrite::Trust => self.database = DatabaseState::Trusted,
+                DiskWrite::Trust => (self.database, self.copy) = (DatabaseState::Trusted, None),
                 DiskWrite::Members => {}
             }
             out.push(write);

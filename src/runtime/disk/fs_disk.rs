@@ -195,6 +195,24 @@ fn take_over(path: &Path) -> io::Result<()> {
     file_system::replace(path, Access::Mode(file_system::MODE), |copy| io::copy(&mut old, copy).map(drop))
 }
 
+/// When a file was created, in nanoseconds since 1970. `None` if its file system does not record that. With musl, the standard library
+/// does not ask for the time.
+#[cfg(target_os = "linux")]
+fn created_ns(path: &Path) -> Option<u64> {
+    use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+    let stat = statx(CWD, path, AtFlags::empty(), StatxFlags::BTIME).ok()?;
+    let seconds = u64::try_from(stat.stx_btime.tv_sec)
+        .ok()
+        .filter(|_| stat.stx_mask & StatxFlags::BTIME.bits() != 0)?;
+    seconds.checked_mul(1_000_000_000)?.checked_add(stat.stx_btime.tv_nsec.into())
+}
+
+#[cfg(not(target_os = "linux"))]
+fn created_ns(path: &Path) -> Option<u64> {
+    let since = fs::metadata(path).ok()?.created().ok()?.duration_since(std::time::UNIX_EPOCH).ok()?;
+    u64::try_from(since.as_nanos()).ok()
+}
+
 const READ: &str = "read";
 
 fn failed(what: &str, path: &Path, error: &io::Error) -> DiskError {
@@ -244,6 +262,14 @@ impl Disk for FsDisk {
             }
         });
         read.map_err(|e| failed(READ, &path, &e))
+    }
+
+    /// The inode and the time of its creation, since a new file often gets the inode of a deleted one. The device is left out: its
+    /// number may change at a reboot.
+    fn file_identity(&mut self, file: &FileRef) -> Option<u128> {
+        let path = self.path(file);
+        let inode = fs::metadata(&path).ok()?.ino();
+        Some(u128::from(inode) << 64 | u128::from(created_ns(&path).unwrap_or(0)))
     }
 
     fn keep_copy(&mut self, copy: &SafetyCopy) -> Result<(), DiskError> {

@@ -167,16 +167,35 @@ fn can_be_repaired(config: &ServerConfig) -> bool {
     !config.is_standalone() && config.members.is_quorum(|sid| Some(sid) != config.my_sid)
 }
 
-/// The error's message. For a corrupt txn log it ends with the commands that keep what is before the corruption.
-fn with_repair(config: &ServerConfig, error: &storage::RecoveryError) -> String {
-    let storage::RecoveryError::Corrupt { file, .. } = error else { return error.to_string() };
+/// The error's message. For a corrupt or shortened txn log it ends with the commands that keep the intact txns.
+fn with_repair(config: &ServerConfig, disk: &mut FsDisk, error: &storage::RecoveryError) -> String {
     let (data, txlog) = (&config.data_dir, &config.data_log_dir);
+    let remove_mark = shell_words::join(["rm", &format!("{txlog}/version-2/zkctl.durable")]);
+    let go_on = format!(
+        "To go on with the writes that are left, and lose the later ones, in a shell of root or of the server's user, run: {remove_mark}"
+    );
+    let file = match error {
+        storage::RecoveryError::Missing { .. } => return format!("{error}. {go_on}"),
+        storage::RecoveryError::Corrupt { file, offset, why, durable }
+            if offset < durable && storage::is_only_short(disk, file) == Ok(true) =>
+        {
+            return format!(
+                "{file} is corrupt at offset {offset}: {why}. Restore the whole file if you have it. {go_on}"
+            );
+        }
+        storage::RecoveryError::Corrupt { file, .. } => file,
+        _ => return error.to_string(),
+    };
     // A deployed host does not have zkctl in its PATH.
     let zkctl = std::env::current_exe().map_or_else(|_| "zkctl".into(), |path| path.display().to_string());
     let log = format!("{txlog}/version-2/{file}");
     let repair = shell_words::join([&zkctl, "txnlog", "repair", &log, "--data-dir", data]);
     let accept_loss = shell_words::join(["rm", &format!("{data}/version-2/{UNTRUSTED}")]);
     format!("{error}. In a shell of root or of the server's user, run: {repair} && {accept_loss}")
+}
+
+fn disk_failure(error: DiskError) -> ServeFailure {
+    ServeFailure::new(exit_code::DATA_DIR, error.to_string())
 }
 
 /// Reads the database back. If other servers can replace what is corrupt, sets the corrupt files aside. Also returns
@@ -189,15 +208,18 @@ pub(super) fn recover(config: &ServerConfig, dirs: &Directories) -> Result<(Reco
         true => storage::recover_repairable(&mut disk, &options),
         false => storage::recover(&mut disk, &options),
     };
-    let recovered = recovered.map_err(|e| match e {
-        DiskError::Recovery(error) => ServeFailure::new(exit_code::DAMAGED, with_repair(config, &error)),
-        DiskError::Io { .. } | DiskError::Unreadable { .. } => {
-            ServeFailure::new(exit_code::DATA_DIR, e.to_string())
+    let mut recovered = recovered.map_err(|e| match e {
+        DiskError::Recovery(error) => {
+            ServeFailure::new(exit_code::DAMAGED, with_repair(config, &mut disk, &error))
         }
+        DiskError::Io { .. } | DiskError::Unreadable { .. } => disk_failure(e),
     })?;
     if config.is_standalone() && recovered.zab.trust == zab::DatabaseState::Lost {
         // A standalone server has no leader from which it could get a valid database.
-        return Err(ServeFailure::new(exit_code::DAMAGED, recovered.notes.join("; ")));
+        if !storage::accept_copy(&mut disk).map_err(disk_failure)? {
+            return Err(ServeFailure::new(exit_code::DAMAGED, recovered.notes.join("; ")));
+        }
+        recovered.zab.trust = zab::DatabaseState::Trusted;
     }
     let last = recovered.zab.last;
     tracing::info!(
@@ -242,15 +264,20 @@ fn version_line() -> String {
     format!("{VERSION}, built on {}", build_date(seconds))
 }
 
-/// Tells a new server its memory limit, and whether it has run alone. `ServerParts` is public, and gets no new field.
+/// Tells a new server its memory limit, whether it has run alone, and whether its database is a copy. `ServerParts` is public, and gets no new field.
 pub(super) fn set_safeguards(server: &mut Server, config: &ServerConfig, dirs: &Directories) -> Result<()> {
     server::limit_memory(server, memory::limit(config));
     if let Some(mb) = config.zkctl.client_output_mb {
         server.limit_output((mb as usize).saturating_mul(1 << 20));
     }
-    let alone = storage::AloneMark::read(&mut FsDisk::new(dirs.clone(), false));
-    let alone = alone.map_err(|e| ServeFailure::new(exit_code::DATA_DIR, e.to_string()))?;
+    let mut disk = FsDisk::new(dirs.clone(), false);
+    let alone = storage::AloneMark::read(&mut disk).map_err(disk_failure)?;
     alone.into_iter().for_each(|mark| server::was_alone(server, mark));
+    if server.zab().trust() == zab::DatabaseState::Lost
+        && storage::is_copy(&mut disk).map_err(disk_failure)?
+    {
+        server::start_from_copy(server);
+    }
     Ok(())
 }
 

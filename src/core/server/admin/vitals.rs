@@ -30,6 +30,7 @@ impl View<'_> {
             is_disk_full: zab.disk_space() == DiskSpace::Full,
             is_empty: zab.trust() == DatabaseState::New,
             is_incomplete: zab.trust() == DatabaseState::Lost,
+            copy_waits_for: zab.awaited_by_copy().map(|voters| voters.iter().map(|sid| sid.0).collect()),
             has_diverged: self.metrics.stats().digest_mismatches > 0,
             undersized: self.db.undersized(),
             max_buffer: Some(self.settings.frame_max as u64),

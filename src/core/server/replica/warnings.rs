@@ -3,6 +3,7 @@
 use super::Replica;
 use crate::server::common::{Action, Level, not_logged};
 use zkctl_proto::config::Member;
+use zkctl_proto::format::files::UNTRUSTED;
 use zkctl_proto::ids::Sid;
 use zkctl_proto::time::Now;
 
@@ -20,6 +21,9 @@ impl Replica {
 
     /// The warning that no leader can be elected, with the reason for each missing voter.
     pub(crate) fn no_leader_text(&self, missing: &[(Sid, bool)], is_new: bool, data_dir: &str) -> String {
+        if let Some(awaited) = self.zab.awaited_by_copy().filter(|awaited| !awaited.is_empty()) {
+            return waiting_copy_text(&awaited, data_dir);
+        }
         let name = |(sid, reachable): &(Sid, bool)| {
             let address = self.zab.members().find(*sid).map(Member::address);
             let at = address.map(|a| format!(" ({}:{})", a.host, a.election_port));
@@ -58,4 +62,14 @@ impl Replica {
             data_dir.trim_end_matches("/version-2")
         )
     }
+}
+
+fn waiting_copy_text(awaited: &[Sid], data_dir: &str) -> String {
+    let names: Vec<String> = awaited.iter().map(|sid| format!("server {sid}")).collect();
+    format!(
+        "no leader can be elected: this server's database is a copy, which votes only when every voter has shown an intact \
+         database, a copy or an empty disk. It waits for {}, where later writes may be. To accept the loss of those writes, remove \
+         {data_dir}/{UNTRUSTED} and restart this server",
+        names.join(" and ")
+    )
 }

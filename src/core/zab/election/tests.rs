@@ -193,7 +193,7 @@ fn election_of(voters: i64, me: i64) -> Among {
     let members = Members::new(MemberList::from_dynamic_text("", &lines).unwrap());
     let setup = Setup { me: Sid(me), finalize_wait_ms: 200, resend_ms: (200, 60_000) };
     let mut election = Among { election: Election::new(setup), members };
-    let own_state = OwnState { epoch: 1, zxid: 10 * me, is_new: false, yields_ms: 0 };
+    let own_state = OwnState { epoch: 1, zxid: 10 * me, is_new: false, copy: None, yields_ms: 0 };
     election.at(Millis(0), |election, ctx| election.begin(ctx, own_state));
     election
 }

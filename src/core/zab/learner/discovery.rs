@@ -74,7 +74,10 @@ impl Learner {
         let entered = ctx.shared.current_epoch.max(ctx.shared.durable.epoch());
         let current_epoch =
             mutant!(self.promises_now.then_some(entered), PromiseCountedTwice => Some(entered));
-        let needs_snapshot = ctx.shared.database != DatabaseState::Trusted
+        // A leader counts only a promise that comes with a last zxid.
+        let counts = ctx.shared.database == DatabaseState::Trusted
+            || ctx.shared.copy.is_some_and(|copy| copy.supports_leader);
+        let needs_snapshot = !counts
             || self.missing_trunc_point(ctx.shared).is_some()
             || ctx.shared.gap_in == Some(self.epoch);
         let last = (!needs_snapshot).then_some(ctx.shared.durable);

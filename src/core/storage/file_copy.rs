@@ -1,0 +1,148 @@
+//! Recognizes a database that was put back from a copy of its files, as tar, rsync and cp make one.
+//!
+//! A log that reaches its durable mark is complete, whichever files hold it. A log that ends before the mark is corrupt if it is
+//! still in the files that the mark knows (`known_segments`). In other files it is a copy: a valid history that lacks the server's
+//! last writes, and whose small files may be of another moment than its log.
+//!
+//! A copy is recorded as the only reason in `zkctl.untrusted`, before any other file changes. So earlier releases do not vote with it,
+//! and corruption that is found later makes it an ordinary untrusted database. `zab::election::copies` says when a copy votes.
+
+use super::cut::cut_segment;
+use super::disk::{Dir, Disk, DiskError, FileRef, read_small, replace};
+use super::durable_mark::DurableMark;
+use super::known_segments::KnownSegments;
+use super::log_reader::{End, LogReader, SECTOR};
+use super::names::{self, SnapshotName};
+use super::received;
+use zkctl_proto::format::txn_log;
+use zkctl_proto::time::rfc3339;
+use zkctl_proto::zxid::Zxid;
+
+/// The whole content of `zkctl.untrusted` in a copy. It is part of the format, and must not be reworded.
+pub(super) const REASON: &[u8] = b"this database is a copy that may lack the server's last writes\n";
+
+/// The checksum and the length with which a record begins, in bytes.
+const RECORD_HEAD: u64 = txn_log::RECORD_OVERHEAD as u64 - 1;
+
+/// Whether the database is recorded as a copy.
+///
+/// # Errors
+/// IO errors.
+pub fn is_copy(disk: &mut dyn Disk) -> Result<bool, DiskError> {
+    Ok(read_small(disk, &FileRef::data(names::UNTRUSTED))?.is_some_and(|reasons| reasons == REASON))
+}
+
+/// Makes a copy a trusted database, for a server that has no peers. False, and nothing changes, if the database is no copy.
+///
+/// # Errors
+/// IO errors.
+pub fn accept_copy(disk: &mut dyn Disk) -> Result<bool, DiskError> {
+    if !is_copy(disk)? {
+        return Ok(false);
+    }
+    disk.remove(&FileRef::data(names::UNTRUSTED))?;
+    disk.sync_dir(Dir::Data)?;
+    Ok(true)
+}
+
+/// Whether this is the newest segment, and has no other fault than that it ends early. `cp` onto an existing file leaves such a segment.
+///
+/// # Errors
+/// IO errors.
+pub fn is_only_short(disk: &mut dyn Disk, name: &str) -> Result<bool, DiskError> {
+    let newest = names::all(&disk.list(Dir::Log)?, "log").pop();
+    let Some(newest) = newest.filter(|newest| names::log_name(*newest) == name) else { return Ok(false) };
+    Ok(unfinished_end(disk, newest)?.is_some_and(|end| !end.record_follows))
+}
+
+/// If the database is a copy, records that, and removes what describes a later state than its log. The durable mark goes last, so
+/// that the next start repeats this after a crash.
+pub(super) fn recognize(disk: &mut dyn Disk) -> Result<(), DiskError> {
+    let untrusted = FileRef::data(names::UNTRUSTED);
+    if read_small(disk, &untrusted)?.is_some_and(|reasons| reasons != REASON) {
+        return Ok(());
+    }
+    let logs = names::all(&disk.list(Dir::Log)?, "log");
+    let Some(&newest) = logs.last() else { return Ok(()) };
+    if !is_behind_mark_in_other_file(disk, &logs, newest)? {
+        return Ok(());
+    }
+    let Some(end) = unfinished_end(disk, newest)? else { return Ok(()) };
+    replace(disk, &untrusted, REASON)?;
+    if end.damage.is_some() {
+        cut_segment(disk, &segment(newest), end.offset)?;
+    }
+    // A leader may have sent a snapshot that the copy lacks. The replay of a copy finds the gap in its log, if there is one.
+    let snapshot = SnapshotName::all(&disk.list(Dir::Data)?).pop().map(|name| name.zxid);
+    if received::read(disk)? > snapshot {
+        received::remove(disk)?;
+    }
+    for name in [names::BEGUN, names::DURABLE] {
+        disk.remove(&FileRef::log(name))?;
+        disk.sync_dir(Dir::Log)?;
+    }
+    Ok(())
+}
+
+fn segment(first: Zxid) -> FileRef {
+    FileRef::log(names::log_name(first))
+}
+
+/// Whether the log lacks the marked record, and the segment that should hold the record is not a file that the mark knows.
+fn is_behind_mark_in_other_file(disk: &mut dyn Disk, logs: &[Zxid], newest: Zxid) -> Result<bool, DiskError> {
+    let Some(known) = KnownSegments::read(disk)? else { return Ok(false) };
+    let mark = known.mark;
+    let Some(&holder) = logs.iter().rfind(|first| **first <= mark.segment) else { return Ok(false) };
+    if !known.is_other_file(disk, holder) {
+        return Ok(false);
+    }
+    // An Apache server has continued the log, and may have truncated it before.
+    if newest > mark.segment && !LogReader::open(disk, segment(newest))?.is_own() {
+        return Ok(false);
+    }
+    Ok(holder != mark.segment || !has_marked_record(disk, mark)?)
+}
+
+fn has_marked_record(disk: &mut dyn Disk, mark: DurableMark) -> Result<bool, DiskError> {
+    let mut reader = LogReader::open(disk, segment(mark.segment))?;
+    let mut checksum = 0;
+    while reader.offset() < mark.offset
+        && let Some(record) = reader.next_span(disk)?
+    {
+        checksum = record.checksum;
+    }
+    Ok((reader.offset(), checksum) == (mark.offset, mark.checksum))
+}
+
+/// The end of a segment's records, if reading the file while it was written can explain that end. `None` for corruption.
+fn unfinished_end(disk: &mut dyn Disk, first: Zxid) -> Result<Option<End>, DiskError> {
+    let mut reader = LogReader::open(disk, segment(first))?;
+    while reader.next_span(disk)?.is_some() {}
+    // A segment gets its name after its header is written.
+    let Some(end) = reader.end().filter(|end| end.offset > 0 && !end.cannot_be_torn) else { return Ok(None) };
+    let is_explained = !end.record_follows || is_unwritten(disk, &segment(first), end.offset)?;
+    Ok(is_explained.then(|| end.clone()))
+}
+
+/// Whether the record at `offset` was not written yet when its block was read. A server that overtakes the copying program in a
+/// preallocated segment leaves such a hole, with later records after it.
+fn is_unwritten(disk: &mut dyn Disk, file: &FileRef, offset: u64) -> Result<bool, DiskError> {
+    let end = (offset + RECORD_HEAD).next_multiple_of(SECTOR as u64);
+    let mut bytes = vec![0; (end - offset) as usize];
+    match disk.read(file, offset, &mut bytes) {
+        Err(DiskError::Unreadable { .. }) => Ok(false),
+        read => Ok(read? == bytes.len() && txn_log::is_zero(&bytes)),
+    }
+}
+
+/// The warning about a copy. `time_ms` is the time of its last txn, unless only a snapshot holds that txn.
+pub(super) fn describe(last: Zxid, time_ms: Option<i64>) -> String {
+    let until = match time_ms {
+        Some(ms) => rfc3339(u64::try_from(ms / 1000).unwrap_or(0)),
+        None => "its newest snapshot".to_owned(),
+    };
+    format!(
+        "this database was put back from a copy of its files. It has the writes up to {until} (zxid {last}). Later writes are \
+         lost, unless another voter has them"
+    )
+}
