@@ -7,7 +7,11 @@ use crate::hosts::agent::{Storage, configuration};
 use crate::hosts::facts::{Lack, NodeView, Service};
 use crate::inventory::Engine;
 use zkctl_proto::config::MemberList;
+use zkctl_proto::format::files::UNTRUSTED;
 use zkctl_proto::ids::Sid;
+
+/// A server cannot tell these causes apart.
+pub(crate) const INCOMPLETE_CAUSES: &str = "A database is incomplete if its files are corrupt or were deleted, or if an older copy was written over them";
 
 /// The command that has found too few databases, for advice that repeats it with more flags.
 #[derive(Default)]
@@ -53,10 +57,14 @@ pub(crate) fn stray_logs(view: &NodeView, set_aside: Advice) -> Option<Finding> 
 }
 
 /// Whether the voters with a complete database, among those for which `counts` holds, are a quorum. A node that could not be
-/// asked may have one.
+/// asked may have one. Copies count if every voter shows them a database, a copy or an empty disk.
 pub(crate) fn can_elect(list: &MemberList, views: &[NodeView], counts: impl Fn(Sid) -> bool) -> bool {
-    let lacks = |sid| views.iter().any(|view| view.node.sid == sid && Lack::of(view).is_some());
-    list.is_quorum(|sid| counts(sid) && !lacks(sid))
+    let lack = |sid| views.iter().filter(|view| view.node.sid == sid).find_map(Lack::of);
+    let is_shown = |sid| {
+        counts(sid) && matches!(lack(sid), None | Some(Lack::Copy | Lack::NeverHadOne | Lack::DataDirectory))
+    };
+    let copies_vote = list.voters().all(|voter| is_shown(voter.sid));
+    list.is_quorum(|sid| counts(sid) && lack(sid).is_none_or(|lack| lack == Lack::Copy && copies_vote))
 }
 
 /// Whether the reachable voters beside this half restored node can elect a leader, from which it takes the database.
@@ -123,6 +131,29 @@ pub(crate) fn shortage(
     Some(Finding::error(what, fix))
 }
 
+/// The finding if no leader can be elected until stopped voters have shown their databases to the copies.
+pub(crate) fn waiting_copies(list: &MemberList, views: &[NodeView]) -> Option<Finding> {
+    let is_stopped = |view: &&NodeView| {
+        view.facts.is_ok()
+            && !view.is_running()
+            && list.get(view.node.sid).is_some_and(|member| member.votes())
+    };
+    let stopped: Vec<&NodeView> = views.iter().filter(is_stopped).collect();
+    let has_copy = views.iter().any(|view| view.is_running() && Lack::of(view) == Some(Lack::Copy));
+    let may_run = |sid| stopped.iter().all(|view| view.node.sid != sid);
+    if !has_copy || stopped.is_empty() || can_elect(list, views, may_run) {
+        return None;
+    }
+    let names: Vec<&str> = stopped.iter().map(|view| view.node.name.as_str()).collect();
+    let what = format!("no leader can be elected: databases that are copies wait for {}", names.join(", "));
+    let fix = advice!(
+        "run `{}`; `{}` shows how to accept the loss of later writes instead",
+        zkctl!("start").args(names),
+        zkctl!("status")
+    );
+    Some(Finding::error(what, fix))
+}
+
 /// What to do if no reachable node has a complete database, and no disk comes back.
 pub(crate) fn without_survivors(views: &[NodeView], attempt: &Attempt) -> Advice {
     let names = |is_wanted: fn(&&NodeView) -> bool, separator| {
@@ -147,10 +178,27 @@ pub(crate) fn without_survivors(views: &[NodeView], attempt: &Attempt) -> Advice
     }
     advice!(
         "If the data is permanently lost, `{}` renames the remaining files and creates an empty \
-         ensemble, into which you can restore a backup. To continue with the incomplete databases \
-         instead, see docs/operating/disaster-recovery.md",
-        attempt.command().args(["--set-aside", &lacking])
+         ensemble, into which you can restore a backup. {}",
+        attempt.command().args(["--set-aside", &lacking]),
+        with_incomplete_databases(views)
     )
+}
+
+/// How to go on with what the nodes still have.
+fn with_incomplete_databases(views: &[NodeView]) -> Advice {
+    const DETAILS: &str = "see docs/operating/disaster-recovery.md";
+    let is_marked = |view: &&NodeView| matches!(Lack::of(view), Some(Lack::Incomplete | Lack::Copy));
+    let mark =
+        |view: &NodeView| format!("{}/version-2/{UNTRUSTED} on {}", view.node.paths.data, view.node.name);
+    let marks = views.iter().filter(is_marked).map(mark).collect::<Vec<_>>().join(", ");
+    if marks.is_empty() {
+        return format!("To continue with the incomplete databases instead, {DETAILS}").into();
+    }
+    format!(
+        "{INCOMPLETE_CAUSES}. To continue with the writes that are left, and lose the others, remove {marks}, and restart the \
+         servers; {DETAILS}"
+    )
+    .into()
 }
 
 /// Whether the node has the empty database with which an ensemble begins.

@@ -5,10 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::divergence::{Divergence, differing_digest};
-use super::status::{Health, Status, add_remark, duration};
+use super::status::{Health, NodeState, Row, Status, add_remark, duration};
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::{Finding, Severity};
 use crate::hosts::agent::{Charset, Mode, Srvr, is_apache};
+use crate::identity::databases::INCOMPLETE_CAUSES;
+use zkctl_proto::format::files::UNTRUSTED;
 use zkctl_proto::limits::JUTE_MAX_BUFFER;
 use zkctl_proto::vitals::{
     CrowdedAddress, FailingClient, HighCounter, LargeItem, LargeKind, Vitals, is_near_buffer,
@@ -59,9 +61,9 @@ pub(crate) fn explain(
             let fix = "give it as much memory as the other servers, and raise zkctl.treeLimitMb if it is set";
             add_fault(status, &server.name, &Finding::warning(what, fix));
         }
-        notes.extend(
-            notes_of(server, are_mismatches_explained).iter().map(|note| format!("{}: {note}", server.name)),
-        );
+        let own =
+            notes_of(server, are_mismatches_explained).into_iter().chain(why_no_vote(server, &status.nodes));
+        notes.extend(own.map(|note| format!("{}: {note}", server.name)));
     }
     let of_all = charsets
         .into_iter()
@@ -154,14 +156,6 @@ fn notes_of(server: &ExaminedServer, are_mismatches_explained: bool) -> Vec<Find
         );
         notes.push(Finding::warning("its disk is full", fix));
     }
-    if server.srvr.is_none() && (vitals.is_empty || vitals.is_incomplete) {
-        let state = if vitals.is_empty { "it has no database" } else { "its database is incomplete" };
-        let fix = "start the voters that are down; if their data is lost too, see docs/operating/disaster-recovery.md";
-        notes.push(Finding::warning(
-            format!("{state}, so it does not vote until it has received a leader's database"),
-            fix,
-        ));
-    }
     if vitals.doubtful_mismatches > 0 && !are_mismatches_explained {
         let what = format!(
             "it has counted {} digest mismatches, but Apache ZooKeeper can report \
@@ -192,6 +186,50 @@ fn notes_of(server: &ExaminedServer, are_mismatches_explained: bool) -> Vec<Find
         ));
     }
     notes
+}
+
+/// The note for a running server whose database keeps it from voting. `rows` are those of all servers.
+fn why_no_vote(server: &ExaminedServer, rows: &[Row]) -> Option<Finding> {
+    const RECOVERY: &str = "see docs/operating/disaster-recovery.md";
+    if server.srvr.is_some() {
+        return None;
+    }
+    let vitals = &server.vitals;
+    let has_leader = rows.iter().any(|row| row.writes == Some(true));
+    let accept = format!("remove version-2/{UNTRUSTED} from this server's dataDir, and restart the server");
+    if let Some(awaited) = vitals.copy_waits_for.as_ref().filter(|awaited| !awaited.is_empty() && !has_leader)
+    {
+        let name = |sid: &i64| match rows.iter().find(|row| row.id == *sid) {
+            Some(row) => format!("server {sid} ({})", row.node),
+            None => format!("server {sid}"),
+        };
+        let names = awaited.iter().map(name).collect::<Vec<_>>().join(" and ");
+        let what = format!("its database is a copy, and it waits for {names}, where later writes may be");
+        let fix = format!(
+            "start or repair what it waits for. To accept the loss of those writes instead, {accept}"
+        );
+        return Some(Finding::warning(what, fix));
+    }
+    let state = match (vitals.is_empty, vitals.is_incomplete) {
+        (true, _) => "it has no database",
+        (false, true) => "its database is incomplete",
+        (false, false) => return None,
+    };
+    let what = format!("{state}, so it does not vote until it has received a leader's database");
+    let is_any_down = rows.iter().any(|row| !matches!(row.state, NodeState::Serving | NodeState::NoQuorum));
+    let fix = if has_leader {
+        String::new()
+    } else if is_any_down {
+        format!("start the voters that are down; if their data is lost too, {RECOVERY}")
+    } else if vitals.is_empty || vitals.copy_waits_for.is_some() {
+        format!("if too few voters have a database, {RECOVERY}")
+    } else {
+        return Some(Finding::warning(
+            format!("{what}. {INCOMPLETE_CAUSES}"),
+            format!("if too few voters have a complete database, accept the loss: {accept}"),
+        ));
+    };
+    Some(Finding::warning(what, fix))
 }
 
 /// All servers have the same tree, so each item is named once, with the lowest limit.

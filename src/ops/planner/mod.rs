@@ -171,6 +171,11 @@ pub(crate) fn shortage_of_databases(views: &[NodeView]) -> Option<Finding> {
     )
 }
 
+/// The finding if the running servers can elect no leader, because their databases are copies that wait for stopped voters.
+pub(crate) fn waiting_copies(views: &[NodeView]) -> Option<Finding> {
+    databases::waiting_copies(&Observation::of(views).list_in_force(), views)
+}
+
 /// A message if more than one server reports that it leads.
 pub fn several_leaders(views: &[NodeView]) -> Option<String> {
     // A node without a server may have the client port of another node's.

@@ -146,6 +146,7 @@ fn directory(machine: &Machine, spec: &NodeSpec, path: &str) -> Directory {
         epoch: directory.current_epoch,
         is_untrusted: directory.is_untrusted,
         awaits_log: directory.awaits_log,
+        is_copy: false,
         has_replaced_files: false,
         database: directory.database.map(|number| number.to_string()),
         is_used_by_owner: directory.owner.as_ref().is_some_and(is_used_by),

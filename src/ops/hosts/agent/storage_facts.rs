@@ -84,6 +84,9 @@ pub(crate) struct Directory {
     pub(crate) is_untrusted: bool,
     /// Whether it is untrusted only until its log directory returns.
     pub(crate) awaits_log: bool,
+    /// Whether it is untrusted only because it was put back from a copy of its files.
+    #[serde(default)]
+    pub(crate) is_copy: bool,
     /// Whether it keeps another ensemble's database, which a leader's has replaced.
     pub(crate) has_replaced_files: bool,
     /// The number in `zkctl.database`.
@@ -183,6 +186,7 @@ impl Directory {
             "txns" => self.has_txns = true,
             "epoch" => self.epoch = value.parse().unwrap_or(0),
             "untrusted" => self.is_untrusted = true,
+            "copy" => self.is_copy = true,
             "replaced" => self.has_replaced_files = true,
             "awaits_log" => self.awaits_log = true,
             "database" => self.database = Some(value.to_owned()),

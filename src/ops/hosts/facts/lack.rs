@@ -13,6 +13,8 @@ pub(crate) enum Lack {
     /// Its logs are not those of its snapshots. The server refuses to start.
     Mismatch,
     Incomplete,
+    /// It was put back from a copy of its files. The server also votes once every voter has shown its database.
+    Copy,
     HalfRestored,
 }
 
@@ -41,7 +43,7 @@ impl Lack {
             return (data.is_untrusted && txlog.database.is_none()).then_some(Lack::LogDirectory);
         }
         if data.is_untrusted {
-            return Some(Lack::Incomplete);
+            return Some(if data.is_copy { Lack::Copy } else { Lack::Incomplete });
         }
         (data.database.is_some() && txlog.database.is_none() && !txlog.has_txns).then_some(Lack::LogDirectory)
     }
@@ -61,6 +63,7 @@ impl Lack {
             Lack::Incomplete => {
                 format!("its database is incomplete ({data}/version-2/zkctl.untrusted says why)")
             }
+            Lack::Copy => "its database is a copy that may lack the server's last writes".to_owned(),
             Lack::HalfRestored => "a restore was interrupted there".to_owned(),
         }
     }

@@ -121,7 +121,10 @@ print_directory() {
       snapshot.*) snapshot=yes txns=yes ;;
       log.*) txns=yes ;;
       zkctl.replaced.*) echo "$subject replaced" ;;
-      zkctl.untrusted) echo "$subject untrusted" ;;
+      zkctl.untrusted)
+        echo "$subject untrusted"
+        [ "$(head -c 100 "$file" 2>/dev/null)" != "this database is a copy that may lack the server's last writes" ] || echo "$subject copy"
+        ;;
       zkctl.awaiting-log) echo "$subject awaits_log" ;;
       zkctl.database) read -r _ number _ <"$file" && echo "$subject database $number" ;;
       zkctl-owner) print_owner "$1" "$2" ;;

@@ -16,7 +16,7 @@ use crate::hosts::agent::{FULL_DISK, FULL_DISKS, NO_SESSIONS};
 use crate::hosts::facts::{self, NodeView};
 use crate::inventory::Node;
 use crate::planner::model::Effect;
-use crate::planner::{Plan, Step, shortage_of_databases};
+use crate::planner::{Plan, Step, shortage_of_databases, waiting_copies};
 
 /// Longest wait for a started server to serve. After some changes Apache ZooKeeper needs initLimit ticks.
 const SERVE: Duration = Duration::from_secs(60);
@@ -83,7 +83,7 @@ impl Executor {
         loop {
             tokio::time::sleep(SHORTAGE_INTERVAL).await;
             let views = self.glance(false).await;
-            let found = shortage_of_databases(&views);
+            let found = shortage_of_databases(&views).or_else(|| waiting_copies(&views));
             // The hosts are not asked at one instant, so one look may catch servers that are taking a database.
             if let Some(finding) = found.as_ref().filter(|_| found == earlier) {
                 return Failure::listing(exit::FAILED, [finding]);
