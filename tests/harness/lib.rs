@@ -27,6 +27,7 @@ pub mod direct;
 pub mod engine;
 pub mod ensemble;
 pub mod examples;
+pub mod file_copies;
 pub mod framed;
 pub mod generate;
 pub mod history;

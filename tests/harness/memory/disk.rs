@@ -136,12 +136,14 @@ impl Volumes {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct SimDisk {
     files: BTreeMap<u64, File>,
     dirs: BTreeMap<Dir, Directory>,
     next_file: u64,
     volumes: Volumes,
+    /// It tells a file from its copy. The mutants' seeds were found without that.
+    pub has_identities: bool,
     pub fuse: Option<Fuse>,
     /// The power went in the middle of something.
     pub dead: bool,
@@ -172,6 +174,7 @@ impl SimDisk {
             dirs,
             next_file: 1,
             volumes: Volumes::default(),
+            has_identities: true,
             fuse: None,
             dead: false,
             fault: None,
@@ -303,7 +306,7 @@ impl SimDisk {
                 names.now.insert(name.clone(), *id);
             }
         }
-        left.next_file = self.next_file;
+        (left.next_file, left.has_identities) = (self.next_file, self.has_identities);
         left
     }
 
@@ -478,7 +481,7 @@ impl SimDisk {
     /// Removes both directories with all their files. `initialize` lies beside them, and stays if it is still there.
     pub fn wipe(&mut self) {
         let may_begin = self.dirs[&Dir::Base].now.contains_key("initialize");
-        *self = SimDisk { volumes: self.volumes, ..SimDisk::new() };
+        *self = SimDisk { volumes: self.volumes, has_identities: self.has_identities, ..SimDisk::new() };
         if may_begin {
             self.touch_initialize();
         }
@@ -526,6 +529,11 @@ impl SimDisk {
         data.durable.keys().any(|name| SnapshotName::parse(name).is_some()) && !marked
     }
 
+    /// What a program reads that has this file open, even if the file was deleted since.
+    pub fn content(&self, identity: u128) -> &[u8] {
+        &self.files[&(identity as u64)].now
+    }
+
     pub fn touch_initialize(&mut self) {
         let file = FileRef { dir: Dir::Base, name: "initialize".into() };
         self.write(&file, 0, b"").unwrap();
@@ -537,6 +545,10 @@ impl Disk for SimDisk {
     fn keep_copy(&mut self, copy: &SafetyCopy) -> Result<(), DiskError> {
         self.copies.push((copy.kept, copy.last));
         Ok(())
+    }
+
+    fn file_identity(&mut self, file: &FileRef) -> Option<u128> {
+        self.find(file).filter(|_| self.has_identities).map(u128::from)
     }
 
     fn list(&mut self, dir: Dir) -> Result<Vec<String>, DiskError> {

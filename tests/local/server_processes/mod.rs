@@ -4,6 +4,7 @@ mod catch_up;
 mod cleanup_jobs;
 mod clickhouse;
 mod corruption;
+mod file_copies;
 mod health;
 mod io_threads;
 mod joining;

@@ -15,6 +15,7 @@ mod costly_requests;
 mod deep_sessions;
 mod digests;
 mod far_behind;
+mod file_copies;
 mod formats;
 mod full_disk;
 mod io_threads;

@@ -99,7 +99,7 @@ pub(crate) struct Options {
     /// How snapshots are compressed.
     pub(crate) compression: Option<Compression>,
     pub(crate) log_bytes: Option<u64>,
-    /// With `watch_needed_files` and `share_client_ports`, as in production. The mutants' seeds were found without them.
+    /// With `watch_needed_files`, `share_client_ports` and identities of files, as in production. The mutants' seeds were found without them.
     pub(crate) watches_files: bool,
     /// Proposals and bytes that DIFF is served from.
     pub(crate) window: (usize, usize),

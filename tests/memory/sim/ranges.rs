@@ -62,7 +62,7 @@ fn one(seed: u64, totals: &Mutex<Totals>) {
 /// A run that has found so many violations ends early.
 const VIOLATIONS_MAX: usize = 20;
 /// The world recurses once for each slice of a transfer, and some seeds send thousands of tiny slices.
-const STACK_BYTES: usize = 256 << 20;
+pub(crate) const STACK_BYTES: usize = 256 << 20;
 
 /// Runs the seeds; panics with the story of the smallest that failed, at the end.
 pub(crate) fn range(from: u64, to: u64) {

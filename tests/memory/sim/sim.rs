@@ -12,6 +12,8 @@
 mod budget;
 mod client;
 mod connections;
+mod copier;
+mod copies;
 mod faults;
 mod hiccups;
 mod invariants;
@@ -53,7 +55,14 @@ fn run(seed: u64) -> Result<World, (String, Box<World>)> {
     run_in(World::new(seed))
 }
 
-fn run_in(mut world: World) -> Result<World, (String, Box<World>)> {
+fn run_in(world: World) -> Result<World, (String, Box<World>)> {
+    run_with(world, drive)
+}
+
+fn run_with(
+    mut world: World,
+    drive: fn(&mut World) -> Result<(), String>,
+) -> Result<World, (String, Box<World>)> {
     // An assertion of the product's own ends a server, and is a violation like any other.
     let driven = panic::catch_unwind(AssertUnwindSafe(|| drive(&mut world)));
     match driven.unwrap_or_else(|panic| Err(format!("Assertion: {}", text_of(&*panic)))) {

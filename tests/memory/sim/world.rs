@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::hash::BuildHasher;
 use zkctl_core::server::{
     Action, Cause, Event, ExpirySettings, Front, Level, Party, ProcessFacts, Server, ServerParts, Settings,
-    limit_memory, share_client_ports, watch_needed_files, with_failover,
+    limit_memory, share_client_ports, start_from_copy, watch_needed_files, with_failover,
 };
 use zkctl_core::storage::{
     self, Batch, BatchDone, Dir, Disk, DiskOp, DiskSpaceMarks, Found, Lane, RecoveryOptions, StorageOptions,
@@ -323,6 +323,7 @@ impl World {
         for sid in options.all() {
             let mut disk = SimDisk::new();
             disk.share(options.one_volume);
+            disk.has_identities = options.watches_files;
             if options.initialised && options.newcomer.is_none_or(|n| n.sid != sid) {
                 disk.touch_initialize();
             }
@@ -589,6 +590,11 @@ impl World {
         if self.options.watches_files {
             watch_needed_files(&mut server);
             share_client_ports(&mut server);
+        }
+        if storage::is_copy(&mut node.disk).unwrap() {
+            start_from_copy(&mut server);
+            // Its currentEpoch may have been lowered.
+            self.invariants.forget(sid);
         }
         node.fronts = (0..self.options.fronts).map(|_| server.add_front()).collect();
         let mut actions = Vec::new();

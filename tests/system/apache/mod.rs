@@ -6,6 +6,7 @@ mod data_directories;
 mod differential;
 mod direct;
 mod drop_in_parity;
+mod file_copies;
 mod four_letter_parity;
 mod mixed;
 mod release_3_10;

@@ -18,6 +18,11 @@ impl Invariant for Agreement {
         "Agreement"
     }
 
+    fn outlives_loss(&mut self, last: Zxid) -> bool {
+        self.0.retain(|zxid, _| *zxid <= last);
+        true
+    }
+
     fn check(&mut self, seen: &Seen<'_>) -> Check {
         let zxid = seen.server.tree().last_zxid();
         if zxid == Zxid::ZERO {

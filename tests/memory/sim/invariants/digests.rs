@@ -1,6 +1,7 @@
 //! Digests: behind every txn the tree's digest is the one that the leader worked out before it. (Item 11.)
 
 use super::{Check, Invariant, Seen};
+use zkctl_proto::zxid::Zxid;
 
 #[derive(Default)]
 pub(super) struct Digests;
@@ -8,6 +9,10 @@ pub(super) struct Digests;
 impl Invariant for Digests {
     fn name(&self) -> &'static str {
         "Digests"
+    }
+
+    fn outlives_loss(&mut self, _last: Zxid) -> bool {
+        true
     }
 
     fn check(&mut self, seen: &Seen<'_>) -> Check {

@@ -3,7 +3,7 @@
 use super::{Check, Invariant, Seen};
 use std::collections::BTreeMap;
 use zkctl_core::zab::Service;
-use zkctl_proto::zxid::Epoch;
+use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// Who led each epoch.
 #[derive(Default)]
@@ -12,6 +12,11 @@ pub(super) struct Leadership(BTreeMap<Epoch, u64>);
 impl Invariant for Leadership {
     fn name(&self) -> &'static str {
         "Leadership1"
+    }
+
+    fn outlives_loss(&mut self, last: Zxid) -> bool {
+        self.0.retain(|epoch, _| *epoch <= last.epoch());
+        true
     }
 
     fn check(&mut self, seen: &Seen<'_>) -> Check {

@@ -16,6 +16,7 @@ mod ephemerals;
 mod epochs;
 pub(crate) mod failover;
 mod initial_history;
+mod kept_writes;
 mod leadership;
 mod members;
 pub(crate) mod no_false_alarm;
@@ -82,6 +83,10 @@ pub(crate) trait Invariant {
     fn check(&mut self, seen: &Seen<'_>) -> Check;
     /// A wiped server has lost its past.
     fn forget(&mut self, _sid: u64) {}
+    /// No server has a txn after `last` any more, so later zxids may be used again. Returns whether this invariant still holds.
+    fn outlives_loss(&mut self, _last: Zxid) -> bool {
+        false
+    }
 }
 
 /// All invariants of a step.
@@ -91,6 +96,8 @@ pub(crate) struct Invariants {
     memory: DurableMemory,
     quorum: QuorumDurability,
     members: members::Members,
+    /// Committed writes may be gone, so only the invariants in `every_step` hold.
+    pub(crate) has_lost_writes: bool,
     pub(crate) checks: u64,
 }
 
@@ -114,6 +121,7 @@ impl Invariants {
             memory: DurableMemory::default(),
             quorum: QuorumDurability::default(),
             members: members::Members::default(),
+            has_lost_writes: false,
             checks: 0,
         }
     }
@@ -121,11 +129,23 @@ impl Invariants {
     pub(crate) fn after_step(&mut self, seen: &Seen<'_>) -> Check {
         self.checks += 1;
         let kept: [&mut dyn Invariant; 3] = [&mut self.sequence, &mut self.memory, &mut self.quorum];
-        for invariant in kept.into_iter().chain(self.every_step.iter_mut().map(|i| &mut **i)) {
+        let kept = kept.into_iter().filter(|_| !self.has_lost_writes);
+        for invariant in kept.chain(self.every_step.iter_mut().map(|i| &mut **i)) {
             invariant.check(seen).map_err(|what| format!("{}: {what}", invariant.name()))?;
+        }
+        if self.has_lost_writes {
+            return Ok(());
         }
         self.members.check(seen, &self.sequence)?;
         sessions::check(seen, self.sequence.fresh())
+    }
+
+    /// Copies have replaced the databases of a quorum. `ends` are the last zxids that the voters have now.
+    pub(crate) fn lose_writes(&mut self, ends: &[Zxid]) {
+        let last = ends.iter().copied().max().unwrap_or_default();
+        self.every_step.retain_mut(|invariant| invariant.outlives_loss(last));
+        self.every_step.push(Box::new(kept_writes::KeptWrites::new(&self.sequence, ends)));
+        (self.sequence, self.has_lost_writes) = (Sequence::default(), true);
     }
 
     /// A batch that cuts behind this is on its way to a server's disk, and may be done when its server ends.

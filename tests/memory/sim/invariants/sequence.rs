@@ -53,6 +53,16 @@ impl Sequence {
         (self.newest >= zxid).then(|| chain.find(|at| *at <= zxid).is_none_or(|at| at == zxid))
     }
 
+    /// The txns of the history that ends with `last`, the newest first.
+    pub(super) fn history(&self, last: Zxid) -> impl Iterator<Item = Zxid> {
+        std::iter::successors(Some(last), |at| self.known.get(at).map(|k| k.before))
+    }
+
+    /// The txns that clients can have seen, the newest first.
+    pub(super) fn committed(&self) -> impl Iterator<Item = Zxid> {
+        self.history(self.newest)
+    }
+
     /// What the last step's primary broadcast.
     pub(super) fn fresh(&self) -> &[Witness] {
         &self.fresh

@@ -1,0 +1,312 @@
+//! Which directories count as a copy, what a start changes in them, and when a copy votes.
+
+use harness::memory::client::{connect, create};
+use harness::memory::cluster::{MemoryCluster, recovery_options};
+use harness::memory::disk::{Fuse, SimDisk};
+use harness::memory::settings::ELECTION;
+use zkctl_core::server::{PeerPort, Server, ServerParts, start_from_copy};
+use zkctl_core::storage::{self, Dir, Disk, DiskError, DurableMark, FileRef, Recovered, read_all};
+use zkctl_core::zab::DatabaseState;
+use zkctl_proto::format::txn_log;
+use zkctl_proto::ids::Sid;
+use zkctl_proto::prng::Prng;
+use zkctl_proto::wire::vote::{Hello, Notification, PeerState};
+use zkctl_proto::zxid::{Epoch, Zxid};
+
+const LOG: &str = "log.100000001";
+
+fn read(disk: &mut SimDisk, file: &FileRef) -> Vec<u8> {
+    read_all(disk, file).unwrap().unwrap()
+}
+
+/// Writes into the file that has this name, as `cp` does.
+fn overwrite(disk: &mut SimDisk, file: &FileRef, bytes: &[u8]) {
+    disk.write(file, 0, bytes).unwrap();
+    disk.set_len(file, bytes.len() as u64).unwrap();
+    disk.sync(file).unwrap();
+    disk.sync_dir(file.dir).unwrap();
+}
+
+/// Puts another file in its place, as tar and rsync do.
+fn replace(disk: &mut SimDisk, file: &FileRef, bytes: &[u8]) {
+    disk.remove(file).unwrap();
+    overwrite(disk, file, bytes);
+}
+
+/// Three voters that have logged 41 txns in one segment, and have marked them as durable.
+fn written() -> MemoryCluster {
+    let mut cluster = MemoryCluster::ensemble(&[1, 2, 3], None);
+    cluster.pass(3000);
+    connect(&mut cluster, 1, 1);
+    (0..40).for_each(|n| cluster.client_says(1, 1, &create(n, &format!("/{n}"), &[0x55; 50])));
+    cluster.pass(1100);
+    cluster
+}
+
+/// A voter's disk, its log, and the offset after each record.
+fn stopped() -> (SimDisk, Vec<u8>, Vec<usize>) {
+    let mut disk = written().take_disk(1);
+    let log = read(&mut disk, &FileRef::log(LOG));
+    let ends = record_ends(&log);
+    (disk, log, ends)
+}
+
+fn record_ends(log: &[u8]) -> Vec<usize> {
+    let records = txn_log::Records::new(&log[txn_log::HEADER_LEN..], txn_log::HEADER_LEN as u64);
+    records.map(|(offset, body)| offset as usize + txn_log::RECORD_OVERHEAD + body.len()).collect()
+}
+
+fn recover(disk: &mut SimDisk) -> Result<Recovered, DiskError> {
+    storage::recover(disk, &recovery_options())
+}
+
+#[track_caller]
+fn assert_copy(disk: &mut SimDisk, txns: u32) -> Recovered {
+    let found = storage::recover_repairable(disk, &recovery_options()).unwrap();
+    assert!(storage::is_copy(disk).unwrap(), "{:?}", found.notes);
+    assert_eq!((found.zab.trust, found.zab.last), (DatabaseState::Lost, Zxid::new(Epoch(1), txns)));
+    found
+}
+
+#[track_caller]
+fn assert_corrupt(disk: &mut SimDisk) {
+    assert!(matches!(recover(&mut disk.clone()), Err(DiskError::Recovery(_))));
+    let found = storage::recover_repairable(disk, &recovery_options()).unwrap();
+    assert_eq!((found.zab.trust, storage::is_copy(disk)), (DatabaseState::Lost, Ok(false)));
+}
+
+#[test]
+fn a_short_log_is_a_copy_in_another_file_and_corrupt_in_its_own() {
+    let (disk, log, ends) = stopped();
+    let mut with_hole = log.clone();
+    with_hole[ends[9]..(ends[9] + 12).next_multiple_of(512)].fill(0);
+    let preallocated = [&log[..ends[9] + 20], &[0; 4096]].concat();
+    for short in [&log[..ends[9]], &log[..ends[9] + 5], &log[..ends[9] + 40], &preallocated, &with_hole] {
+        let (mut copied, mut overwritten) = (disk.clone(), disk.clone());
+        replace(&mut copied, &FileRef::log(LOG), short);
+        assert_copy(&mut copied, 10);
+        overwrite(&mut overwritten, &FileRef::log(LOG), short);
+        assert_corrupt(&mut overwritten);
+    }
+}
+
+#[test]
+fn a_complete_log_is_trusted_in_any_file_and_known_from_then_on() {
+    let (mut disk, log, ends) = stopped();
+    replace(&mut disk, &FileRef::log(LOG), &log);
+    assert_eq!(recover(&mut disk).unwrap().zab.trust, DatabaseState::Trusted);
+    overwrite(&mut disk, &FileRef::log(LOG), &log[..ends[9]]);
+    assert_corrupt(&mut disk);
+}
+
+#[test]
+fn a_flipped_bit_in_another_file_is_corruption() {
+    let (disk, log, ends) = stopped();
+    for at in 0..ends[ends.len() - 2] {
+        let (mut disk, mut flipped) = (disk.clone(), log.clone());
+        flipped[at] ^= 0x10;
+        replace(&mut disk, &FileRef::log(LOG), &flipped);
+        let _ = recover(&mut disk);
+        assert_eq!(storage::is_copy(&mut disk), Ok(false), "flip at {at}");
+    }
+}
+
+#[test]
+fn the_mark_of_an_earlier_release_knows_no_file_until_the_first_start() {
+    let (mut disk, log, ends) = stopped();
+    let file = FileRef::log("zkctl.durable");
+    let mark = DurableMark::decode(&read(&mut disk, &file)).unwrap();
+    replace(&mut disk, &file, &mark.encode());
+    let mut unstarted = disk.clone();
+    replace(&mut unstarted, &FileRef::log(LOG), &log[..ends[9]]);
+    assert_corrupt(&mut unstarted);
+    recover(&mut disk).unwrap();
+    replace(&mut disk, &FileRef::log(LOG), &log[..ends[9]]);
+    assert_copy(&mut disk, 10);
+}
+
+/// A copy whose small files are of a later moment than its log, and not all of the same one.
+fn with_later_small_files() -> SimDisk {
+    let (mut disk, log, ends) = stopped();
+    replace(&mut disk, &FileRef::log(LOG), &log[..ends[9] + 40]);
+    replace(&mut disk, &FileRef::log("zkctl.segment"), b"log.700000001");
+    replace(&mut disk, &FileRef::data("acceptedEpoch"), b"6");
+    replace(&mut disk, &FileRef::data("currentEpoch"), b"7");
+    let zxid = "0000000600000009";
+    let received = format!("{zxid} {:08x}\n", crc32fast::hash(zxid.as_bytes()));
+    replace(&mut disk, &FileRef::data("zkctl.received"), received.as_bytes());
+    disk
+}
+
+#[test]
+fn a_copy_is_recorded_first_and_gets_the_epoch_of_its_last_txn_whenever_the_power_fails() {
+    let original = with_later_small_files();
+    let mark = read(&mut original.clone(), &FileRef::log("zkctl.durable"));
+    for left in 0.. {
+        let mut disk = original.clone();
+        disk.fuse = Some(Fuse { behind: None, left });
+        let was_cut_short = recover(&mut disk).is_err();
+        disk.crash(&mut Prng::new(left));
+        let has_old_mark =
+            read_all(&mut disk, &FileRef::log("zkctl.durable")).unwrap().as_ref() == Some(&mark);
+        assert!(has_old_mark || storage::is_copy(&mut disk).unwrap(), "after {left} operations");
+        let found = assert_copy(&mut disk, 10);
+        assert_eq!((found.zab.current_epoch, found.zab.accepted_epoch), (Epoch(1), Epoch(7)));
+        if !was_cut_short {
+            assert!(left > 10);
+            return;
+        }
+    }
+}
+
+/// The server got the txns up to 1:41 in a snapshot that the copy lacks, and has logged those of the next epoch.
+#[test]
+fn a_copy_that_lacks_the_end_of_an_epoch_is_corrupt() {
+    let mut cluster = written();
+    cluster.kill(3);
+    cluster.pass(3000);
+    connect(&mut cluster, 1, 2);
+    cluster.kill(1);
+    cluster.start_again(1, Server::new);
+    cluster.pass(3000);
+    connect(&mut cluster, 1, 3);
+    cluster.client_says(1, 3, &create(1, "/last", b""));
+    cluster.pass(1100);
+    let mut disk = cluster.take_disk(1);
+    let logs: Vec<String> =
+        disk.list(Dir::Log).unwrap().into_iter().filter(|name| name.starts_with("log.")).collect();
+    assert_eq!(logs, [LOG, "log.300000001"]);
+    for (name, records) in logs.iter().zip([10, 1]) {
+        let log = read(&mut disk, &FileRef::log(name));
+        replace(&mut disk, &FileRef::log(name), &log[..record_ends(&log)[records - 1]]);
+    }
+    assert_corrupt(&mut disk);
+}
+
+fn from_copy(parts: ServerParts) -> Server {
+    let mut server = Server::new(parts);
+    start_from_copy(&mut server);
+    server
+}
+
+/// Kills a voter. Its next start finds a copy with this many txns.
+fn put_copy_back(cluster: &mut MemoryCluster, sid: i64, txns: usize) {
+    let log = read(cluster.disk(sid), &FileRef::log(LOG));
+    replace(cluster.disk(sid), &FileRef::log(LOG), &log[..record_ends(&log)[txns - 1]]);
+    cluster.kill(sid);
+}
+
+fn leaders(cluster: &MemoryCluster, sids: &[i64]) -> Vec<Option<Sid>> {
+    sids.iter().map(|sid| cluster.server(*sid).leader()).collect()
+}
+
+#[test]
+fn the_latest_of_three_copies_leads_once_all_are_there() {
+    let mut cluster = written();
+    [(1, 30), (2, 10), (3, 20)].into_iter().for_each(|(sid, txns)| put_copy_back(&mut cluster, sid, txns));
+    cluster.start_again(2, from_copy);
+    cluster.start_again(3, from_copy);
+    cluster.pass(30_000);
+    assert_eq!(leaders(&cluster, &[2, 3]), [None; 2]);
+    cluster.start_again(1, from_copy);
+    cluster.pass(500);
+    assert_eq!(leaders(&cluster, &[1, 2, 3]), [Some(Sid(1)); 3]);
+    for sid in 1..=3 {
+        assert!(cluster.server(sid).tree().find("/28").is_some());
+        assert_eq!(storage::is_copy(cluster.disk(sid)), Ok(false));
+    }
+}
+
+#[test]
+fn copies_that_have_seen_later_writes_do_not_elect_each_other_when_that_voter_dies() {
+    let mut cluster = written();
+    put_copy_back(&mut cluster, 2, 10);
+    put_copy_back(&mut cluster, 3, 10);
+    // Each copy sees the intact voter, but not the other copy.
+    cluster.start_again(2, from_copy);
+    cluster.pass(500);
+    cluster.pause(2);
+    cluster.start_again(3, from_copy);
+    cluster.pass(500);
+    cluster.kill(1);
+    cluster.resume(2);
+    cluster.pass(60_000);
+    assert_eq!(leaders(&cluster, &[2, 3]), [None; 2]);
+    cluster.start_again(1, Server::new);
+    cluster.pass(3000);
+    assert_eq!(leaders(&cluster, &[1, 2, 3]), [Some(Sid(1)); 3]);
+    assert!(cluster.server(3).tree().find("/39").is_some());
+}
+
+#[test]
+fn copies_wait_for_a_voter_whose_database_is_incomplete() {
+    let mut cluster = written();
+    replace(cluster.disk(1), &FileRef::data("zkctl.untrusted"), b"log.1 is corrupt\n");
+    cluster.kill(1);
+    put_copy_back(&mut cluster, 2, 10);
+    put_copy_back(&mut cluster, 3, 10);
+    cluster.start_again(1, Server::new);
+    cluster.start_again(2, from_copy);
+    cluster.start_again(3, from_copy);
+    cluster.pass(30_000);
+    assert_eq!(leaders(&cluster, &[1, 2, 3]), [None; 3]);
+    assert!(cluster.log.iter().any(|line| line.contains("It waits for server 1,")), "{:?}", cluster.log);
+}
+
+/// An Apache server begins a link by repeating its last notification, even if it has logged many txns since.
+#[test]
+fn only_the_second_notification_of_an_apache_voter_shows_its_database() {
+    let mut cluster = written();
+    cluster.kill(3);
+    put_copy_back(&mut cluster, 1, 10);
+    put_copy_back(&mut cluster, 2, 10);
+    cluster.start_again(1, from_copy);
+    cluster.start_again(2, from_copy);
+    let mut vote = Vec::new();
+    Notification {
+        state: PeerState::Looking,
+        leader: Sid(3),
+        zxid: 0,
+        round: 1,
+        peer_epoch: 0,
+        version: 2,
+        config: "version=0".into(),
+        zkctl: false,
+        is_new: false,
+    }
+    .encode(&mut vote);
+    let hello = Hello { sid: Sid(3), addresses: vec![format!("3:{ELECTION}")] }.encode();
+    let links = [1, 2].map(|sid| (sid, cluster.open_peer(sid, PeerPort::Election)));
+    for (sid, link) in links {
+        cluster.peer_says(sid, link, &[&hello[..], &vote].concat());
+    }
+    cluster.pass(1000);
+    assert_eq!(leaders(&cluster, &[1, 2]), [None; 2]);
+    for (sid, link) in links {
+        cluster.peer_says(sid, link, &vote);
+    }
+    cluster.pass(1000);
+    assert_eq!(leaders(&cluster, &[1, 2]), [Some(Sid(2)); 2]);
+}
+
+/// Server 1 has entered epoch 2 without the last txns, and was never followed. The others may have committed those txns in epoch 3
+/// (seed 1690 of the simulator's copies).
+#[test]
+fn a_later_epoch_without_txns_does_not_outrank_two_copies() {
+    let mut cluster = written();
+    let log = read(cluster.disk(1), &FileRef::log(LOG));
+    overwrite(cluster.disk(1), &FileRef::log(LOG), &log[..record_ends(&log)[19]]);
+    cluster.disk(1).remove(&FileRef::log("zkctl.durable")).unwrap();
+    for name in ["acceptedEpoch", "currentEpoch"] {
+        replace(cluster.disk(1), &FileRef::data(name), b"2");
+    }
+    cluster.kill(1);
+    put_copy_back(&mut cluster, 2, 30);
+    put_copy_back(&mut cluster, 3, 10);
+    cluster.start_again(1, Server::new);
+    cluster.start_again(2, from_copy);
+    cluster.start_again(3, from_copy);
+    cluster.pass(1000);
+    assert_eq!(leaders(&cluster, &[1, 2, 3]), [Some(Sid(2)); 3]);
+    assert!(cluster.server(1).tree().find("/28").is_some());
+}
