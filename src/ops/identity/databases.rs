@@ -122,9 +122,11 @@ pub(crate) fn shortage(
         _ => (attempt.command(), ""),
     };
     let deploy = command.args(gone_flags(lost));
+    let is_any_incomplete = lacking.iter().any(|(_, lack)| *lack == Lack::Incomplete);
+    let causes = if is_any_incomplete { format!(". {INCOMPLETE_CAUSES}") } else { String::new() };
     let fix = advice!(
         "{}. If those databases are permanently lost, `{}` continues with the database of {survivors}{then}. \
-         Writes that existed only in the lost databases are not recovered",
+         Writes that existed only in the lost databases are not recovered{causes}",
         mount,
         deploy
     );

@@ -226,7 +226,7 @@ fn why_no_vote(server: &ExaminedServer, rows: &[Row]) -> Option<Finding> {
     } else {
         return Some(Finding::warning(
             format!("{what}. {INCOMPLETE_CAUSES}"),
-            format!("if too few voters have a complete database, accept the loss: {accept}"),
+            format!("if all voters run, and too few have a complete database, accept the loss: {accept}"),
         ));
     };
     Some(Finding::warning(what, fix))

@@ -134,12 +134,12 @@ impl Election {
     }
 
     /// Whether the elected leader may count this copy's promise.
-    pub(in crate::zab) fn copy_supports_leader(&self, members: &Members) -> bool {
+    pub(crate) fn copy_supports_leader(&self, members: &Members) -> bool {
         self.copy_may_support(members, self.vote)
     }
 
     /// The voters that have not shown their databases. If all have: those that have shown a later history, and cannot lead now.
-    pub(in crate::zab) fn awaited_by_copy(&self, members: &Members) -> Vec<Sid> {
+    pub(crate) fn awaited_by_copy(&self, members: &Members) -> Vec<Sid> {
         let others = self.other_candidates(members);
         let Some(latest) = self.latest_shown(members) else {
             return others.filter(|sid| self.shown.reach(*sid).is_none()).collect();
@@ -157,7 +157,7 @@ impl Election {
     }
 
     /// Decides anew how this copy votes, by what the voters have shown and how they vote in this round.
-    pub(in crate::zab) fn review_copy(&mut self, ctx: &mut ElectionCtx<'_>) {
+    pub(crate) fn review_copy(&mut self, ctx: &mut ElectionCtx<'_>) {
         let Some(last) = self.voting_copy(ctx.members).filter(|_| self.looking) else { return };
         if let Some((epoch, zxid)) = self.latest_shown(ctx.members)
             && zxid == last.wire()
