@@ -1,7 +1,6 @@
 //! Backups that are made with `cp`, and put back. The scenarios run on zkctl, and on Apache ZooKeeper as the control.
 
 use crate::client::{Client, get_body};
-use crate::command::must;
 use crate::engine::Engine;
 use crate::ensemble::{COMMON, Ensemble, three_servers};
 use crate::ports::free_port;
@@ -64,11 +63,11 @@ pub fn is_log_or_snapshot(name: &str) -> bool {
     name.starts_with("log.") || name.starts_with("snapshot.")
 }
 
-/// Copies files with `cp`, which writes into a file that exists.
+/// Copies files as `cp` does. That program fails on a file that is renamed over while it opens it.
 pub fn cp(from: &Path, to: &Path, is_wanted: fn(&str) -> bool) {
     fs::create_dir_all(to).unwrap();
     for file in files(from, is_wanted) {
-        must("cp", &["-p", file.to_str().unwrap(), to.to_str().unwrap()]);
+        fs::copy(&file, to.join(file.file_name().unwrap())).unwrap();
     }
 }
 

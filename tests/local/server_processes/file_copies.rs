@@ -3,7 +3,7 @@
 use harness::direct::shows;
 use harness::engine::Engine::Zkctl;
 use harness::ensemble::Ensemble;
-use harness::file_copies::{self, AFTER, assert_has, backup_of, cp, databases, is_log_or_snapshot, rm};
+use harness::file_copies::{self, AFTER, assert_has, is_log_or_snapshot, rm};
 use harness::project::Project;
 use harness::server::Server;
 use std::fs;
@@ -56,20 +56,16 @@ fn after_a_reset_status_names_the_step_that_goes_on() {
 }
 
 #[test]
-fn a_backup_that_is_written_over_the_log_is_refused_with_the_step_that_goes_on() {
-    for keeps_newer_logs in [true, false] {
+fn an_overwritten_or_deleted_log_is_refused_with_the_step_that_goes_on() {
+    for is_overwritten in [true, false] {
         let mut ensemble = file_copies::with_intact_backup("cp-over", &[Zkctl]);
-        let database = databases(&ensemble).remove(0);
         let server = &mut ensemble.servers[0];
         let newest = server.files("log.").pop().unwrap();
-        if keeps_newer_logs {
-            // The file keeps its inode, and its first record.
-            let bytes = fs::read(&newest).unwrap();
-            let first_len = u32::from_be_bytes(bytes[24..28].try_into().unwrap()) as usize;
-            fs::write(&newest, &bytes[..16 + 13 + first_len]).unwrap();
+        if is_overwritten {
+            // As with `cp`, the file keeps its inode. It ends within its first record.
+            fs::write(&newest, &fs::read(&newest).unwrap()[..40]).unwrap();
         } else {
             fs::remove_file(&newest).unwrap();
-            cp(&backup_of(&database), &database, |name| name.starts_with("snapshot."));
         }
         let ended = server.start_and_fail();
         assert_eq!(ended.code, Some(exit_code::DAMAGED.into()), "{}", ended.said);
@@ -79,6 +75,7 @@ fn a_backup_that_is_written_over_the_log_is_refused_with_the_step_that_goes_on()
         harness::command::must("sh", &["-c", command]);
         server.start();
         server.wait_serving();
+        assert!(file_copies::has(server.address(), file_copies::BEFORE));
     }
 }
 
