@@ -247,3 +247,60 @@ fn settings_are_taken_from_where_ansible_takes_them() {
         );
     }
 }
+
+/// An ansible.cfg, a variable of the environment, and a host's variables.
+const SPELLINGS: [(&str, (&str, &str), &str); 4] = [
+    (
+        "[defaults]\nremote_user = \"deploy\"\n[ssh_connection]\nssh_args = \"-o ControlMaster=auto -o ProxyJump=bastion\"\n",
+        ("UNUSED", ""),
+        "",
+    ),
+    (
+        "[DEFAULT]\nssh_args = -o ProxyJump=unused\n[defaults]\nprivate_key_file = keys/../${WHERE}/$WHERE\n",
+        ("WHERE", "keys"),
+        "ansible_user: \"'ops'\"",
+    ),
+    (
+        "[defaults]\nprivate_key_file = {{CWD}}/keys/keys\nremote_user = 'ops' ; a comment\n",
+        ("ANSIBLE_SSH_COMMON_ARGS", "'-C -o ProxyJump=gate'"),
+        "",
+    ),
+    (
+        "[ssh_connection]\nssh_extra_args = '-C\n  -o ProxyJump=inner'\n",
+        ("ANSIBLE_REMOTE_USER", "\"admin\""),
+        "",
+    ),
+];
+
+/// In place of ssh, Ansible runs a script that records its arguments.
+#[test]
+#[ignore = "runs Ansible for five seconds: make soak-installations"]
+fn quotes_and_variables_in_settings_give_the_login_that_ansible_gives_to_ssh() {
+    let project = Project::empty("ansible-quotes");
+    project.write("keys/keys", "");
+    project.write("ssh", "#!/bin/sh\nprintf '%s\\n' \"$@\" >arguments\n");
+    let ssh = project.path.join("ssh");
+    std::fs::set_permissions(&ssh, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    for (config, (name, value), vars) in SPELLINGS {
+        project.write("ansible.cfg", config);
+        project.write("hosts.yml", &format!("all: {{ hosts: {{ zk1: {{ {vars} }} }} }}\n"));
+        let mut ansible = Command::new("ansible");
+        ansible
+            .args(["-i", "hosts.yml", "all", "-m", "raw", "-a", "true"])
+            .env("ANSIBLE_SSH_EXECUTABLE", &ssh);
+        let mut init = project.command("init c -i new.yaml --ansible hosts.yml");
+        for command in [&mut ansible, init.env("PATH", "/nowhere")] {
+            command.env(name, value).env("HOME", &project.path).env("LC_ALL", "C.UTF-8");
+            Finished::of(command.current_dir(&project.path).stdin(Stdio::null()), config).expect(0);
+        }
+        let arguments = std::fs::read_to_string(project.path.join("arguments")).unwrap();
+        let option =
+            |key: &str| arguments.lines().find_map(|line| Some(line.strip_prefix(key)?.trim_matches('"')));
+        let inventory = std::fs::read_to_string(project.path.join("new.yaml")).unwrap();
+        let found = load(&project.path.join("new.yaml")).unwrap().ensemble.nodes.remove(0).ssh;
+        std::fs::remove_file(project.path.join("new.yaml")).unwrap();
+        assert_eq!(found.user.as_deref(), option("User="), "{config}");
+        assert_eq!(found.jump, Vec::from_iter(option("ProxyJump=")), "{config}");
+        assert!(option("IdentityFile=").is_none_or(|key| inventory.contains(key)), "{config}: {inventory}");
+    }
+}

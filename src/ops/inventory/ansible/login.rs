@@ -102,8 +102,8 @@ pub(super) fn of(
     let mut lost = Vec::new();
     let mut optional = |names: &[&str]| get(names).map_err(|why| lost.push(why)).ok().flatten();
     let key = optional(&["ansible_ssh_private_key_file", "ansible_private_key_file"]);
-    let becomes =
-        optional(&["ansible_become"]).is_some_and(|word| word == "1" || boolean(&word) == Some(true));
+    let becomes = optional(&["ansible_become"])
+        .is_some_and(|word| ["1", "t", "T"].contains(&&*word) || boolean(&word) == Some(true));
     let by_sudo = optional(&["ansible_become_method"]).is_none_or(|method| method.ends_with("sudo"));
     let arguments = ["ansible_ssh_args", "ansible_ssh_common_args", "ansible_ssh_extra_args"]
         .map(|name| optional(&[name]));

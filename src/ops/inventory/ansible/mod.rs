@@ -89,7 +89,7 @@ fn group_of(
     let (defaults, mut out) = (config::defaults(project), Group::default());
     for (name, own) in hosts {
         let mut vars = defaults.clone();
-        vars.extend(own);
+        vars.extend(own.into_iter().map(config::as_plugin_reads));
         if let Some(user) = user {
             vars.insert("ansible_ssh_user".into(), user.into());
         }

@@ -92,3 +92,14 @@ fn jump_hosts_and_templates_are_taken_and_the_rest_is_told() {
         assert!(said.contains(warning) && said.is_empty() == warning.is_empty(), "{vars}: {said}");
     }
 }
+
+#[test]
+fn quotes_around_a_setting_are_removed() {
+    let place = crate::base::scratch::dir("ansible-quotes");
+    let config =
+        "[defaults]\nremote_user = \"deploy\"\n[ssh_connection]\nssh_args = '-C -o ProxyJump=gate'\n";
+    std::fs::write(place.join("ansible.cfg"), config).unwrap();
+    std::fs::write(place.join("hosts"), "zk1\n").unwrap();
+    let login = read_group(&place.join("hosts"), None, &place, None).unwrap().logins.remove(0);
+    assert_eq!((login.user.as_deref(), login.jump), (Some("deploy"), vec!["gate".to_owned()]));
+}
