@@ -82,6 +82,8 @@ impl<'a> Handling<'a> {
             user_units: node.service.scope == Scope::User,
             others: (is_adopted && !node.is_foreign()).then(|| !self.view.was_foreign()),
             dir: node.paths.dir.clone(),
+            jobs: is_adopted && !node.is_foreign() && (self.takes_over() || (self.stops && !self.starts)),
+            user: node.service.user.clone(),
         })
     }
 
@@ -173,7 +175,8 @@ impl<'a> Handling<'a> {
                     (format!(", nor {hooks}"), "move any commands that you still need into a separate unit")
                 }
             };
-            let what = format!("{unit} is disabled, and no longer runs its start and stop commands{hooks}");
+            let what =
+                format!("{unit} will be disabled, and will no longer run its start and stop commands{hooks}");
             verdict.warn([Finding::warning(what, fix).on(name)]);
         }
     }
@@ -245,12 +248,12 @@ impl<'a> Handling<'a> {
         if !units.is_empty() {
             let what = if self.starts {
                 format!(
-                    "these units are restarted with the server, and must be \
+                    "these units will be restarted with the server, and must be \
                  active before the next step: {units}"
                 )
             } else {
                 format!(
-                    "these units are stopped with the server, and stay stopped until `zkctl start`: {units}"
+                    "these units will be stopped with the server, and stay stopped until `zkctl start`: {units}"
                 )
             };
             verdict.warn([warning(what, "")]);
@@ -262,6 +265,7 @@ impl<'a> Handling<'a> {
             );
             verdict.warn([warning(what, "remove ZooKeeper there")]);
         }
+        verdict.warn(found.job_warnings().map(|finding| finding.on(name)));
         verdict.warn(self.view.old_unit_problem().map(|finding| finding.on(name)));
     }
 }

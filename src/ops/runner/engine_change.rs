@@ -9,7 +9,7 @@ use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::{Finding, Verdict};
 use crate::engine::release_numbers;
-use crate::hosts::facts::surface::{self, Surface};
+use crate::hosts::facts::surface::{self, Surface, Tense};
 use crate::hosts::facts::{NodeView, Service};
 use crate::inventory::jvm_settings::DIRECTED_STORES;
 use crate::planner::{Plan, Step};
@@ -67,9 +67,12 @@ pub(super) async fn check_engine_change(job: &Job<'_>, plan: &Plan, views: &[Nod
             Ok(before) if is_predictable(view) && before.ports.is_empty() => {
                 let unseen = "ports that are not in the inventory may be closed; zkctl cannot list them, because \
                  the ssh user cannot see the server's sockets";
-                [vec![unseen.to_owned()], before.differences(&before.expected(&view.node))].concat()
+                [vec![unseen.to_owned()], before.differences(&before.expected(&view.node), Tense::Future)]
+                    .concat()
             }
-            Ok(before) if is_predictable(view) => before.differences(&before.expected(&view.node)),
+            Ok(before) if is_predictable(view) => {
+                before.differences(&before.expected(&view.node), Tense::Future)
+            }
             Ok(_) => vec![
                 "its AdminServer and JMX may listen on all addresses, unless its settings say otherwise"
                     .into(),
@@ -199,7 +202,7 @@ async fn compare(
             return Err(failure.state(put_back(executor, old, true).await.unwrap_or_default()));
         }
         let found = now
-            .map(|now| expected.differences(&now))
+            .map(|now| expected.differences(&now, Tense::Present))
             .unwrap_or_else(|why| {
                 vec![format!("could not check what has changed for clients and monitoring: {why}")]
             })

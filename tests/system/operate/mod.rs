@@ -3,6 +3,7 @@
 mod ansible;
 pub(crate) mod apache_adoption;
 mod apache_install;
+mod apache_leftovers;
 mod apache_protections;
 mod apache_readings;
 mod apache_reconfig;

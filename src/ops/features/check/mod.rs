@@ -14,6 +14,7 @@ mod readable_secrets;
 mod run;
 #[cfg(test)]
 mod tests;
+mod watchdogs;
 
 use std::path::Path;
 

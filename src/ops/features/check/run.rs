@@ -11,7 +11,7 @@ use super::conditions::Conditions;
 use super::kerberos_script::{self, KerberosReport};
 use super::{
     CheckedHost, HostReport, Preflight, Reach, Trouble, admin_port, clock, lacks_quorum, read,
-    readable_secrets, ways,
+    readable_secrets, watchdogs, ways,
 };
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::{Finding, Severity};
@@ -62,11 +62,12 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     verdict.append(check_start(job, &plan, &views).await);
     verdict.warn(job.inquiry().second_ensemble(&views).await);
     // `deploy` does not repeat these warnings: no step depends on them.
-    let (ports, secrets) = tokio::join!(
+    let (ports, secrets, jobs) = tokio::join!(
         admin_port::warnings(job, &views),
-        readable_secrets::on_hosts(job, &goal.state.renderer, &views)
+        readable_secrets::on_hosts(job, &goal.state.renderer, &views),
+        watchdogs::warnings(job, &views)
     );
-    verdict.warn(merged(ports.into_iter().chain(secrets)));
+    verdict.warn(merged(ports.into_iter().chain(secrets).chain(jobs)));
     verdict.warn(readable_secrets::on_this_machine(&inventory.ensemble));
     job.fleet.close().await;
     context.reporter.report(&Event::Done { node: cluster.clone(), text: String::new() });

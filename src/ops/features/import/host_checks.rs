@@ -42,11 +42,15 @@ pub(super) async fn check(
         }
         let mut files = HostFiles::new(fleet, target(&found.host));
         files.directory = Some(server.process.cwd.clone());
-        if server.process.is_apache() && server.process.unit.is_none() {
-            let query = Query { pid: Some(server.process.pid), ..Query::default() };
+        let mut jobs = Vec::new();
+        if server.process.is_apache() {
+            let query = Query { pid: Some(server.process.pid), jobs: true, ..Query::default() };
             let launcher = launcher::ask(fleet, &target(&found.host), query).await.unwrap_or_default();
-            out.findings.extend(of_launcher(server, &launcher).map(|finding| finding.on(&found.name)));
-            out.supervised.extend(launcher.supervisor.map(|_| (found.name.clone(), launcher.commands)));
+            jobs.extend(launcher.job_warnings());
+            if server.process.unit.is_none() {
+                out.findings.extend(of_launcher(server, &launcher).map(|finding| finding.on(&found.name)));
+                out.supervised.extend(launcher.supervisor.map(|_| (found.name.clone(), launcher.commands)));
+            }
         }
         out.has_own_authority &= has_own_authority(&mut files, server).await;
         let unread = |why| {
@@ -55,7 +59,9 @@ pub(super) async fn check(
                 "import again",
             )]
         };
-        for finding in obstacles(&mut files, found, server).await.unwrap_or_else(unread) {
+        for finding in
+            obstacles(&mut files, found, server).await.unwrap_or_else(unread).into_iter().chain(jobs)
+        {
             let finding = finding.prefixed("before `zkctl migrate --to zkctl`: ").on(&found.name);
             out.findings.push(Finding { severity: Severity::Warning, ..finding });
         }

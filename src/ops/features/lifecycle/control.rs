@@ -2,6 +2,7 @@
 
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
+use crate::engine::Engine;
 use crate::hosts::facts::{NodeView, acknowledges_writes};
 use crate::identity::Intent;
 use crate::planner::Plan;
@@ -102,7 +103,10 @@ impl Operation for Controlling {
         match self.wanted.verb {
             Verb::Lead => Ok(()),
             Verb::Stop => self.wanted.subjects(views).iter().find_map(started_by_hand).map_or(Ok(()), Err),
-            _ => are_up(views, |name| self.wanted.nodes.contains(name)),
+            _ => {
+                self.wanted.subjects(views).iter().find_map(taken_by_apache).map_or(Ok(()), Err)?;
+                are_up(views, |name| self.wanted.nodes.contains(name))
+            }
         }
     }
 
@@ -138,4 +142,18 @@ fn started_by_hand(view: &NodeView) -> Option<Failure> {
     let (name, host, pid) = (&view.node.name, &view.node.host, view.server_by_hand()?);
     let what = format!("{name} still runs as process {pid}, which zkctl has not started");
     Some(Failure::new(exit::FAILED, what).next(format!("stop that process on {host}")))
+}
+
+/// The failure if Apache ZooKeeper runs on a node that is deployed with zkctl's server. A node that a migration has not reached, or
+/// has switched back, is still deployed with Apache ZooKeeper.
+fn taken_by_apache(view: &NodeView) -> Option<Failure> {
+    let (name, host, pid) = (&view.node.name, &view.node.host, view.process()?.pid);
+    let is_migrated = view.node.engine == Engine::Zkctl && view.node_file()?.engine == Engine::Zkctl;
+    (is_migrated && view.runs_apache()).then(|| {
+        let what = format!("{name}: zkctl's server cannot start, because Apache ZooKeeper runs on its data as process {pid}");
+        Failure::new(exit::FAILED, what).advise(advice!(
+            "disable whatever has started that process on {host}, such as a cron job; then `{}` replaces it with zkctl's server",
+            zkctl!("deploy")
+        ))
+    })
 }

@@ -169,7 +169,7 @@ fn report_limits(context: &Context, nodes: &[Node], engine: Engine, views: &[Nod
         return;
     }
     if moving().next().is_some() {
-        let text = "JMX and Java agents are no longer available once Apache's servers are replaced";
+        let text = "JMX and Java agents will no longer be available once Apache's servers are replaced";
         context.note(text);
     }
     let is_stopped = |node: &&Node| {

@@ -1,5 +1,6 @@
 //! What starts a server on its host, and which other services depend on it. It needs no agent, and changes nothing.
 
+use crate::base::finding::Finding;
 use crate::base::support::keyed_lines;
 use crate::engine::script_of;
 use crate::hosts::agent::{UNIT_FUNCTIONS, dependants_list};
@@ -22,6 +23,10 @@ pub(crate) struct Query {
     pub(crate) others: Option<bool>,
     /// The node's directory.
     pub(crate) dir: String,
+    /// Whether to look for `Launcher::jobs`, which reads many files.
+    pub(crate) jobs: bool,
+    /// The inventory's `service.user`, whose jobs count beside those of the administrators and of the process's user.
+    pub(crate) user: Option<String>,
 }
 
 #[derive(Debug, Default)]
@@ -48,6 +53,20 @@ pub(crate) struct Launcher {
     pub(crate) commands: Commands,
     /// Files and agents that may start Apache ZooKeeper too.
     pub(crate) others: Vec<String>,
+    /// Jobs of cron, monit and the like that start Apache ZooKeeper, or look for its process by name.
+    pub(crate) jobs: Vec<String>,
+}
+
+impl Launcher {
+    /// The warnings about `jobs`. Such a job takes zkctl's server for a dead Apache ZooKeeper.
+    pub(crate) fn job_warnings(&self) -> impl Iterator<Item = Finding> {
+        self.jobs.iter().map(|job| {
+            Finding::warning(
+                format!("{job} may start Apache ZooKeeper in place of zkctl's server, or checks it by its process name"),
+                "disable the job, or make it check the client port and start zkctl's server, whose process is not called QuorumPeerMain",
+            )
+        })
+    }
 }
 
 pub(crate) async fn ask(fleet: &Fleet, target: &Target, query: Query) -> Result<Launcher, String> {
@@ -59,8 +78,12 @@ pub(crate) async fn ask(fleet: &Fleet, target: &Target, query: Query) -> Result<
         query.others.map_or("", |is_replaced| if is_replaced { "after" } else { "before" }).into(),
         query.script.unwrap_or_default(),
         dependants_list(&query.dir),
+        query.user.unwrap_or_default(),
+        query.dir,
+        if query.jobs { "jobs" } else { "" }.into(),
     ];
-    let command = Command::host_scripts(&[UNIT_FUNCTIONS, include_str!("launcher.sh")], values);
+    let scripts = [UNIT_FUNCTIONS, include_str!("watchdogs.sh"), include_str!("launcher.sh")];
+    let command = Command::host_scripts(&scripts, values);
     let mut out = Launcher::default();
     for (key, value) in keyed_lines(&fleet.run_on(target, command).await?.into_text()?) {
         let value = value.to_owned();
@@ -81,6 +104,7 @@ pub(crate) async fn ask(fleet: &Fleet, target: &Target, query: Query) -> Result<
             "stop" => out.commands.stop = Some(value),
             "disable" => out.commands.disable = Some(value),
             "enable" => out.commands.enable = Some(value),
+            "job" => out.jobs.push(value),
             "other" => out.others.push(value),
             _ => {}
         }

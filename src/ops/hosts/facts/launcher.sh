@@ -1,7 +1,8 @@
-# Describes what starts a server, and what stops with it. It follows agent/units.sh.
+# Describes what starts a server, and what stops with it. It follows agent/units.sh and watchdogs.sh.
 # `$1` the unit of the Apache ZooKeeper that zkctl did not install, `$2` the id of its process, `$3` units that are to be stopped,
 # `$4` `--user` if they are a user's, `$5` `before` or `after` a migration, to look for other launchers, `$6` the zkServer.sh
-# that would start it, `$7` the name of the lists in agent/dependants.rs. Each may be empty.
+# that would start it, `$7` the name of the lists in agent/dependants.rs, `$8` the service user, `$9` the node's directory,
+# `$10` `jobs` to look for watchdogs. Each may be empty.
 export LC_ALL=C
 use_manager "$4"
 [ -z "$1" ] || ownership "$1" "$2"
@@ -79,9 +80,13 @@ if [ -n "$2" ] && [ -f "$6" ] && settings=$(cat "${6%/*}/zkEnv.sh" "$home/libexe
   case $release$settings in [0-9]* | *ZOOBINDIR*) echo "release $release" ;; esac
 fi
 
+if [ -n "${10}" ]; then
+  [ -n "$2" ] && find_process_uid "$2" || process_uid=
+  watchdogs "$8 $process_uid" "$1" "$9"
+fi
+
 if [ -n "$5" ]; then
   starts='zkServer[.]sh.* (re)?start|zookeeper-server(-start| (re)?start)|start zookeeper|zookeeper (re)?start'
-  grep -lsE "^[^#]*($starts)" /etc/rc.local /etc/crontab /etc/cron.d/* /var/spool/cron/* /var/spool/cron/crontabs/* | sed 's/^/other /'
   for agent in ambari-agent cloudera-scm-agent; do [ ! -d /etc/$agent ] || echo "other $agent"; done
   [ "$5" = before ] || for file in /etc/supervisor/conf.d/* /etc/supervisord.d/*; do
     grep -qsE "^command.*($starts)" "$file" && ! grep -qiE '^autostart *= *false' "$file" && echo "other $file"

@@ -31,11 +31,20 @@ enum Anonymous {
     Unknown,
 }
 
+/// Whether a difference is announced or observed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Tense {
+    Future,
+    Present,
+}
+
 /// A part that is empty could not be seen.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Surface {
     /// Without the ports for peers, some of which only a leader opens.
     pub(crate) ports: Ports,
+    /// Those of `ports` that belong to the JVM's JMX agent.
+    jmx_ports: BTreeSet<u16>,
     pub(crate) words: BTreeSet<String>,
     /// The port of the admin server, if that runs.
     pub(crate) admin_port: Option<u16>,
@@ -101,6 +110,15 @@ pub(crate) async fn ask(fleet: &Fleet, ensemble: &Ensemble, view: &NodeView) -> 
     for port in peers.chain(port_in_effect(view, "observerMasterPort")) {
         surface.ports.remove(&port);
     }
+    // A setting may name a port from the kernel's range too.
+    let named = [
+        Some(port),
+        secure,
+        admin,
+        port_in_effect(view, "metricsProvider.httpPort"),
+        port_in_effect(view, "metricsProvider.httpsPort"),
+    ];
+    surface.jmx_ports.retain(|port| !named.contains(&Some(*port)));
     // Something else may have that port, such as a Java agent.
     let answers = !surface.commands.is_empty() || is_on("admin.forceHttps");
     surface.admin_port = admin.filter(|port| answers && surface.ports.contains_key(port));
@@ -151,6 +169,7 @@ impl Surface {
                     };
                     out.anonymous.extend(port.parse().ok().map(|port| ((port, key != "anonymous"), result)));
                 }
+                "jmx" => out.jmx_ports.extend(value.parse::<u16>().ok()),
                 "word" => drop(out.words.insert(value.into())),
                 "command" => drop(out.commands.insert(value.into())),
                 "tls" => out.subjects.extend(
@@ -220,32 +239,45 @@ impl Surface {
     }
 
     /// How `later` differs, as far as both are known.
-    pub(crate) fn differences(&self, later: &Surface) -> Vec<String> {
+    pub(crate) fn differences(&self, later: &Surface, tense: Tense) -> Vec<String> {
+        let verb = |future, present| if tense == Tense::Future { future } else { present };
+        let (is, listens) = (verb("will be", "is"), verb("will listen", "listens"));
         let mut out = Vec::new();
         let ports: BTreeSet<&u16> = self.ports.keys().chain(later.ports.keys()).collect();
         for port in ports.into_iter().filter(|_| !self.ports.is_empty() && !later.ports.is_empty()) {
+            let is_jmx = if self.ports.contains_key(port) { self } else { later }.jmx_ports.contains(port);
+            let name = if is_jmx { format!("the JMX port {port}") } else { format!("port {port}") };
             match (self.ports.get(port), later.ports.get(port)) {
-                (Some(_), None) => out.push(format!("port {port} is closed")),
-                (None, Some(now)) if now.is_empty() => out.push(format!("port {port} is opened")),
-                (None, Some(now)) => out.push(format!("port {port} is opened on {}", shown(now))),
+                (Some(_), None) => out.push(format!("{name} {is} closed")),
+                (None, Some(now)) if now.is_empty() => out.push(format!("{name} {is} opened")),
+                (None, Some(now)) => out.push(format!("{name} {is} opened on {}", shown(now))),
                 (Some(was), Some(now)) if was.is_empty() || (was.contains(&None) && now.contains(&None)) => {}
                 (Some(was), Some(now)) if !was.is_subset(now) || now.contains(&None) => {
-                    out.push(format!("port {port} listens on {} instead of {}", shown(now), shown(was)));
+                    out.push(format!("{name} {listens} on {} instead of {}", shown(now), shown(was)));
                 }
                 _ => {}
             }
         }
-        let mut missing = |what: &str, all: &BTreeSet<String>, rest: &BTreeSet<String>| {
+        let mut missing = |what: &str, change: &str, all: &BTreeSet<String>, rest: &BTreeSet<String>| {
             let names = all.difference(rest).map(String::as_str).collect::<Vec<_>>().join(", ");
-            out.extend((!names.is_empty() && !rest.is_empty()).then(|| format!("{what}: {names}")));
+            out.extend(
+                (!names.is_empty() && !rest.is_empty()).then(|| format!("{what} that {change}: {names}")),
+            );
         };
-        missing("four-letter words that no longer answer", &self.words, &later.words);
-        missing("four-letter words that become enabled", &later.words, &self.words);
-        missing("admin commands that no longer answer", &self.commands, &later.commands);
+        let are_silent = verb("will no longer answer", "no longer answer");
+        missing("four-letter words", are_silent, &self.words, &later.words);
+        missing(
+            "four-letter words",
+            verb("will become enabled", "become enabled"),
+            &later.words,
+            &self.words,
+        );
+        missing("admin commands", are_silent, &self.commands, &later.commands);
         for (port, subject) in
             self.subjects.iter().filter(|(port, was)| later.subjects.get(port) != Some(was))
         {
-            out.push(format!("port {port} no longer shows the certificate of {subject}"));
+            let hides = verb("will no longer show", "no longer shows");
+            out.push(format!("port {port} {hides} the certificate of {subject}"));
         }
         out
     }
@@ -285,25 +317,26 @@ mod tests {
     #[test]
     fn what_the_settings_do_not_carry_over_is_named() {
         let before = Surface::read(
-            "listen 00000000:0885\nlisten 00000000:1F90\nlisten 00000000:270F\nword srvr\nword ruok\n\
+            "listen 00000000:0885\nlisten 00000000:1F90\nlisten 00000000:270F\njmx 9999\nword srvr\nword ruok\n\
              command ruok\ncommand stat_reset\n",
         );
-        let with = |config: &str| before.differences(&before.expected(&node_with(config)));
-        let (jmx, reset) = ("port 9999 is closed", "admin commands that no longer answer: stat_reset");
+        let with = |config: &str| before.differences(&before.expected(&node_with(config)), Tense::Future);
+        let (jmx, reset) =
+            ("the JMX port 9999 will be closed", "admin commands that will no longer answer: stat_reset");
         assert_eq!(with("4lw.commands.whitelist: ruok, admin.serverAddress: 0.0.0.0"), [jmx, reset]);
         assert_eq!(
             with("4lw.commands.whitelist: mntr, admin.serverPort: 8080"),
             [
-                "port 8080 listens on 127.0.0.1 instead of all addresses",
+                "port 8080 will listen on 127.0.0.1 instead of all addresses",
                 jmx,
-                "four-letter words that no longer answer: ruok",
-                "four-letter words that become enabled: mntr",
+                "four-letter words that will no longer answer: ruok",
+                "four-letter words that will become enabled: mntr",
                 reset
             ]
         );
-        assert_eq!(with("4lw.commands.whitelist: ruok"), ["port 8080 is closed", jmx]);
+        assert_eq!(with("4lw.commands.whitelist: ruok"), ["port 8080 will be closed", jmx]);
         // Nothing is concluded from what could not be seen.
-        assert_eq!(before.differences(&Surface::default()), [""; 0]);
-        assert_eq!(Surface::default().differences(&before), [""; 0]);
+        assert_eq!(before.differences(&Surface::default(), Tense::Present), [""; 0]);
+        assert_eq!(Surface::default().differences(&before, Tense::Present), [""; 0]);
     }
 }

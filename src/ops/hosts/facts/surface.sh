@@ -5,8 +5,18 @@ export LC_ALL=C
 echo "cwd $(readlink "/proc/$1/cwd")"
 # shellcheck disable=SC2012 # one process for all links
 inodes=" $(ls -l "/proc/$1/fd" 2>/dev/null | sed -n 's/.*socket:\[\(.*\)\]$/\1/p' | tr '\n' ' ')"
+jmx=$({ cat "/proc/$1/cmdline" "/proc/$1/environ"; } 2>/dev/null | tr '\0=' '  ' | tr ' ' '\n' |
+  sed -n '/^-Dcom[.]sun[.]management[.]jmxremote/{s/.*port$/port/;p;/^port$/{n;p;};}' | tr '\n' ' ')
+first_ephemeral=$(cut -f 1 /proc/sys/net/ipv4/ip_local_port_range 2>/dev/null)
 cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | awk '$4 == "0A" { print $2, $10 }' | while read -r address inode; do
-  case $inodes in *" $inode "*) echo "listen $address" ;; esac
+  case $inodes in *" $inode "*) echo "listen $address" ;; *) continue ;; esac
+  # Beside the ports that its flags name, JMX opens some that the kernel chooses.
+  port=$((0x${address##*:}))
+  case $jmx in
+    "") ;;
+    *"port $port "*) echo "jmx $port" ;;
+    *) [ "$port" -lt "${first_ephemeral:-32768}" ] || echo "jmx $port" ;;
+  esac
 done
 # Sends $3 to $1:$2, and prints the beginning of the answer.
 send() { timeout 5 bash --norc -c 'exec 3<>"/dev/tcp/$0/$1" && printf "$2" >&3 && head -c 16384 <&3' "$@" 2>/dev/null; }

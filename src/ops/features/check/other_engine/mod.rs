@@ -4,6 +4,7 @@
 
 mod database;
 pub(crate) mod host_files;
+mod installation;
 pub(crate) mod named_files;
 mod quorum_mechanism;
 pub(crate) mod release;
@@ -37,13 +38,17 @@ pub(crate) async fn prove(
     for view in views.iter().filter(|view| view.in_inventory && view.facts.is_ok()) {
         let name = &view.node.name;
         let has_files = !missing.iter().any(|finding| finding.nodes.contains(name));
-        let findings = if changes_engine(view) {
+        let mut findings = if changes_engine(view) {
             of_new_engine(job, renderer, view, has_files).await
         } else if has_files {
             unusable_files(job, renderer, view).await.unwrap_or_default()
         } else {
             Vec::new()
         };
+        // Only a running server shows which of its settings are new.
+        if view.node.engine.profile().runs_on_jvm && (changes_engine(view) || view.runs_apache()) {
+            findings.extend(installation::findings(job, view).await);
+        }
         let findings = findings.into_iter().chain(quorum_mechanism::finding(job, view).await);
         found.extend(findings.map(|finding| finding.on(name)));
     }

@@ -1,4 +1,4 @@
-//! Finds out which release of Apache ZooKeeper a node runs, or would run.
+//! Finds out which release of Apache ZooKeeper a node runs, or would run, and which classes that installation lacks.
 
 use std::collections::BTreeSet;
 
@@ -20,15 +20,41 @@ pub(crate) async fn of_apache(job: &Job<'_>, view: &NodeView) -> Release {
     if let Some(srvr) = view.srvr().filter(|_| view.runs_apache()) {
         return release_numbers(&srvr.version);
     }
-    let node = &view.node;
-    let (unit, command) = match node.service.start_method() {
-        Some(StartMethod::Unit(unit)) => (unit, String::new()),
-        Some(StartMethod::Script(script)) => (String::new(), script),
-        Some(StartMethod::Commands(commands)) => (String::new(), commands.start?),
-        None => return release_in_name(node.apache.archive.as_deref()?),
+    if view.node.service.start_method().is_none() {
+        return release_in_name(view.node.apache.archive.as_deref()?);
+    }
+    let said = describe(job, view, &[]).await?;
+    let of_kind = |kind: &str| -> BTreeSet<_> {
+        keyed_lines(&said)
+            .filter(|(key, _)| *key == kind)
+            .filter_map(|(_, jar)| release_in_name(jar))
+            .collect()
     };
-    let script = Command::host_script(include_str!("release.sh"), [unit, command]);
-    let said = job.fleet.run_on(&Target::of(&job.ensemble, node), script).await.ok()?.into_text().ok()?;
-    let releases: BTreeSet<_> = keyed_lines(&said).filter_map(|(_, jar)| release_in_name(jar)).collect();
+    let releases = Some(of_kind("jar")).filter(|near| !near.is_empty()).unwrap_or_else(|| of_kind("named"));
     releases.first().copied().filter(|_| releases.len() == 1)
+}
+
+/// Those of `entries` that are in no jar of the node's installation. None, if its jars were not found.
+pub(super) async fn lacking(job: &Job<'_>, view: &NodeView, entries: &[&str]) -> BTreeSet<String> {
+    let said = if entries.is_empty() { None } else { describe(job, view, entries).await };
+    let said = said.unwrap_or_default();
+    keyed_lines(&said).filter(|(key, _)| *key == "lack").map(|(_, entry)| entry.to_owned()).collect()
+}
+
+/// The output of `release.sh`, for an installation that zkctl did not make.
+async fn describe(job: &Job<'_>, view: &NodeView, entries: &[&str]) -> Option<String> {
+    let node = &view.node;
+    let (unit, command) = match node.service.start_method()? {
+        StartMethod::Unit(unit) => (unit, String::new()),
+        StartMethod::Script(script) => (String::new(), script),
+        StartMethod::Commands(commands) => (String::new(), commands.start?),
+    };
+    // The directory of zoo.cfg may hold a java.env.
+    let zoo_cfg = node.paths.zoo_cfg();
+    let directory = zoo_cfg.rsplit_once('/').map_or("", |(directory, _)| directory);
+    let pid = view.process().filter(|_| view.runs_apache()).map(|process| process.pid.to_string());
+    let values = [unit, command, pid.unwrap_or_default(), directory.to_owned()];
+    let values = values.into_iter().chain(entries.iter().map(|entry| (*entry).to_owned()));
+    let script = Command::host_script(include_str!("release.sh"), values);
+    job.fleet.run_on(&Target::of(&job.ensemble, node), script).await.ok()?.into_text().ok()
 }

@@ -14,7 +14,7 @@ use zkctl_proto::config::{
 /// The newest minor release of Apache ZooKeeper whose settings zkctl knows.
 const NEWEST: [u32; 2] = [3, 10];
 
-type Settings = BTreeMap<String, String>;
+pub(super) type Settings = BTreeMap<String, String>;
 
 /// A setting that would not have its present effect on the other engine.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ pub(super) fn findings(
 }
 
 /// What the node's Apache server has from zoo.cfg and its JVM. The JVM of a stopped server is taken to be as in the inventory.
-fn in_effect(view: &NodeView) -> Settings {
+pub(super) fn in_effect(view: &NodeView) -> Settings {
     let mut settings = match view.process() {
         Some(process) => process.jvm_settings.iter().cloned().collect(),
         None => view.node.config.clone(),
