@@ -44,6 +44,8 @@ pub use failure::{ServeFailure, exit_code};
 #[doc(hidden)]
 pub use logging::{Severity, log_line, logs_json};
 #[doc(hidden)]
+pub use net::ready_lines::enable_ready_lines;
+#[doc(hidden)]
 pub use preflight::{Preflight, preflight};
 pub use serve::{serve, serve_throwaway};
 pub use startup::ServeOptions;

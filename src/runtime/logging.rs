@@ -146,6 +146,12 @@ pub fn log_line(severity: Severity, text: &str) {
     });
 }
 
+/// Writes a line of level `info` to stdout, in the format of the server's log.
+pub(super) fn log_line_to_stdout(text: &str) {
+    let subscriber = tracing_subscriber::registry().with(initial_filter()).with(lines(io::stdout, false));
+    tracing::subscriber::with_default(subscriber, || tracing::info!("{text}"));
+}
+
 /// Begins to log to a file in `dir`, or to stderr. Logging ends when the guards are dropped.
 pub(super) fn start(dir: Option<&Path>) -> io::Result<Vec<WorkerGuard>> {
     let (filter, handle) = reload::Layer::new(initial_filter());

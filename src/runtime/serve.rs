@@ -12,8 +12,8 @@ use crate::failure::{ServeFailure, fail};
 use crate::hot_loop::{AdminRequests, Encryption, HotLoop, Parts, Peers};
 use crate::hot_loop::{oracle, threads};
 use crate::http::Https;
-use crate::net::ports;
 use crate::net::relocation::Relocation;
+use crate::net::{ports, ready_lines};
 use crate::startup::signals::Stop;
 use crate::startup::{self, ServeOptions, raise_file_limit};
 use crate::startup::{accounts, memory, signals};
@@ -161,7 +161,8 @@ fn run(
     let history = History::start(&inspector, &dirs, is_asked).map_err(fail)?;
     let keys = encryption.client_keys();
     http::start_all(&config, &inspector, &history, &dirs, &zoo_cfg, https, keys).map_err(fail)?;
-    let member_files = MemberFiles::new(config.my_sid.unwrap_or(Sid(0)), zoo_cfg, record);
+    ready_lines::of_server(&config, &listeners);
+    let member_files = MemberFiles::new(config.my_sid.unwrap_or(Sid(0)), zoo_cfg, dirs.data.clone(), record);
     let relocation = Relocation::new(&config, &listeners, ports_left, &waker).map_err(fail)?;
     let half_tick = Duration::from_millis(u64::from(config.tick_ms).div_ceil(2));
     let oracle = oracle::ask(config.oracle_path.as_deref(), half_tick, &waker).map_err(fail)?;
@@ -179,7 +180,7 @@ fn run(
             began,
             peers,
             admin: AdminRequests::new(commands, inspections, facts),
-            member_files,
+            member_files: Arc::clone(&member_files),
             relocation,
             oracle,
             encryption,
@@ -192,5 +193,7 @@ fn run(
     // Direct IO only makes syncs faster. Without syncs the page cache is faster.
     let disk = || FsDisk::new(dirs.clone(), config.force_sync).with_force_sync(config.force_sync);
     audit.iter().for_each(AuditLog::started);
-    threads::run(disk(), disk(), warning_after, &waker, make).map_err(fail)?
+    threads::run(disk(), disk(), warning_after, &waker, make).map_err(fail)??;
+    member_files.finish();
+    Ok(())
 }

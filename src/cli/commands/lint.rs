@@ -119,7 +119,5 @@ fn show(files: &[PathBuf], errors: &[String], warnings: &[String], screen: Scree
 /// The dynamic file and myid, where they can be read from here.
 fn beside(file: String, text: String, draft: &Draft) -> LintInput {
     let my_id = draft.data_dir().and_then(|dir| read_config(Path::new(dir).join("myid")).ok());
-    let dynamic = draft.dynamic_config_file().map(str::to_owned);
-    let dynamic = dynamic.and_then(|name| Some((name.clone(), read_config(&name).ok()?)));
-    LintInput { file, text, my_id, dynamic }
+    LintInput { file, text, my_id, dynamic: zkctl_ops::hosts::agent::read_dynamic(draft) }
 }

@@ -5,7 +5,7 @@
 
 use super::quorum::Majority;
 use std::collections::BTreeSet;
-use zkctl_proto::config::{Member, MemberList};
+use zkctl_proto::config::{Member, MemberList, last_line};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Zxid;
 
@@ -79,6 +79,8 @@ pub struct Members {
     me: Option<Sid>,
     /// The list in zoo.cfg. It names this server also when a reconfig has removed it.
     configured: MemberList,
+    /// This server's entry in the last replaced list that named it.
+    last_line: Option<Member>,
     /// Checksums of replaced lists. If zoo.cfg has one of them, it was not edited by hand.
     replaced: Vec<u32>,
     pub(super) has_oracle: bool,
@@ -100,6 +102,7 @@ impl Members {
             quorum,
             me,
             configured: list,
+            last_line: None,
             replaced: Vec::new(),
             has_oracle: false,
             is_outdated,
@@ -141,6 +144,9 @@ impl Members {
                 members.replaced = stored.replaced;
                 members.skip_to(in_tree);
                 return Ok(members);
+            } else if decided.get(me).is_none() && decided.voters().all(|m| configured.get(m.sid).is_some()) {
+                // A start script has added this removed server again. It has no vote until a leader confirms that.
+                *configured = decided;
             } else {
                 return Err(MembersDiffer { decided });
             }
@@ -169,12 +175,23 @@ impl Members {
         let earlier = self.replaced.iter().copied().filter(|sum| *sum != configured);
         let replaced = std::iter::once(configured).chain(earlier).take(REPLACED_MAX);
         let replaced: Vec<String> = replaced.map(|sum| format!("{sum:08x}")).collect();
-        format!("{}{outdated}\n{}", replaced.join(","), self.lists.to_text())
+        let own = self.own_line().filter(|_| self.has_reconfig() || self.is_outdated);
+        let own = own.map(last_line::to_comment).unwrap_or_default();
+        format!("{}{outdated}\n{own}{}", replaced.join(","), self.lists.to_text())
+    }
+
+    /// The newest entry of this server, also after a reconfig has removed it.
+    fn own_line(&self) -> Option<&Member> {
+        let me = self.me?;
+        self.lists.find(me).or(self.last_line.as_ref()).or_else(|| self.configured.get(me))
     }
 
     fn replace_decided(&mut self, list: MemberList) {
         let earlier = std::mem::replace(&mut self.lists.decided, list);
         self.replaced.insert(0, checksum(&earlier));
+        if let Some(own) = self.me.and_then(|me| earlier.get(me)) {
+            self.last_line = Some(own.clone());
+        }
     }
 
     fn lists_changed(&mut self) {
@@ -449,6 +466,20 @@ mod tests {
         observing.members[0].role = Role::Observer;
         let members = start(&observing, &members, R1).unwrap();
         assert!(members.list() == &observing && members.is_outdated());
+    }
+
+    #[test]
+    fn a_removed_server_keeps_its_newest_line_and_may_be_listed_again_at_another_address() {
+        let mut members = Members::recovered(Sid(1), list("zk", &[1, 2, 3], 0), None, 0).unwrap();
+        for next in [list("moved", &[1, 2, 3], R1), list("moved", &[2, 3], R2)] {
+            let version = Zxid(next.version);
+            members.propose(next);
+            members.decide(version);
+        }
+        assert_eq!(last_line::of_stored(&members.to_stored()).as_ref(), list("moved", &[1], 0).get(Sid(1)));
+        let added = start(&list("new", &[1, 2, 3], 0), &members, R2).unwrap();
+        assert_eq!(added.list(), &list("moved", &[2, 3], R2));
+        assert!(start(&list("new", &[1, 2], 0), &members, R2).is_err());
     }
 
     /// An operator writes each new list into zoo.cfg, and the server goes on running. It loses power after the next reconfig.

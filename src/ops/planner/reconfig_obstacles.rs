@@ -60,7 +60,12 @@ pub(super) fn must_rejoin(view: &NodeView, zoo_cfg: &str, wanted: &MemberList) -
             .is_some_and(|list| list.get(view.node.sid).is_some() && list.members.iter().all(has_its_host))
     };
     let serves = matches!(view.service(), Service::As(_));
-    view.node.engine.profile().rewrites_zoo_cfg && has_dynamic_file(zoo_cfg) && !serves && !is_named()
+    let is_outdated = match view.node.engine.profile().rewrites_zoo_cfg {
+        true => !is_named(),
+        // zkctl's server finds its last line in its database, which may be set aside before the start.
+        false => view.members().is_some_and(|list| list.get(view.node.sid).is_none()),
+    };
+    has_dynamic_file(zoo_cfg) && !serves && is_outdated
 }
 
 /// Whether the engine that runs on the node, or would be started there, keeps its members in dynamic files.

@@ -16,6 +16,7 @@ mod java_properties;
 mod java_regex;
 mod kerberos;
 mod keys;
+pub mod last_line;
 pub mod lint;
 mod logins;
 mod members;

@@ -58,6 +58,30 @@ impl Mounts {
             .map_or(Storage::Container, |(_, storage)| *storage)
     }
 
+    /// Whether something is mounted at exactly this path.
+    pub fn is_mount_point(&self, path: &Path) -> bool {
+        self.0.iter().any(|(point, _)| point == path)
+    }
+
+    /// The refusal to begin a database in the directory of this setting, if an anonymous volume there hides a part of a named one.
+    pub fn refusal_if_hidden(&self, setting: &str, dir: &Path) -> Option<String> {
+        let innermost = |wanted: Storage| {
+            let above = self.0.iter().filter(|(point, storage)| *storage == wanted && dir.starts_with(point));
+            above.map(|(point, _)| point).max_by_key(|point| point.as_os_str().len())
+        };
+        let (anonymous, named) = (innermost(Storage::Anonymous)?, innermost(Storage::Named)?);
+        let part =
+            anonymous.strip_prefix(named).ok().filter(|_| self.storage_of(dir) == Storage::Anonymous)?;
+        let (dir, anonymous, named, part) =
+            (dir.display(), anonymous.display(), named.display(), part.display());
+        Some(format!(
+            "{setting} {dir} holds no database, and lies on an anonymous volume that hides the directory `{part}` of your \
+             volume at {named}; the image declares a volume at {anonymous}. Keep your mount, and also mount that \
+             subdirectory, not the whole volume, at {anonymous}: with `subPath: {part}` in Kubernetes, with \
+             `volume: {{ subpath: {part} }}` in a compose file, or with `-v HOST_DIRECTORY/{part}:{anonymous}`"
+        ))
+    }
+
     /// Warns if the directory of this setting is outside a named volume.
     pub fn warning(&self, setting: &str, dir: &Path) -> Option<String> {
         let parent =

@@ -239,3 +239,19 @@ fn data_outside_a_named_volume_gets_a_warning() {
         assert!(mounts.warning("dataDir", Path::new(dir)).unwrap().contains(says), "{dir}");
     }
 }
+
+#[test]
+fn only_a_declared_volume_inside_a_named_one_hides_data() {
+    let refusal = |named: &[&str], dir: &str| mounts(named).refusal_if_hidden("dataDir", Path::new(dir));
+    let hidden = refusal(&["/var", "/var/lib/zookeeper"], "/var/lib/zookeeper/data/1").unwrap();
+    assert!(hidden.contains("at /var/lib/zookeeper/data: with `subPath: data`"), "{hidden}");
+    for (named, dir) in [
+        (&["/var/lib/zookeeper"][..], "/var/lib/zookeeper"),
+        (&["/var/lib/zookeeper"], "/data"),
+        (&["/var/lib/zookeeper", "/var/lib/zookeeper/data"], "/var/lib/zookeeper/data"),
+        (&["/var/lib/zookeeper/data/1"], "/var/lib/zookeeper/data/1"),
+        (&[], "/var/lib/zookeeper/data"),
+    ] {
+        assert_eq!(refusal(named, dir), None, "{named:?} {dir}");
+    }
+}

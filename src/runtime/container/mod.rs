@@ -1,5 +1,6 @@
 //! A server in the zkctl image: its run directory, and the files that a dialect of `proto::container` needs before the start.
 
+mod config_dir;
 mod files;
 mod prepare;
 

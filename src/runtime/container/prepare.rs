@@ -9,6 +9,7 @@ use zkctl_proto::container::{
     decide,
 };
 
+use super::config_dir;
 use super::files::{OnDisk, Owner, create_dir, has_database, holds, is_provisional, mark_provisional};
 use crate::logging::{Severity, log_line};
 
@@ -123,12 +124,18 @@ pub fn prepare(run_dir: &Path, given: Option<&Path>) -> Result<Start, String> {
     let start = Start { dialect, variables, zoo_cfg, user: owner.0 };
     // Without `dataDir` the server says what is wrong with the file.
     if let Some((data, log)) = directories(&start.zoo_cfg) {
+        if !start.is_for_confluent(given) {
+            refuse_hidden(&data, &log, &mounts)?;
+        }
         start.prepare_data(&data)?;
         super::link(&data.join(ROOT_ACL_PENDING), &run_dir.join(ROOT_ACL_PENDING))
             .map_err(|e| format!("cannot write {}: {e}", run_dir.display()))?;
         let _ = create_dir(&log);
         check_storage(&data, &log, &mounts);
         [&data, &log].iter().for_each(|dir| owner.take_directory(dir));
+    }
+    if let Err(why) = config_dir::hand_over(&start.zoo_cfg, owner, &mounts) {
+        warn(&why);
     }
     owner.take_directory(run_dir);
     Ok(start)
@@ -206,6 +213,15 @@ fn write_config(
 }
 
 impl Start {
+    /// Whether the container was written for Confluent's image, which declares the same volumes. A mount alone chooses that dialect
+    /// too, for a command that names a zoo.cfg of its own.
+    fn is_for_confluent(&self, given: Option<&Path>) -> bool {
+        let names = ["ZKCTL_DIALECT", "ZOOKEEPER_CLIENT_PORT", "ZOOKEEPER_SECURE_CLIENT_PORT"];
+        self.dialect == Dialect::Confluent
+            && (given.is_none_or(|file| file.extension().is_some_and(|end| end == "properties"))
+                || names.iter().any(|name| self.variables.get(name).is_some()))
+    }
+
     /// Writes `myid`, and for a new database the users of its root.
     fn prepare_data(&self, data: &Path) -> Result<(), String> {
         let write = |file: &Path, text: &str| {
@@ -252,12 +268,28 @@ impl Start {
     }
 }
 
+fn has_log(log: &Path) -> bool {
+    // A zkctl server that has had no write since its snapshot may have no log either, but it has marked the directory.
+    holds(log, "log.") || holds(log, "zkctl.database")
+}
+
+/// Refuses to begin a database or its log where a volume of the image may hide the real one. A database that an earlier release has
+/// begun there is served.
+fn refuse_hidden(data: &Path, log: &Path, mounts: &Mounts) -> Result<(), String> {
+    let of_data = mounts.refusal_if_hidden("dataDir", data);
+    if of_data.is_some() && has_database(data) {
+        return Ok(());
+    }
+    let of_log = mounts.refusal_if_hidden("dataLogDir", log).filter(|_| log != data && !has_log(log));
+    let refusals = Vec::from_iter(of_data.into_iter().chain(of_log));
+    if refusals.is_empty() { Ok(()) } else { Err(refusals.join(". ")) }
+}
+
 /// Warns of data that will not outlive the container, and of a log that has not.
 fn check_storage(data: &Path, log: &Path, mounts: &Mounts) {
     let of_log = mounts.warning("dataLogDir", log).filter(|_| log != data);
     mounts.warning("dataDir", data).iter().chain(&of_log).for_each(|warning| warn(warning));
-    // A zkctl server that has had no write since its snapshot may have no log either, but it has marked the directory.
-    if !holds(data, "snapshot.") || holds(log, "log.") || holds(log, "zkctl.database") {
+    if !holds(data, "snapshot.") || has_log(log) {
         return;
     }
     warn(&format!(

@@ -1,6 +1,8 @@
 //! Records the members that a reconfig has made, for the operator's side and, as Apache's servers do, in the configuration
 //! files: a dynamic file beside zoo.cfg, and its name in zoo.cfg. An Apache server that takes over the directories needs them.
 //!
+//! Start scripts add a server again if its dynamic file lacks it, so a removed server writes the list without itself too.
+//!
 //! This server itself goes by what is in its database directory. So a failure is only reported.
 
 use crate::file_system::{self, Access};
@@ -10,7 +12,11 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use zkctl_proto::config::{Draft, MemberList, MyId, escaped, names_members, text_of, without};
+use std::thread::JoinHandle;
+use zkctl_proto::config::{
+    Draft, MemberList, MyId, escaped, last_line, names_members, text_of, version_of_file_name, without,
+};
+use zkctl_proto::format::files::MEMBERS;
 use zkctl_proto::ids::Sid;
 use zkctl_proto::text::{Kind, Text};
 
@@ -26,14 +32,37 @@ pub trait Record: Send + Sync {
 pub(crate) struct MemberFiles {
     me: Sid,
     zoo_cfg: PathBuf,
+    /// The `version-2` of `dataDir`.
+    database: PathBuf,
     record: Arc<dyn Record>,
     /// The version that was written last. Each list is written by a thread of its own: a disk may hang.
     written: Mutex<u64>,
+    /// The thread of the newest list.
+    writer: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl MemberFiles {
-    pub(crate) fn new(me: Sid, zoo_cfg: PathBuf, record: Arc<dyn Record>) -> Arc<MemberFiles> {
-        Arc::new(MemberFiles { me, zoo_cfg, record, written: Mutex::new(0) })
+    pub(crate) fn new(
+        me: Sid,
+        zoo_cfg: PathBuf,
+        database: PathBuf,
+        record: Arc<dyn Record>,
+    ) -> Arc<MemberFiles> {
+        Arc::new(MemberFiles {
+            me,
+            zoo_cfg,
+            database,
+            record,
+            written: Mutex::new(0),
+            writer: Mutex::new(None),
+        })
+    }
+
+    /// Waits until the newest list is written. A script may stop the server right after it has removed the server.
+    pub(crate) fn finish(&self) {
+        let writer = lock(&self.writer).take();
+        // A panic has been reported already.
+        let _ = writer.map(JoinHandle::join);
     }
 
     pub(crate) fn save(self: &Arc<MemberFiles>, list: MemberList, to_config: bool) {
@@ -57,8 +86,9 @@ impl MemberFiles {
                 ));
             }
         };
-        if let Err(e) = spawn("members", write) {
-            logging::warn(&format!("{} still names the old members: {e}", self.zoo_cfg.display()));
+        match spawn("members", write) {
+            Ok(writer) => *lock(&self.writer) = Some(writer),
+            Err(e) => logging::warn(&format!("{} still names the old members: {e}", self.zoo_cfg.display())),
         }
     }
 
@@ -67,7 +97,9 @@ impl MemberFiles {
         let zoo_cfg = fs::canonicalize(&self.zoo_cfg)?;
         let bytes = Kind::ZooCfg.read_bytes(File::open(&zoo_cfg)?)?;
         let old = Text::decode(&bytes)?;
-        if is_first && self.has_members(&text_of(bytes), list) {
+        let (settings, is_listed) = (text_of(bytes), list.get(self.me).is_some());
+        let is_written = || self.has_members(&settings, list) || self.has_removal(&settings, list.version);
+        if (is_first && is_written()) || !(is_listed || self.may_drop_own_line(&settings)) {
             return Ok(());
         }
         let dynamic = PathBuf::from(format!("{}.dynamic.{:x}", zoo_cfg.display(), list.version));
@@ -81,14 +113,42 @@ impl MemberFiles {
         // First, since zoo.cfg must not name a dynamic file that a power cut takes away.
         replace(&dynamic, lines.join("\n").as_bytes())?;
         let has_client = list.get(self.me).is_some_and(|me| me.client.is_some());
-        let moved = |key: &str| names_members(key) || (has_client && key.starts_with("clientPort"));
+        // Apache ZooKeeper and earlier releases would run standalone with the one line that is left.
+        let could_run_alone = !is_listed && list.voters().count() == 1;
+        let moved = |key: &str| {
+            names_members(key)
+                || (has_client && key.starts_with("clientPort"))
+                || (could_run_alone && key == "standaloneEnabled")
+        };
         let mut text = without(old.as_str(), moved);
         if !text.is_empty() && !text.ends_with('\n') {
             text.push('\n');
         }
+        if could_run_alone {
+            text += "standaloneEnabled=false\n";
+        }
+        // Scripts expect this line to be the last.
         text += &format!("dynamicConfigFile={}\n", escaped(&dynamic.to_string_lossy()));
         // Another encoding would change what Apache ZooKeeper reads in the other lines.
         replace(&zoo_cfg, &old.rewrite(&text))
+    }
+
+    /// Whether this server can start again without its line. An observer that only its own zoo.cfg lists keeps the line: it is
+    /// waiting to be added.
+    fn may_drop_own_line(&self, zoo_cfg: &str) -> bool {
+        let stored = read_text(&self.database.join(MEMBERS)).unwrap_or_default();
+        let has_dynamic_file = Draft::read("zoo.cfg", zoo_cfg, &[]).dynamic_config_file().is_some();
+        last_line::of_stored(&stored)
+            .is_some_and(|own| own.sid == self.me && (own.votes() || has_dynamic_file))
+    }
+
+    /// Whether zoo.cfg names a dynamic file of this version that lacks this server. The server has then added its last line to the
+    /// list in memory, and must not write that line back.
+    fn has_removal(&self, zoo_cfg: &str, version: u64) -> bool {
+        let draft = Draft::read("zoo.cfg", zoo_cfg, &[]);
+        let file = draft.dynamic_config_file().filter(|file| version_of_file_name(file) == version);
+        let list = file.and_then(|file| MemberList::from_dynamic_text(file, &read_text(file.as_ref())?).ok());
+        list.is_some_and(|list| list.get(self.me).is_none())
     }
 
     /// Whether zoo.cfg itself names these members, as after a deploy. A server that starts with it leaves it as it is.
@@ -100,4 +160,8 @@ impl MemberFiles {
         let own = config.client.map(|client| client.port);
         config.members.is_same_but_for_clients(list) && (port.is_none() || port == own)
     }
+}
+
+fn read_text(file: &Path) -> Option<String> {
+    File::open(file).and_then(|file| Kind::ZooCfg.read_bytes(file)).ok().map(text_of)
 }

@@ -124,7 +124,9 @@ impl AdminServer {
             page: observation.has_web_ui.then_some(page),
             host: place.host.clone(),
         };
-        start("admin", "admin.serverPort", &place, https, server)
+        let (address, url) = (place.clone(), server.url.clone());
+        let opened = move || crate::net::ready_lines::of_admin_server(&address, &url);
+        start("admin", "admin.serverPort", &place, https, server, opened)
     }
 
     /// Whether the name may be used for DNS rebinding, by which a foreign page could read the answers. An IP address cannot

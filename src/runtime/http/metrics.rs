@@ -30,7 +30,7 @@ impl MetricsPage {
             dirs: dirs.clone(),
             has_process: observation.has_process_metrics,
         };
-        start("metrics", "metricsProvider.httpPort", place, None, page)
+        start("metrics", "metricsProvider.httpPort", place, None, page, || ())
     }
 }
 

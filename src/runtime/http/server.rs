@@ -38,13 +38,14 @@ pub(super) trait Site: Send + Sync + 'static {
 type Connections = Arc<Mutex<VecDeque<(u64, TcpStream)>>>;
 
 /// Starts a thread that serves `site`. `what` and `setting` name the port for the operator. A port that cannot be opened keeps no
-/// server from serving its clients.
+/// server from serving its clients. `opened` is called once the port is open.
 pub(super) fn start(
     what: &'static str,
     setting: &'static str,
     place: &HostPort,
     https: Option<Https>,
     site: impl Site,
+    opened: impl Fn() + Send + 'static,
 ) -> io::Result<()> {
     let (place, served) = (ListenAddress::new(place), Arc::new((site, https)));
     let named = format!("the {what} port {place} ({setting})");
@@ -52,6 +53,7 @@ pub(super) fn start(
         let listener = place.listen(BACKLOG, false)?;
         listener.set_nonblocking(false)?;
         tracing::info!("the {what} port {place} is open");
+        opened();
         io::Result::Ok(listener)
     };
     // The first attempt is not left to the thread, so that a server that answers clients has this port open, too.

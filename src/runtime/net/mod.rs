@@ -4,4 +4,5 @@ pub(crate) mod addresses;
 pub(crate) mod listeners;
 pub(crate) mod peer_names;
 pub(crate) mod ports;
+pub(crate) mod ready_lines;
 pub(crate) mod relocation;

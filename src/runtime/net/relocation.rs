@@ -7,6 +7,7 @@ use crate::failure::ServeFailure;
 use crate::logging;
 use crate::net::listeners::{ListenAddress, ListenAddresses, Listeners};
 use crate::net::ports::Ports;
+use crate::net::ready_lines;
 use crate::threading::{WakingSender, spawn, waking_channel};
 use mio::Waker;
 use std::io;
@@ -124,6 +125,9 @@ impl Opener {
         let mut open =
             Listeners { places: self.places.clone(), quorum: self.quorum.clone(), ..Listeners::default() };
         let finished = ports.finish(&mut open);
+        if finished.is_ok() {
+            ready_lines::of_client_ports(&open, false);
+        }
         (self.places, self.quorum) = (open.places.clone(), open.quorum.clone());
         self.opened.send(finished.map(|()| open));
         Some(ports.wanted().clone()).filter(|wanted| *wanted != self.places)

@@ -25,9 +25,9 @@ use zkctl_core::zab;
 use zkctl_gssapi::jaas::user_name;
 use zkctl_proto::config::{
     Draft, DynamicFile, KeyedSessions, MyId, Problem, Properties, SESSION_KEY_MIN, ServerConfig, TlsUse,
-    text_of,
+    last_line, text_of,
 };
-use zkctl_proto::format::files::UNTRUSTED;
+use zkctl_proto::format::files::{MEMBERS, UNTRUSTED};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::limits;
 use zkctl_proto::text::{Kind, Text};
@@ -100,10 +100,7 @@ pub(super) fn load_expecting(
         Some(path) if !is_missing(&path) => Some(text_of(read_bytes(&path, Kind::MyId, "myid")?)),
         _ => None,
     };
-    let dynamic = match draft.dynamic_config_file() {
-        Some(name) => Some((name.to_owned(), read_text(Path::new(name), "dynamicConfigFile")?)),
-        None => None,
-    };
+    let dynamic = read_dynamic_file(&mut draft, my_id.as_deref())?;
     let my_id = my_id.as_deref().map_or(MyId::Missing, MyId::Text);
     let dynamic = dynamic.as_ref().map(|(file, text)| DynamicFile { file, text });
     let finished = draft.finish(my_id, dynamic);
@@ -120,6 +117,20 @@ pub(super) fn load_expecting(
         );
     }
     Ok(config)
+}
+
+/// The name and text of the dynamic file. If a reconfig has removed this server, the text gets the server's last line back.
+fn read_dynamic_file(draft: &mut Draft, my_id: Option<&str>) -> Result<Option<(String, String)>> {
+    let Some(name) = draft.dynamic_config_file().map(str::to_owned) else { return Ok(None) };
+    let text = read_text(Path::new(&name), "dynamicConfigFile")?;
+    let stored = draft.data_dir().map(|dir| Path::new(dir).join("version-2").join(MEMBERS));
+    let stored = stored.and_then(|file| read_text(&file, "the members").ok());
+    let restored = my_id.zip(stored).and_then(|(my_id, stored)| last_line::restore(&text, my_id, &stored));
+    if let Some(restored) = &restored {
+        tracing::info!("{name} does not list this server, which has no vote until a reconfig adds it again");
+        last_line::adapt(draft, restored);
+    }
+    Ok(Some((name, restored.unwrap_or(text))))
 }
 
 /// With this JVM flag, Apache ZooKeeper 3.10 refuses revoked certificates unless `crl` is set. zkctl would need files of CRLs.

@@ -13,6 +13,7 @@ mod memory_limit;
 mod non_ascii_paths;
 mod pauses;
 mod reconfig;
+mod removed_servers;
 mod resource_limits;
 mod rust_client;
 mod sessions;

@@ -26,7 +26,7 @@ fn three_and(more: usize, name: &str) -> (Ensemble, Vec<String>) {
 }
 
 /// How a server is described: by the line in its own zoo.cfg, with the client port.
-fn line_of(ensemble: &Ensemble, at: usize) -> String {
+pub(super) fn line_of(ensemble: &Ensemble, at: usize) -> String {
     let server = &ensemble.servers[at];
     let configuration = server.configuration();
     let own = configuration.lines().find(|line| line.starts_with(&format!("server.{}=", at + 1)));
@@ -35,7 +35,7 @@ fn line_of(ensemble: &Ensemble, at: usize) -> String {
 
 /// Asks a server for a reconfig.
 #[track_caller]
-fn ask(ensemble: &Ensemble, joining: &[String], leaving: &[usize]) {
+pub(super) fn ask(ensemble: &Ensemble, joining: &[String], leaving: &[usize]) {
     let joining = joining.join(",");
     let leaving = leaving.iter().map(usize::to_string).collect::<Vec<_>>().join(",");
     let mut body = Vec::new();

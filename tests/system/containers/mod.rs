@@ -1,8 +1,10 @@
-//! The image under real podman, built from the binary under test. `building`, `dialects` and `mixes` hold the long tests of `make platform-containers`.
+//! The image under real podman, built from the binary under test. `building`, `dialects`, `manifests` and `mixes` hold the long tests of
+//! `make platform-containers`.
 
 mod building;
 mod dialects;
 mod group_volumes;
+mod manifests;
 mod mixes;
 mod pid_1;
 

@@ -102,6 +102,12 @@ impl Podman {
         })
     }
 
+    /// What the container writes to stdout alone.
+    pub(crate) fn stdout(&self, service: &str) -> Log<'_> {
+        let name = container(service);
+        Log::of(move || self.run(&["logs", &name]).expect(0).stdout)
+    }
+
     /// The log of a container's first start, with every line about its dialect, volumes and settings.
     #[track_caller]
     pub(crate) fn startup_log(&self, service: &str) -> String {

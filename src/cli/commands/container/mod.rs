@@ -17,7 +17,7 @@ use zkctl_ops::hosts::agent::{self, JvmFlags};
 use zkctl_proto::config::Properties;
 use zkctl_proto::container::{Dialect, SCRIPTS, run_dir};
 use zkctl_runtime::container::{Start, configure, prepare, unreadable_files};
-use zkctl_runtime::{ServeOptions, Severity, exit_code, log_line};
+use zkctl_runtime::{ServeOptions, Severity, enable_ready_lines, exit_code, log_line};
 
 const NO_IMAGE: &str = "ZKCTL_RUN_DIR is not set; outside the zkctl image, use `zkctl serve`";
 
@@ -159,6 +159,7 @@ fn serve(config: PathBuf) -> Result<u8, String> {
     let defines = flags.server_settings(&properties);
     unreadable_files(&config, &properties, &defines).iter().for_each(|why| log_line(Severity::Warn, why));
     root_acl::restrict_in_background(&config, flags);
+    enable_ready_lines();
     Ok(serve_unrecorded(&ServeOptions { config: Some(config), defines, ..ServeOptions::default() }))
 }
 

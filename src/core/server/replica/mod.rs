@@ -183,14 +183,12 @@ impl Replica {
         }
     }
 
-    /// Has the decided list recorded for the operator, and written to the configuration files if clients may change it. A
-    /// server that the list does not name keeps its files: it could not start with the new ones.
+    /// Has the decided list recorded for the operator, and written to the configuration files if clients may change it.
     pub(crate) fn save_members(&mut self, settings: &Settings, out: &mut Vec<Action>) {
         let list = self.zab.members().list();
         let is_new = list.version != std::mem::replace(&mut self.saved_members, list.version);
         if is_new && list.is_from_reconfig() {
-            let to_config = settings.zab.reconfig && list.get(settings.me).is_some();
-            out.push(Action::SaveMembers { list: list.clone(), to_config });
+            out.push(Action::SaveMembers { list: list.clone(), to_config: settings.zab.reconfig });
         }
     }
 

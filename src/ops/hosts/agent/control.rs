@@ -91,6 +91,7 @@ async fn start_locked(
     let (engine, layout) = (node.engine.profile(), node.layout());
     engine.driver.check_database(&layout)?;
     engine.driver.before_start(&layout)?;
+    super::removed_server::restore_line(node)?;
     // The server must be able to write files that an earlier one created as root since the last deploy.
     owner::settle(node)?;
     selinux::label(node);

@@ -104,10 +104,8 @@ pub(crate) fn settings_sha256(text: &str) -> String {
 pub fn write_state(file: &Path, config: &Path, unit: Option<Unit>) -> io::Result<()> {
     let (text, draft) = read_draft(config, &[])?;
     let my_id = draft.data_dir().and_then(|dir| read_config(Path::new(dir).join("myid")).ok());
-    let dynamic = draft.dynamic_config_file().map(str::to_owned);
-    let dynamic_text = dynamic.as_ref().and_then(|f| read_config(f).ok());
-    let dynamic =
-        dynamic.as_deref().zip(dynamic_text.as_deref()).map(|(file, text)| DynamicFile { file, text });
+    let dynamic = super::read_dynamic(&draft);
+    let dynamic = dynamic.as_ref().map(|(file, text)| DynamicFile { file, text });
     let parsed = draft.finish(my_id.as_deref().map_or(MyId::Missing, MyId::Text), dynamic).ok();
     let only_tls = parsed.as_ref().is_some_and(|(c, _)| c.client.is_none());
     let client = parsed.as_ref().and_then(|(c, _)| c.client.clone().or(c.secure_client.clone()));

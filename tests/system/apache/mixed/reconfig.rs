@@ -186,3 +186,33 @@ fn wrong_reconfigs_are_refused_alike() {
         assert_eq!(ours, theirs, "{request:?}");
     }
 }
+
+/// A manifest's preStop hook removes the server, and its start script adds the server again if the dynamic file lacks its line.
+#[test]
+#[ignore = "restarts JVMs: make gate-slow"]
+fn a_rolling_restart_that_removes_and_adds_each_server_keeps_three_voters() {
+    for engine in [Zkctl, Apache39] {
+        let mut ensemble = start("pre-stop", [engine; 3], SETTINGS);
+        let members = members_of(&ensemble.servers[0]);
+        for (at, member) in members.members.iter().enumerate() {
+            let (sid, other) = (member.sid, (at + 1) % 3);
+            reconfig(&ensemble.servers[other], &format!("None, '{sid}', None"));
+            let server = &mut ensemble.servers[at];
+            let (file, text) = until("its dynamic file lacks its line", || {
+                let settings = server.configuration();
+                let file = settings.lines().find_map(|line| line.strip_prefix("dynamicConfigFile="))?;
+                let text = std::fs::read_to_string(file).ok()?;
+                (!text.contains(&format!("server.{sid}="))).then(|| (file.to_owned(), text))
+            });
+            assert_eq!(text.lines().count(), 2, "{engine:?}: {text}");
+            server.stop();
+            let line = format!("server.{sid}={member};{}", server.port);
+            ensemble.wait_serving();
+            reconfig(&ensemble.servers[other], &format!("'{line}', None, None"));
+            std::fs::write(file, format!("{text}\n{line}\n")).unwrap();
+            ensemble.servers[at].start();
+            ensemble.wait_serving();
+            ensemble.servers.iter().for_each(|server| has_members(server, &[1, 2, 3], &[]));
+        }
+    }
+}
