@@ -60,6 +60,7 @@ fn first_joins(ensemble: &Ensemble) -> impl Fn(&str) -> String + use<> {
 #[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn zkctl_goes_by_the_voters_that_an_apache_leader_has_changed() {
     let mut ensemble = start("reconfig-voters", [Zkctl, Zkctl, Apache39], SETTINGS);
+    let first = first_joins(&ensemble);
     reconfig(&ensemble.servers[2], "None, '1', None");
     ensemble.servers.iter().for_each(|server| has_members(server, &[2, 3], &[]));
     ensemble.servers[2].stop();
@@ -72,7 +73,7 @@ fn zkctl_goes_by_the_voters_that_an_apache_leader_has_changed() {
     ensemble.wait_serving();
     // Back again, while everybody serves.
     let leader = ensemble.leader();
-    reconfig(&ensemble.servers[leader], &first_joins(&ensemble)(""));
+    reconfig(&ensemble.servers[leader], &first(""));
     ensemble.servers.iter().for_each(|server| has_members(server, &[1, 2, 3], &[]));
     ensemble.wait_serving();
     Client::connect(&ensemble.addresses()[..1], 0).create("/after", b"");
