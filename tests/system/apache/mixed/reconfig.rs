@@ -60,6 +60,7 @@ fn first_joins(ensemble: &Ensemble) -> impl Fn(&str) -> String + use<> {
 #[ignore = "starts an ensemble with JVMs: make gate-slow"]
 fn zkctl_goes_by_the_voters_that_an_apache_leader_has_changed() {
     let mut ensemble = start("reconfig-voters", [Zkctl, Zkctl, Apache39], SETTINGS);
+    let first = first_joins(&ensemble);
     reconfig(&ensemble.servers[2], "None, '1', None");
     ensemble.servers.iter().for_each(|server| has_members(server, &[2, 3], &[]));
     ensemble.servers[2].stop();
@@ -72,7 +73,7 @@ fn zkctl_goes_by_the_voters_that_an_apache_leader_has_changed() {
     ensemble.wait_serving();
     // Back again, while everybody serves.
     let leader = ensemble.leader();
-    reconfig(&ensemble.servers[leader], &first_joins(&ensemble)(""));
+    reconfig(&ensemble.servers[leader], &first(""));
     ensemble.servers.iter().for_each(|server| has_members(server, &[1, 2, 3], &[]));
     ensemble.wait_serving();
     Client::connect(&ensemble.addresses()[..1], 0).create("/after", b"");
@@ -184,5 +185,35 @@ fn wrong_reconfigs_are_refused_alike() {
     for ((request, theirs), ours) in wrong.iter().zip(answers[0]).zip(answers[1]) {
         assert!(!theirs.is_ok(), "{request:?}");
         assert_eq!(ours, theirs, "{request:?}");
+    }
+}
+
+/// A manifest's preStop hook removes the server, and its start script adds the server again if the dynamic file lacks its line.
+#[test]
+#[ignore = "restarts JVMs: make gate-slow"]
+fn a_rolling_restart_that_removes_and_adds_each_server_keeps_three_voters() {
+    for engine in [Zkctl, Apache39] {
+        let mut ensemble = start("pre-stop", [engine; 3], SETTINGS);
+        let members = members_of(&ensemble.servers[0]);
+        for (at, member) in members.members.iter().enumerate() {
+            let (sid, other) = (member.sid, (at + 1) % 3);
+            reconfig(&ensemble.servers[other], &format!("None, '{sid}', None"));
+            let server = &mut ensemble.servers[at];
+            let (file, text) = until("its dynamic file lacks its line", || {
+                let settings = server.configuration();
+                let file = settings.lines().find_map(|line| line.strip_prefix("dynamicConfigFile="))?;
+                let text = std::fs::read_to_string(file).ok()?;
+                (!text.contains(&format!("server.{sid}="))).then(|| (file.to_owned(), text))
+            });
+            assert_eq!(text.lines().count(), 2, "{engine:?}: {text}");
+            server.stop();
+            let line = format!("server.{sid}={member};{}", server.port);
+            ensemble.wait_serving();
+            reconfig(&ensemble.servers[other], &format!("'{line}', None, None"));
+            std::fs::write(file, format!("{text}\n{line}\n")).unwrap();
+            ensemble.servers[at].start();
+            ensemble.wait_serving();
+            ensemble.servers.iter().for_each(|server| has_members(server, &[1, 2, 3], &[]));
+        }
     }
 }
