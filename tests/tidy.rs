@@ -327,6 +327,7 @@ const LOG_READS_ALLOWED: &[(&str, &str)] = &[
     ("system/operate/bad_days/advice.rs", "READ_ONLY"),
     ("system/operate/hosts/architectures.rs", "\"logs zk3\").expect(0);"),
     ("system/operate/hosts/other_users.rs", "\"logs -n 1\","),
+    ("system/operate/hosts/other_users/apache.rs", "[ ! -e"),
     ("system/operate/hosts/other_users/links.rs", "zkctl.log"),
     ("system/operate/hosts/other_users/links.rs", "logs -n 1"),
     ("system/operate/service_user.rs", "zk1/run"),

@@ -135,7 +135,12 @@ pub fn start(ensemble: &mut Ensemble) {
 #[track_caller]
 pub fn assert_has(ensemble: &Ensemble, expected: [bool; 2]) {
     for server in ensemble.servers.iter().filter(|server| server.is_running()) {
-        assert_eq!([BEFORE, AFTER].map(|path| has(server.address(), path)), expected, "{}", server.log().peek());
+        assert_eq!(
+            [BEFORE, AFTER].map(|path| has(server.address(), path)),
+            expected,
+            "{}",
+            server.log().peek()
+        );
     }
 }
 
