@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Severity, Verdict};
 use crate::hosts::facts::NodeView;
-use crate::hosts::facts::other_users::{self, Held, Opening, OtherUsers, Position, WeakSpot};
+use crate::hosts::facts::other_users::{self, Held, Opening, OtherUsers, Position, SpotsOf, WeakSpot};
 use crate::hosts::transport::Output;
 use crate::inventory::Paths;
 use crate::planner::{Action, Plan};
@@ -64,7 +64,11 @@ pub(crate) async fn check(job: &Job<'_>, plan: &Plan, views: &[NodeView], extent
     for (at, view) in views.iter().enumerate().filter(|(_, view)| view.facts.is_ok()) {
         let work = Work::of(plan, view);
         if work.stops || work.uses_files() || (extent == Extent::Everything && view.in_inventory) {
-            let command = other_users::command(view, &view.node.unit(&job.ensemble.name));
+            let command = other_users::command(
+                view,
+                &view.node.unit(&job.ensemble.name),
+                spots_of(view, &work, extent),
+            );
             let (fleet, ensemble, node) =
                 (Arc::clone(&job.fleet), Arc::clone(&job.ensemble), view.node.clone());
             tasks.spawn(async move {
@@ -89,6 +93,16 @@ pub(crate) async fn check(job: &Job<'_>, plan: &Plan, views: &[NodeView], extent
     verdict
 }
 
+fn spots_of(view: &NodeView, work: &Work, extent: Extent) -> SpotsOf {
+    if extent == Extent::Everything || ((work.starts || work.installs) && other_users::is_new(view)) {
+        SpotsOf::All
+    } else if work.starts {
+        SpotsOf::Root
+    } else {
+        SpotsOf::None
+    }
+}
+
 fn judge(view: &NodeView, work: &Work, found: &OtherUsers, extent: Extent) -> Verdict {
     let mut verdict = Verdict::default();
     let mut report = |finding: Option<Finding>, refuses: bool| {
@@ -106,10 +120,7 @@ fn judge(view: &NodeView, work: &Work, found: &OtherUsers, extent: Extent) -> Ve
         report(link(found, &found.links_of_installation), work.installs || work.changes_files);
     }
     report(needs_root(found, paths), work.starts);
-    let starts_as_root = work.starts && found.runs_as == "root";
-    let is_wanted =
-        extent == Extent::Everything || starts_as_root || (runs_files && other_users::is_new(view));
-    if is_wanted && found.strangers_files.is_empty() && found.needs_root.is_empty() {
+    if found.strangers_files.is_empty() && found.needs_root.is_empty() {
         report(weak_spots(found, paths), false);
     }
     verdict

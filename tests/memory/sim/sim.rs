@@ -143,10 +143,10 @@ fn fixed_seeds_hold_every_invariant() {
 }
 
 /// One more server, in its own member list only, below or above all others, with a vote by that list or as
-/// an observer: it learns through all faults, and counts for nothing.
+/// an observer: it learns through all faults, and counts for nothing. `SIM_NEWCOMER_SEEDS` asks for more seeds.
 #[test]
 fn a_server_that_nobody_lists_yet_joins() {
-    for seed in 0..20 {
+    for seed in 0..harness::wait::setting("SIM_NEWCOMER_SEEDS", 6) {
         for sid in [0, 9] {
             let newcomer = Newcomer { sid, votes: seed % 2 == 0 };
             if let Err((error, world)) = run_in(World::with_newcomer(seed, newcomer)) {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use zkctl::client::{Client, ClientError, CreateMode, ErrorCode, Options, four_letter_word};
 
+use harness::command::Finished;
 use harness::log::Log;
 use harness::project::Project;
 use harness::wait::block_on;
@@ -198,8 +199,10 @@ async fn client_operations(project: &Project) {
 
     // The session outlives the server it is on.
     let session = client.session();
-    let stop = project.expect("restart", 0);
-    assert!(stop.contains("healthy"));
+    // The client sends its pings from this thread, so the command must not block it.
+    let mut restart = project.command("restart");
+    let restarted = tokio::task::spawn_blocking(move || Finished::of(&mut restart, "restart")).await.unwrap();
+    restarted.expect(0).says("healthy");
     let begun = Instant::now();
     let stat = loop {
         match client.exists("/kept/s-0000000000").await {

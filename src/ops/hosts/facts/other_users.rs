@@ -56,13 +56,28 @@ pub(crate) struct OtherUsers {
     pub(crate) weak_spots: Vec<WeakSpot>,
 }
 
+/// The servers whose weak spots are looked for, which takes most of the script's time.
+#[derive(Clone, Copy)]
+pub(crate) enum SpotsOf {
+    All,
+    /// Those that run as root.
+    Root,
+    None,
+}
+
 /// The command that examines a node, whose unit is `unit`.
-pub(crate) fn command(view: &NodeView, unit: &str) -> Command {
+pub(crate) fn command(view: &NodeView, unit: &str, spots: SpotsOf) -> Command {
     let node = &view.node;
     let apache_unit = node.apache_unit().unwrap_or_default();
     let units =
         if node.service.scope == Scope::User { String::new() } else { format!("{unit} {apache_unit}") };
-    let mut values = vec![node.service.user.clone().unwrap_or_default(), units, node.paths.dir.clone()];
+    let spots = match spots {
+        SpotsOf::All => "all",
+        SpotsOf::Root => "root",
+        SpotsOf::None => "none",
+    };
+    let user = node.service.user.clone().unwrap_or_default();
+    let mut values = vec![user, units, node.paths.dir.clone(), spots.to_owned()];
     let mut ask = |kind: &str, paths: Vec<String>| {
         values.extend(paths.into_iter().flat_map(|path| [kind.to_owned(), path]));
     };

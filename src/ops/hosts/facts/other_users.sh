@@ -1,7 +1,9 @@
 # Prints what the host's other users could do to one node, for other_users.rs. It follows agent/units.sh, and changes nothing.
-# `$1` the service user, `$2` root's unit, `$3` the node's directory; then pairs of a question and a path.
+# `$1` the service user, `$2` root's unit, `$3` the node's directory, `$4` for which servers weak spots are wanted: `all`, `root` or
+# `none`; then pairs of a question and a path.
 trust_server "$1" "$2" "$3"
-shift 3
+spots_of=$4
+shift 4
 unit_user=$(of_server_units User)
 login=$(id -un)
 runs_as=${server_users:-${unit_user:-$login}}
@@ -10,7 +12,8 @@ echo "runs_as $runs_as"
 print_stranger() { ! is_strangers "$1" || echo "stranger $(name_of "${stranger:?}") - $1"; }
 # Prints the links on the way to $1 that zkctl does not write through. $2 says when it would write there.
 print_links() {
-  (walk "$1" links && unsafe_links is_trusted) | while read -r id entry; do echo "link $(name_of "$id") $2 $entry"; done
+  walk "$1" links && [ -n "${way:-}" ] || return 0
+  unsafe_links is_trusted | while read -r id entry; do echo "link $(name_of "$id") $2 $entry"; done
 }
 print_weak_spots() {
   weak_spots "$1" "$2" | while read -r kind id position entry; do
@@ -36,7 +39,9 @@ print_command() {
   echo "needs_root $server_users - $1"
   print_weak_spots "$1" is_administrator
 }
+case $spots_of:$runs_as in all:* | root:root) wants_spots=yes ;; *) wants_spots= ;; esac
 while [ $# -gt 0 ]; do
+  case $wants_spots:$1 in :of_* | :jars | :unit) shift 2 && continue ;; esac
   case $1 in
     own) print_stranger "$2" ;;
     own_entries) for entry in "$2"/* "$2"/.zkctl*; do print_stranger "$entry"; done ;;

@@ -10,12 +10,14 @@ const METRICS: &str = "metricsProvider.className";
 const PROMETHEUS: &str = "PrometheusMetricsProvider";
 
 /// Features by the first release that has them. Settings that only tune a server are left out.
-const SINCE: [([u32; 3], &[&str]); 9] = [
+const SINCE: [([u32; 3], &[&str]); 11] = [
     ([3, 4, 10], &["quorum.auth.enableSasl"]),
     ([3, 5, 0], &["admin.enableServer", "localSessionsEnabled", "reconfigEnabled"]),
     ([3, 5, 1], &["secureClientPort"]),
-    ([3, 5, 3], &["extendedTypesEnabled"]),
-    ([3, 5, 5], &["client.portUnification", "portUnification", "sslQuorum"]),
+    ([3, 5, 4], &["extendedTypesEnabled"]),
+    ([3, 5, 5], &["portUnification", "sslQuorum"]),
+    ([3, 5, 7], &["client.portUnification"]),
+    ([3, 5, 9], &["sessionRequireClientSASLAuth"]),
     (
         [3, 6, 0],
         &[
@@ -25,12 +27,11 @@ const SINCE: [([u32; 3], &[&str]); 9] = [
             METRICS,
             "multiAddress.enabled",
             "observerMasterPort",
-            "sessionRequireClientSASLAuth",
             "snapshot.compression.method",
         ],
     ),
+    ([3, 6, 3], &["admin.forceHttps"]),
     ([3, 7, 0], &["DigestAuthenticationProvider.digestAlg", "enforce.auth.enabled", "enforceQuota"]),
-    ([3, 7, 1], &["admin.forceHttps"]),
     (
         [3, 8, 0],
         &[
