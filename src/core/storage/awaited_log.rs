@@ -8,8 +8,9 @@
 //! a crash in between leaves the database untrusted.
 
 use super::disk::{Dir, Disk, DiskError, FileRef, read_small, replace};
+use super::epochs;
 use super::identity;
-use super::names;
+use super::names::{self, SnapshotName};
 
 fn file() -> FileRef {
     FileRef::data(names::AWAITING_LOG)
@@ -44,6 +45,8 @@ pub(super) fn review(disk: &mut dyn Disk) -> Result<(), DiskError> {
             remove(disk, &untrusted)?;
         }
     } else if disk.len(&untrusted)?.is_none() && !identity::log_directory_has_one(disk)? {
+        let newest = SnapshotName::all(&disk.list(Dir::Data)?).pop();
+        epochs::lower_after_loss(disk, newest.map(|name| name.zxid).unwrap_or_default())?;
         give_up(disk)?;
     }
     Ok(())

@@ -1,5 +1,6 @@
 //! Reads `acceptedEpoch` and `currentEpoch`, and repairs what a crash left incomplete in them.
 
+use super::aside::rename_all;
 use super::disk::{Disk, DiskError, FileRef, read_small, replace};
 use super::identity;
 use super::names;
@@ -40,9 +41,9 @@ pub(super) fn write_missing(disk: &mut dyn Disk, accepted: Epoch) -> Result<(), 
     }
 }
 
-/// Lowers `currentEpoch` to the epoch of a copy's last txn. The file may be newer than the log, and would then win an election for a
+/// Lowers `currentEpoch` to the epoch of the last txn of a copy or a new database. The file may be newer than the log, and would then win an election for a
 /// history that lacks writes. `acceptedEpoch` is a promise, and only rises: it may have been copied before `currentEpoch`.
-pub(super) fn fit_to_copy(disk: &mut dyn Disk, last: Zxid) -> Result<(), DiskError> {
+pub(super) fn fit_to_log(disk: &mut dyn Disk, last: Zxid) -> Result<(), DiskError> {
     let (accepted, current) = read_both(disk, last)?;
     if read(disk, names::ACCEPTED_EPOCH)? != Some(accepted) {
         replace(disk, &FileRef::data(names::ACCEPTED_EPOCH), accepted.0.to_string().as_bytes())?;
@@ -51,6 +52,20 @@ pub(super) fn fit_to_copy(disk: &mut dyn Disk, last: Zxid) -> Result<(), DiskErr
         replace(disk, &FileRef::data(names::CURRENT_EPOCH), last.epoch().0.to_string().as_bytes())?;
     }
     Ok(())
+}
+
+/// Lowers `currentEpoch` to the epoch of the last txn of a database that has lost txns, and sets the old file aside. That file says that
+/// the server has the history with which the epoch began. Once the operator has accepted the loss, it would outrank a voter with more txns.
+pub(super) fn lower_after_loss(disk: &mut dyn Disk, last: Zxid) -> Result<(), DiskError> {
+    match read(disk, names::CURRENT_EPOCH) {
+        Ok(Some(current)) if current > last.epoch() => {}
+        Err(error @ DiskError::Io { .. }) => return Err(error),
+        // `read_both` reports a corrupt file.
+        _ => return Ok(()),
+    }
+    let file = FileRef::data(names::CURRENT_EPOCH);
+    rename_all(disk, std::slice::from_ref(&file), names::DAMAGED)?;
+    replace(disk, &file, last.epoch().0.to_string().as_bytes())
 }
 
 /// Looks for corrupt epoch files: `acceptedEpoch` is missing or lower than `currentEpoch`.

@@ -58,8 +58,7 @@ pub fn is_only_short(disk: &mut dyn Disk, name: &str) -> Result<bool, DiskError>
 /// If the database is a copy, records that, and removes what describes a later state than its log. The durable mark goes last, so
 /// that the next start repeats this after a crash.
 pub(super) fn recognize(disk: &mut dyn Disk) -> Result<(), DiskError> {
-    let untrusted = FileRef::data(names::UNTRUSTED);
-    if read_small(disk, &untrusted)?.is_some_and(|reasons| reasons != REASON) {
+    if has_other_reasons(disk)? {
         return Ok(());
     }
     let logs = names::all(&disk.list(Dir::Log)?, "log");
@@ -68,7 +67,40 @@ pub(super) fn recognize(disk: &mut dyn Disk) -> Result<(), DiskError> {
         return Ok(());
     }
     let Some(end) = unfinished_end(disk, newest)? else { return Ok(()) };
-    replace(disk, &untrusted, REASON)?;
+    record(disk, newest, &end)
+}
+
+/// Like `recognize`, for a server that has logged nothing since a leader sent it a snapshot, and so has no durable mark. Its database
+/// is a copy if all snapshots and the whole log end before that snapshot. Returns whether it is one.
+///
+/// Deleting the received snapshot can leave the same files, which are an earlier history as well. So this is only for a server whose
+/// peers can replace its database.
+pub(super) fn recognize_before_received(disk: &mut dyn Disk) -> Result<bool, DiskError> {
+    if has_other_reasons(disk)? || disk.len(&FileRef::log(names::DURABLE))?.is_some() {
+        return Ok(false);
+    }
+    let snapshot = SnapshotName::all(&disk.list(Dir::Data)?).pop();
+    let newest = names::all(&disk.list(Dir::Log)?, "log").pop();
+    let (Some(received), Some(snapshot), Some(newest)) = (received::read(disk)?, snapshot, newest) else {
+        return Ok(false);
+    };
+    let mut last = snapshot.zxid.max(newest);
+    let mut reader = LogReader::open(disk, segment(newest))?;
+    while let Some(record) = reader.next_span(disk)? {
+        last = last.max(record.zxid);
+    }
+    let Some(end) = unfinished_end(disk, newest)?.filter(|_| last < received) else { return Ok(false) };
+    record(disk, newest, &end)?;
+    Ok(true)
+}
+
+fn has_other_reasons(disk: &mut dyn Disk) -> Result<bool, DiskError> {
+    Ok(read_small(disk, &FileRef::data(names::UNTRUSTED))?.is_some_and(|reasons| reasons != REASON))
+}
+
+/// Records the database as a copy whose newest segment has this end.
+fn record(disk: &mut dyn Disk, newest: Zxid, end: &End) -> Result<(), DiskError> {
+    replace(disk, &FileRef::data(names::UNTRUSTED), REASON)?;
     if end.damage.is_some() {
         cut_segment(disk, &segment(newest), end.offset)?;
     }

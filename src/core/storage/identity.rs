@@ -104,7 +104,7 @@ pub(super) fn log_directory_has_one(disk: &mut dyn Disk) -> Result<bool, DiskErr
     Ok(read(disk, &FileRef::log(names::DATABASE))? != IdFile::Missing)
 }
 
-fn is_empty(disk: &mut dyn Disk) -> Result<bool, DiskError> {
+pub(super) fn is_empty(disk: &mut dyn Disk) -> Result<bool, DiskError> {
     let logs = names::all(&disk.list(Dir::Log)?, "log");
     let snapshots = SnapshotName::all(&disk.list(Dir::Data)?);
     Ok(logs.is_empty() && snapshots.is_empty())

@@ -319,6 +319,10 @@ fn read_back(disk: &mut dyn Disk, options: &RecoveryOptions, running: bool) -> R
     } else if logs.is_empty() && snapshots.is_empty() {
         let may_begin = identity::may_begin(disk, options)?;
         if mutant!(may_begin, WipedServerVotes => true) {
+            // With the epoch of an earlier database, the empty one would outrank a voter that has data.
+            if epochs::read_both(disk, Zxid::ZERO)?.1 > Zxid::ZERO.epoch() {
+                epochs::fit_to_log(disk, Zxid::ZERO)?;
+            }
             initialise(disk)?;
         } else {
             trust = DatabaseState::New;
@@ -345,7 +349,7 @@ fn read_back(disk: &mut dyn Disk, options: &RecoveryOptions, running: bool) -> R
     }
     let last = replay.tree.last_zxid();
     if is_copy && !running {
-        epochs::fit_to_copy(disk, last)?;
+        epochs::fit_to_log(disk, last)?;
         replay.notes.push(file_copy::describe(last, replay.last_time()));
     }
     let (accepted_epoch, current_epoch) = epochs::read_both(disk, last)?;

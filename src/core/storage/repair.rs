@@ -9,6 +9,7 @@ use super::aside::{rename_all, segments_from, snapshots_after};
 use super::awaited_log;
 use super::disk::{self, Dir, Disk, DiskError, FileRef};
 use super::epochs;
+use super::file_copy;
 use super::identity;
 use super::log_reader::LogReader;
 use super::names;
@@ -57,6 +58,7 @@ pub fn recover_repairable(disk: &mut dyn Disk, options: &RecoveryOptions) -> Res
             Ok(mut recovered) => match epochs::find_damage(disk, recovered.zab.trust)? {
                 None => {
                     recovery::write_missing_files(disk, &recovered.zab, options.seed)?;
+                    give_up_lost_epoch(disk, &mut recovered)?;
                     notes.append(&mut recovered.notes);
                     recovered.notes = notes;
                     return Ok(recovered);
@@ -66,6 +68,9 @@ pub fn recover_repairable(disk: &mut dyn Disk, options: &RecoveryOptions) -> Res
             Err(DiskError::Recovery(error)) => error,
             Err(other) => return Err(other),
         };
+        if matches!(error, RecoveryError::NoSnapshot { .. }) && file_copy::recognize_before_received(disk)? {
+            continue;
+        }
         let quarantine = plan(disk, &error)?;
         if !quarantine.repairs() {
             return Err(error.into());
@@ -76,6 +81,22 @@ pub fn recover_repairable(disk: &mut dyn Disk, options: &RecoveryOptions) -> Res
             identity::begin_generation(disk, options.seed)?;
         }
     }
+}
+
+/// Lowers `currentEpoch` if the database has lost data, and has no txn of that epoch. A log directory that may return is not lost yet
+/// (`awaited_log`), and a mark without reasons only says that a leader's snapshot was being installed. Without logs and snapshots, the
+/// file shows that there was a database; it is lowered when a new one begins.
+fn give_up_lost_epoch(disk: &mut dyn Disk, recovered: &mut Recovered) -> Result<(), DiskError> {
+    let zab = &mut recovered.zab;
+    if zab.current_epoch > zab.last.epoch()
+        && disk.len(&FileRef::data(names::UNTRUSTED))?.is_some_and(|len| len > 0)
+        && !identity::awaits_log(disk)?
+        && !identity::is_empty(disk)?
+    {
+        epochs::lower_after_loss(disk, zab.last)?;
+        zab.current_epoch = zab.last.epoch();
+    }
+    Ok(())
 }
 
 /// Decides what to do about an error. An empty `Quarantine` means that the server must not start.
