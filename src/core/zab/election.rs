@@ -302,6 +302,7 @@ impl Election {
         self.unreachable.clear();
         self.new_voters.clear();
         self.heard.clear();
+        self.shown.waiting_copies.clear();
         self.unanswered = self
             .others(ctx.members)
             .into_iter()
@@ -410,6 +411,7 @@ impl Election {
 
     pub(super) fn on_unreachable(&mut self, ctx: &mut ElectionCtx<'_>, peer: Sid) {
         self.early_notifications.remove(&peer);
+        self.shown.waiting_copies.remove(&peer);
         if !ctx.members.is_elector(peer) {
             return;
         }
@@ -578,12 +580,17 @@ impl Election {
         others.map(|sid| (sid, has_answered(&sid))).collect()
     }
 
+    /// Whether this voter has shown a complete database in this election.
+    pub(super) fn can_vote(&self, voter: Sid) -> bool {
+        !self.unreachable.contains(&voter) && self.heard.get(&voter) == Some(&true)
+    }
+
     /// The voters that keep this election from ending, and whether each one is reachable. Empty if enough voters with
     /// complete databases are there.
     pub(super) fn missing_voters(&self, members: &Members) -> Vec<(Sid, bool)> {
         let is_complete = |sid: &Sid| match *sid == self.setup.me {
             true => self.own_state.zxid >= 0,
-            false => !self.unreachable.contains(sid) && self.heard.get(sid) == Some(&true),
+            false => self.can_vote(*sid),
         };
         let quorum = members.quorum();
         let (complete, missing): (Vec<_>, Vec<_>) = quorum.voters().iter().copied().partition(is_complete);
@@ -660,7 +667,7 @@ impl Election {
 
     /// Handles the vote of a server that has a leader. We join it if a quorum supports it and it confirms that it leads.
     fn on_elected_elsewhere(&mut self, ctx: &mut ElectionCtx<'_>, from: Sid, n: &Notification) {
-        if !self.may_be_followed(ctx.members, n.leader) {
+        if !self.may_be_followed(ctx.members, n.leader) || self.waits_for_copy(n.zxid) {
             return;
         }
         let received = ReceivedVote::of(n);
@@ -731,7 +738,8 @@ impl Election {
             version: NOTIFICATION_VERSION,
         };
         let followers = Election::servers_agreeing(&self.votes, &mine);
-        if !self.is_elected(ctx.members, self.vote.leader, &followers) {
+        if !self.is_elected(ctx.members, self.vote.leader, &followers) || self.waits_for_copy(self.vote.zxid)
+        {
             self.finalize_at = None;
             return;
         }

@@ -698,6 +698,11 @@ impl Zab {
         self.shared.database == DatabaseState::New && self.shared.is_voter() && !self.is_initialising
     }
 
+    /// Whether this other voter has shown a complete database in the present election.
+    pub(crate) fn can_vote(&self, voter: Sid) -> bool {
+        self.election.can_vote(voter)
+    }
+
     fn report_missing_voters(&mut self, now: Millis, out: &mut Vec<Action>) {
         if now < self.report_missing_at {
             return;

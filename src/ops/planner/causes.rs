@@ -61,8 +61,11 @@ pub(crate) fn explain(
             let fix = "give it as much memory as the other servers, and raise zkctl.treeLimitMb if it is set";
             add_fault(status, &server.name, &Finding::warning(what, fix));
         }
-        let own =
-            notes_of(server, are_mismatches_explained).into_iter().chain(why_no_vote(server, &status.nodes));
+        let own = notes_of(server, are_mismatches_explained).into_iter().chain(why_no_vote(
+            server,
+            servers,
+            &status.nodes,
+        ));
         notes.extend(own.map(|note| format!("{}: {note}", server.name)));
     }
     let of_all = charsets
@@ -188,8 +191,8 @@ fn notes_of(server: &ExaminedServer, are_mismatches_explained: bool) -> Vec<Find
     notes
 }
 
-/// The note for a running server whose database keeps it from voting. `rows` are those of all servers.
-fn why_no_vote(server: &ExaminedServer, rows: &[Row]) -> Option<Finding> {
+/// The note for a running server whose database keeps it from voting. `rows` are those of `all` servers.
+fn why_no_vote(server: &ExaminedServer, all: &[ExaminedServer], rows: &[Row]) -> Option<Finding> {
     const RECOVERY: &str = "see docs/operating/disaster-recovery.md";
     if server.srvr.is_some() {
         return None;
@@ -221,6 +224,8 @@ fn why_no_vote(server: &ExaminedServer, rows: &[Row]) -> Option<Finding> {
         String::new()
     } else if is_any_down {
         format!("start the voters that are down; if their data is lost too, {RECOVERY}")
+    } else if let Some(step) = step_for_empty_servers(all).filter(|_| vitals.is_empty) {
+        step
     } else if vitals.is_empty || vitals.copy_waits_for.is_some() {
         format!("if too few voters have a database, {RECOVERY}")
     } else {
@@ -230,6 +235,21 @@ fn why_no_vote(server: &ExaminedServer, rows: &[Row]) -> Option<Finding> {
         ));
     };
     Some(Finding::warning(what, fix))
+}
+
+/// How empty servers come to elect a server that has a database. `None` while a database is incomplete: its server does not vote, so
+/// the empty servers could elect one of their own.
+fn step_for_empty_servers(all: &[ExaminedServer]) -> Option<String> {
+    let holders: Vec<&str> =
+        all.iter().filter(|server| !server.vitals.is_empty).map(|server| server.name.as_str()).collect();
+    let can_vote = !holders.is_empty() && all.iter().all(|server| !server.vitals.is_incomplete);
+    can_vote.then(|| {
+        format!(
+            "to go on with the data of {0}, and accept the loss of any later writes, keep {0} running. Then, on one empty \
+             server at a time until a leader is elected, create the empty file `initialize` in dataDir and restart the server",
+            holders.join(" and ")
+        )
+    })
 }
 
 /// All servers have the same tree, so each item is named once, with the lowest limit.

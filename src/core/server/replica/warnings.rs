@@ -29,8 +29,11 @@ impl Replica {
             let at = address.map(|a| format!(" ({}:{})", a.host, a.election_port));
             let why = match (reachable, is_new) {
                 (false, _) => "does not answer",
-                (true, true) => "is up but has not reported that its data directory is empty",
-                (true, false) => "is up but cannot vote: its database is incomplete, or its disk is full",
+                (true, true) if self.zab.can_vote(*sid) => "is up and has a database",
+                (true, true) => "is up and may hold data, but cannot vote",
+                (true, false) => {
+                    "is up but cannot vote: its database is missing, incomplete or a waiting copy, or its disk is full"
+                }
             };
             format!("server {sid}{} {why}", at.unwrap_or_default())
         };
@@ -54,14 +57,36 @@ impl Replica {
                 voters - missing.len()
             );
         }
+        let data_dir = data_dir.trim_end_matches("/version-2");
+        if missing.iter().any(|(_, reachable)| *reachable) {
+            let can_all_vote = missing.iter().all(|(sid, _)| self.zab.can_vote(*sid));
+            return empty_beside_data_text(&names, can_all_vote, data_dir);
+        }
         format!(
             "this server's data directory is empty. A new ensemble starts only when all its voters are up \
              with empty directories: {names}. If a missing server holds data, start that server, or its \
              data can be lost. If no server holds data, create the empty file `initialize` in dataDir \
-             ({}) on each new server that is up, and restart those servers",
-            data_dir.trim_end_matches("/version-2")
+             ({data_dir}) on each new server that is up, and restart those servers"
         )
     }
+}
+
+/// The warning of an empty server beside voters that are not empty. `initialize` is advised only if all of those can vote, because
+/// the empty servers could otherwise elect one of their own.
+fn empty_beside_data_text(names: &str, can_all_vote: bool, data_dir: &str) -> String {
+    let step = if can_all_vote {
+        format!(
+            "If too few voters have a database, and you accept the loss of writes that they lack, keep them running. Then, on one \
+             empty server at a time until a leader is elected, create the empty file `initialize` in dataDir ({data_dir}) and \
+             restart the server"
+        )
+    } else {
+        "Start the voters that are down, and follow the advice in the logs of those that cannot vote"
+            .to_owned()
+    };
+    format!(
+        "this server's data directory is empty, so it does not vote until it has received a leader's database: {names}. {step}"
+    )
 }
 
 fn waiting_copy_text(awaited: &[Sid], data_dir: &str) -> String {

@@ -7,6 +7,8 @@
 //! - If the copy has the latest history shown, it is as complete as any database, and becomes a trusted one.
 //! - Otherwise the copy never leads, and supports only a candidate that has the latest history shown. It repeats the votes of the
 //!   present round, and proposes no candidate: a candidate that has died would keep the other voters from electing another one.
+//!
+//! Voters with empty databases do not elect one of their own while a copy with txns waits.
 
 use super::{Election, ElectionAction, ElectionCtx};
 use crate::zab::members::Members;
@@ -65,6 +67,8 @@ pub(super) struct ShownDatabases {
     by_sender: BTreeMap<Sid, ShownDatabase>,
     /// The members that have sent nothing on their present links.
     pub(super) new_links: BTreeSet<Sid>,
+    /// The reachable voters whose last notification in this election has announced a copy with txns.
+    pub(super) waiting_copies: BTreeSet<Sid>,
 }
 
 impl ShownDatabases {
@@ -91,6 +95,12 @@ impl Election {
     /// An Apache server begins a link by repeating its last notification, which may be of an election long ago. So it is asked for
     /// another one: it answers every notification of an earlier round than its own.
     pub(super) fn note_shown(&mut self, ctx: &mut ElectionCtx<'_>, from: Sid, n: &Notification) {
+        let has_txns = |shown: ShownDatabase| shown.may_lack_writes && shown.reach.1 > 0;
+        if ctx.members.is_elector(from) && ShownDatabase::of(from, n).is_some_and(has_txns) {
+            self.shown.waiting_copies.insert(from);
+        } else {
+            self.shown.waiting_copies.remove(&from);
+        }
         let may_be_old = self.shown.new_links.remove(&from) && !n.zkctl;
         let Some(last) = self.own_state.copy.filter(|_| ctx.members.find(from).is_some()) else { return };
         if !may_be_old {
@@ -100,6 +110,12 @@ impl Election {
             let round = n.round.wrapping_sub(1);
             ctx.out.push(ElectionAction::Notify(from, Notification { round, ..question }));
         }
+    }
+
+    /// Whether this server and the candidate are both empty, and a copy with txns has not voted yet. The copy may need longer for that
+    /// than an election waits for better votes.
+    pub(super) fn waits_for_copy(&self, candidate_zxid: i64) -> bool {
+        self.own_state.zxid == 0 && candidate_zxid == 0 && !self.shown.waiting_copies.is_empty()
     }
 
     /// The other voters whose writes an election can keep. A voter without weight cannot lead, just as an observer.
