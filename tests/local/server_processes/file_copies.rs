@@ -56,6 +56,21 @@ fn after_a_reset_status_names_the_step_that_goes_on() {
 }
 
 #[test]
+fn beside_emptied_servers_status_names_the_step_that_keeps_the_data() {
+    let mut ensemble = file_copies::with_intact_backup("emptied", &[Zkctl; 3]);
+    ensemble.servers[1..].iter().for_each(|server| fs::remove_dir_all(server.database()).unwrap());
+    ensemble.servers.iter_mut().for_each(Server::start);
+    ensemble.servers[1..].iter().for_each(|server| server.wait_for_log("is up and has a database"));
+    status_shows(&ensemble, &["to go on with the data of", "create the empty file `initialize`"]);
+    let server = &mut ensemble.servers[1];
+    fs::write(server.database().with_file_name("initialize"), "").unwrap();
+    server.kill();
+    server.start();
+    ensemble.wait_serving();
+    assert!(ensemble.servers.iter().all(|server| file_copies::has(server.address(), file_copies::BEFORE)));
+}
+
+#[test]
 fn an_overwritten_or_deleted_log_is_refused_with_the_step_that_goes_on() {
     for is_overwritten in [true, false] {
         let mut ensemble = file_copies::with_intact_backup("cp-over", &[Zkctl]);

@@ -310,3 +310,141 @@ fn a_later_epoch_without_txns_does_not_outrank_two_copies() {
     assert_eq!(leaders(&cluster, &[1, 2, 3]), [Some(Sid(2)); 3]);
     assert!(cluster.server(1).tree().find("/28").is_some());
 }
+
+fn remove_all(disk: &mut SimDisk, prefixes: &[&str]) {
+    for dir in [Dir::Data, Dir::Log] {
+        for name in disk.list(dir).unwrap() {
+            if prefixes.iter().any(|prefix| name.starts_with(prefix)) {
+                disk.remove(&FileRef { dir, name }).unwrap();
+            }
+        }
+        disk.sync_dir(dir).unwrap();
+    }
+}
+
+/// The server has taken part in one more election.
+fn enter_epoch_2(disk: &mut SimDisk) {
+    for name in ["acceptedEpoch", "currentEpoch"] {
+        replace(disk, &FileRef::data(name), b"2");
+    }
+}
+
+/// A start finds the database incomplete, and the operator accepts the loss.
+fn accept_loss(disk: &mut SimDisk) {
+    let options = storage::RecoveryOptions { may_begin: false, ..recovery_options() };
+    let found = storage::recover_repairable(disk, &options).unwrap();
+    assert_eq!((found.zab.trust, found.zab.accepted_epoch), (DatabaseState::Lost, Epoch(2)));
+    remove_all(disk, &["zkctl.untrusted"]);
+}
+
+/// Server 1 is a copy with 30 txns, and the other two have suffered this loss. All three are stopped.
+fn copy_beside(loss: fn(&mut SimDisk)) -> MemoryCluster {
+    let mut cluster = written();
+    for sid in [2, 3] {
+        enter_epoch_2(cluster.disk(sid));
+        loss(cluster.disk(sid));
+        cluster.kill(sid);
+    }
+    enter_epoch_2(cluster.disk(1));
+    put_copy_back(&mut cluster, 1, 30);
+    cluster
+}
+
+#[track_caller]
+fn assert_copy_leads(cluster: &MemoryCluster) {
+    assert_eq!(leaders(cluster, &[1, 2, 3]), [Some(Sid(1)); 3]);
+    assert!((1..=3).all(|sid| cluster.server(sid).tree().find("/28").is_some()));
+}
+
+#[test]
+fn after_an_accepted_loss_the_latest_writes_win_against_a_later_epoch() {
+    let overwritten: fn(&mut SimDisk) = |disk| {
+        let log = read(disk, &FileRef::log(LOG));
+        overwrite(disk, &FileRef::log(LOG), &log[..record_ends(&log)[9]]);
+        accept_loss(disk);
+    };
+    let without_logs: fn(&mut SimDisk) = |disk| {
+        remove_all(disk, &["log."]);
+        accept_loss(disk);
+    };
+    let without_log_directory: fn(&mut SimDisk) = |disk| {
+        remove_all(disk, &["log.", "zkctl.durable", "zkctl.segment"]);
+        disk.remove(&FileRef::log("zkctl.database")).unwrap();
+        accept_loss(disk);
+    };
+    let initialized: fn(&mut SimDisk) = |disk| remove_all(disk, &["log.", "snapshot.", "zkctl.durable"]);
+    for loss in [overwritten, without_logs, without_log_directory, initialized] {
+        for is_copy_accepted in [false, true] {
+            let mut cluster = copy_beside(loss);
+            cluster.start_again(1, from_copy);
+            if is_copy_accepted {
+                remove_all(cluster.disk(1), &["zkctl.untrusted"]);
+                cluster.kill(1);
+                cluster.start_again(1, Server::new);
+            }
+            cluster.start_again(2, Server::new);
+            cluster.start_again(3, Server::new);
+            cluster.pass(3000);
+            assert_copy_leads(&cluster);
+        }
+    }
+}
+
+#[test]
+fn empty_databases_do_not_elect_each_other_while_a_copy_with_txns_waits() {
+    let mut cluster = copy_beside(SimDisk::wipe);
+    cluster.start_again(1, from_copy);
+    cluster.start_again(2, Server::new);
+    cluster.pass(500);
+    cluster.pause(1);
+    cluster.start_again(3, Server::new);
+    cluster.pass(1000);
+    assert_eq!(cluster.server(2).leader(), None);
+    cluster.resume(1);
+    cluster.pass(60_000);
+    assert_copy_leads(&cluster);
+}
+
+fn empty(mut parts: ServerParts) -> Server {
+    parts.recovered.zab.trust = DatabaseState::New;
+    Server::new(parts)
+}
+
+#[test]
+fn an_empty_server_advises_initialize_only_beside_a_database_that_votes() {
+    let mut cluster = copy_beside(SimDisk::wipe);
+    let has_logged = |cluster: &MemoryCluster, text| cluster.log.iter().any(|line| line.contains(text));
+    cluster.start_again(1, from_copy);
+    cluster.start_again(2, empty);
+    cluster.pass(30_000);
+    assert!(
+        has_logged(&cluster, "may hold data") && !has_logged(&cluster, "`initialize`"),
+        "{:?}",
+        cluster.log
+    );
+    cluster.start_again(3, empty);
+    cluster.pass(120_000);
+    assert_eq!(leaders(&cluster, &[1, 2, 3]), [None; 3]);
+    assert!(has_logged(&cluster, "on one empty server at a time"), "{:?}", cluster.log);
+    cluster.kill(2);
+    cluster.start_again(2, Server::new);
+    cluster.pass(60_000);
+    assert_copy_leads(&cluster);
+}
+
+#[test]
+fn a_backup_from_before_a_received_snapshot_is_a_copy_whenever_the_power_fails() {
+    let mut original = with_later_small_files();
+    remove_all(&mut original, &["zkctl.durable", "zkctl.segment"]);
+    assert!(matches!(recover(&mut original.clone()), Err(DiskError::Recovery(_))));
+    for left in 0.. {
+        let mut disk = original.clone();
+        disk.fuse = Some(Fuse { behind: None, left });
+        let was_cut_short = storage::recover_repairable(&mut disk, &recovery_options()).is_err();
+        disk.crash(&mut Prng::new(left));
+        assert_copy(&mut disk, 10);
+        if !was_cut_short {
+            return;
+        }
+    }
+}
