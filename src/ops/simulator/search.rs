@@ -1,7 +1,8 @@
 //! The searches: all pairs of moves from each prepared state, each followed by every command; and longer stories from seeds.
 //!
 //! Settings: `SIM_STRIDE` and `SIM_OFFSET` (which pairs are played), `SIM_FROM` and `SIM_SEEDS` (which seeds), `SIM_MINUTES` (a limit),
-//! `SIM_JOBS` (threads), and `SIM_REPORT` (a file for the transcripts of all kinds of violation).
+//! `SIM_JOBS` (threads), `SIM_REPORT` (a file for the transcripts of all kinds of violation), and `SIM_TRANSCRIPTS` (a file for the
+//! transcripts of all pairs that are played, with which two builds can be compared).
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt::Write as _;
@@ -94,10 +95,19 @@ impl Search {
             return;
         }
         for command in COMMANDS {
-            self.note(|| format!("{start:?}, {moves:?}, {command}"), world.clone().try_once(command));
+            let mut world = world.clone();
+            self.note(|| format!("{start:?}, {moves:?}, {command}"), world.try_once(command));
+            save_transcript(&world);
         }
         self.note(|| format!("{start:?}, {moves:?}, deploy"), world.finish());
+        save_transcript(&world);
     }
+}
+
+fn save_transcript(world: &World) {
+    let Ok(path) = std::env::var("SIM_TRANSCRIPTS") else { return };
+    let mut file = std::fs::File::options().create(true).append(true).open(path).unwrap();
+    file.write_all(format!("########\n{}", world.transcript()).as_bytes()).unwrap();
 }
 
 /// Every `stride`th pair of moves, from each state.
