@@ -41,6 +41,7 @@ const OPS_LAYERS: &[&[&str]] = &[
     &["hosts"],
     &["identity"],
     &["planner"],
+    &["rules"],
     &["runner"],
     &["features"],
     &["compat"],

@@ -6,8 +6,9 @@
 //! | `compat` | released functions and types that the code no longer works with |
 //! | `features` | one folder for each feature: `deploy`, `members`, `migrate`, `backup`, `check`, `certificates` and others |
 //! | `runner` | consent, locks, the loop over the steps, their execution, the final check and the audit log |
+//! | `rules` | the one table of what a command may not do to an ensemble |
 //! | `planner` | pure functions from a goal and facts to steps, rendered files and a status |
-//! | `identity` | which nodes an inventory means, what each of them is, and what a command may do with it |
+//! | `identity` | which nodes an inventory means, and what each of them is |
 //! | `hosts` | ssh and local hosts, the agent that runs there, and the facts that it reports |
 //! | `inventory` | the desired state |
 //! | `engine` | what differs between Apache ZooKeeper and zkctl's server |
@@ -23,6 +24,7 @@ pub mod hosts;
 mod identity;
 pub mod inventory;
 pub mod planner;
+mod rules;
 pub mod runner;
 #[cfg(test)]
 mod simulator;

@@ -174,6 +174,7 @@ impl Verdict {
     }
 
     pub(crate) fn append(&mut self, other: Verdict) {
+        self.includes_planner |= other.includes_planner;
         other.findings.into_iter().for_each(|(finding, exit)| self.add(finding, exit));
     }
 

@@ -11,6 +11,7 @@ use crate::identity::{Intent, MemberHistory};
 use crate::inventory::Ensemble;
 use crate::planner::goal::Goal;
 use crate::planner::view::Plan;
+use crate::rules::Situation;
 use crate::runner::event::{Question, Reporter};
 use crate::runner::executor::{self, needs_client_reconfig};
 use crate::runner::{self, Operation};
@@ -79,13 +80,9 @@ impl Executor {
 impl Operation for Planner {
     type Facts = Vec<facts::NodeView>;
 
-    fn intent(&self) -> Intent {
-        Intent::Deploy
-    }
-
-    /// The program's planner has judged the nodes, and its intent is unknown.
-    fn subjects(&self, _: &Vec<facts::NodeView>) -> Vec<facts::NodeView> {
-        Vec::new()
+    /// The program's planner has judged the nodes, and its intent is unknown, so no rule may bind it.
+    fn situation<'a>(&'a self, views: &'a Vec<facts::NodeView>) -> Situation<'a> {
+        Situation::new("", Intent::Stop, views).acting_on(|_| false)
     }
 
     fn plan(&self, views: &Vec<facts::NodeView>) -> crate::planner::Plan {

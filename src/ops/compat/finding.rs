@@ -6,8 +6,9 @@ use super::facts::{NodeView, decode};
 use crate::base::failure::Failure;
 use crate::base::finding::{self, Severity};
 use crate::features::check::{self, CheckedHost};
+use crate::planner::fitness;
 use crate::planner::goal::Goal;
-use crate::planner::{converge, fitness};
+use crate::rules::plans;
 use crate::runner::job::Context;
 
 /// The result of a check that has found something: its cause, and its fix.
@@ -78,10 +79,8 @@ pub fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
         what,
         fix: fix.to_string(),
     };
-    converge::obstacles(goal, &super::facts::judged(&goal.ensemble.name, views))
-        .into_iter()
-        .map(obstacle)
-        .collect()
+    let views = super::facts::judged(&goal.ensemble.name, views);
+    plans::obstacles(goal, &views).into_iter().map(obstacle).collect()
 }
 
 pub fn needs_root(view: &NodeView) -> Option<(String, String)> {

@@ -15,6 +15,7 @@ use crate::planner::preparation::{Preparation, prepare};
 use crate::planner::render::Renderer;
 use crate::planner::step::{AuthorityFile, PasswordSwitch};
 use crate::planner::{Action, Step, service_user};
+use crate::rules::{Deploy, Invocation, Situation};
 use crate::runner::event::Event;
 use crate::runner::job::{self, Context, Job};
 
@@ -84,6 +85,15 @@ pub(crate) struct DeployGoal {
 }
 
 impl DeployGoal {
+    pub(crate) fn situation<'a>(
+        &'a self,
+        invocation: Invocation<'a>,
+        views: &'a [NodeView],
+    ) -> Situation<'a> {
+        let deploy = Deploy { goal: &self.state, recovery: &self.recovery, invocation: Some(invocation) };
+        Situation::of_deploy(deploy, views)
+    }
+
     /// The steps that are left. `old_server_stop` stops a server that is being replaced, before any other server changes.
     pub(crate) fn plan(
         &self,
@@ -97,9 +107,9 @@ impl DeployGoal {
             prepare(&self.state, &self.recovery.choices, &views);
         let other =
             OtherSteps { stops_old_server: old_server_stop.is_some(), switch: self.password_switch.as_ref() };
-        let JudgedPlan { mut plan, verdict, is_blocked } = judged(&self.state, other, &self.recovery, &views);
-        if is_blocked {
-            return JudgedPlan { plan, verdict, is_blocked };
+        let JudgedPlan { mut plan, verdict } = judged(&self.state, other, &self.recovery, &views);
+        if plan.dead_end.is_some() {
+            return JudgedPlan { plan, verdict };
         }
         plan.notes.splice(0..0, notes);
 
@@ -117,6 +127,6 @@ impl DeployGoal {
         // Uploads stay first: whether the members may be changed at all is known only once the hosts have an agent.
         let uploads = plan.steps.iter().take_while(|step| step.uploads()).count();
         plan.steps.splice(uploads..uploads, preparations);
-        JudgedPlan { plan, verdict, is_blocked }
+        JudgedPlan { plan, verdict }
     }
 }

@@ -44,14 +44,25 @@ impl Wanted<'_> {
     }
 }
 
-/// All changes that the inventory would make and the operator has not allowed.
-pub(crate) fn obstacles(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
+/// The findings about nodes that are deployed with another id, or as members of another list.
+pub(crate) fn other_identities(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
+    let finding = |view: &NodeView| {
+        other_members(goal, view, views).or_else(|| Some(other_id(view)?.on(&view.node.name)))
+    };
+    views.iter().filter(|view| view.in_inventory).filter_map(finding).collect()
+}
+
+/// The findings about members that the inventory does not name, and that cannot be stopped.
+pub(crate) fn unstoppable_members(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
+    let is_listed = |sid: Sid| views.iter().any(|view| view.in_inventory && view.node.sid == sid);
+    let members = known_members(views).into_iter().filter(|(sid, _)| !is_listed(*sid));
+    members.filter_map(|(sid, member)| unlisted(goal, sid, &member, views)).collect()
+}
+
+/// The findings about nodes that would get another address or directory, although the operator has not allowed that.
+pub(crate) fn unallowed_moves(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
     let (mut out, mut moves) = (Vec::new(), Vec::new());
-    for view in views.iter().filter(|view| view.in_inventory && view.facts.is_ok()) {
-        match other_members(goal, view, views) {
-            Some(obstacle) => out.push(obstacle),
-            None => out.extend(other_id(view).map(|finding| finding.on(&view.node.name))),
-        }
+    for view in views.iter().filter(|view| view.in_inventory) {
         moves.extend(new_paths(view).into_iter().map(|what| (&view.node, what, "")));
     }
     let members = known_members(views);
@@ -63,7 +74,6 @@ pub(crate) fn obstacles(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
     let can_replace = views.iter().filter(has_empty_new_host).count() == 1;
     for (sid, member) in &members {
         let Some(view) = views.iter().find(|view| view.in_inventory && view.node.sid == *sid) else {
-            out.extend(unlisted(goal, *sid, member, views));
             continue;
         };
         let (old, Node { name, host, address: new, .. }) = (&member.address().host, &view.node);
@@ -106,18 +116,18 @@ pub(crate) fn obstacles(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
         };
         out.push(Finding::error(what, fix).on(&node.name));
     }
-    // `move` must neither take the data of another cluster's nodes nor stop them.
+    out
+}
+
+/// `move` must neither take the data of another cluster's nodes nor stop them.
+pub(crate) fn foreign_old_nodes(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
     let is_foreign = |view: &&NodeView| {
         goal.moves_away_from(view.node.sid) && view.judgement.standing == Standing::OtherCluster
     };
     let foreign = views.iter().filter(is_foreign).filter_map(|view| view.judgement.finding.clone());
-    out.extend(
-        foreign.map(|finding| Finding { fix: "correct the inventory of the old nodes".into(), ..finding }),
-    );
-    out.extend(retired_with_data(goal, views));
-    out.extend(only_successors(views));
-    out.extend(taken_address(goal, views));
-    out
+    foreign
+        .map(|finding| Finding { fix: "correct the inventory of the old nodes".into(), ..finding })
+        .collect()
 }
 
 const OLD_HOST: &str = "the old host may still have the node's database, so keep that host in the inventory until the ensemble serves \
@@ -243,6 +253,10 @@ fn known_members(views: &[NodeView]) -> BTreeMap<Sid, Member> {
     out
 }
 
+pub(crate) fn has_unknown_voters(cluster: &str, views: &[NodeView]) -> bool {
+    unknown_voters(&BTreeSet::new(), cluster, views).is_some()
+}
+
 /// The finding if the votes have gone to servers of which the inventory's nodes know nothing but their addresses.
 pub(crate) fn unknown_voters(gone: &BTreeSet<Sid>, cluster: &str, views: &[NodeView]) -> Option<Finding> {
     let joining = MemberHistory::of(cluster, views).joining;
@@ -341,7 +355,7 @@ pub(crate) fn id_of_a_successor(goal: Wanted<'_>, views: &[NodeView]) -> Option<
 }
 
 /// The finding if every node with data gets a later `joined` time. Each would distrust its database, as that of a predecessor.
-fn only_successors(views: &[NodeView]) -> Option<Finding> {
+pub(crate) fn only_successors(views: &[NodeView]) -> Option<Finding> {
     let is_successor = |view: &NodeView| {
         // Apache's zoo.cfg has no such time.
         let records_it = view.node_file().is_some_and(|spec| spec.engine.profile().reads_zkctl_settings);
@@ -358,7 +372,7 @@ fn only_successors(views: &[NodeView]) -> Option<Finding> {
 
 /// The finding if a member gets the address that the member list still has for one that leaves. Without a leader, both would be in
 /// the list with which the servers start.
-fn taken_address(goal: Wanted<'_>, views: &[NodeView]) -> Option<Finding> {
+pub(crate) fn taken_address(goal: Wanted<'_>, views: &[NodeView]) -> Option<Finding> {
     if views.iter().any(NodeView::says_it_leads) {
         return None;
     }

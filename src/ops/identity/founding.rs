@@ -22,6 +22,11 @@ impl Inquiry<'_> {
         self.namesakes(views).or_else(recorded).filter(|_| !is_asked_for)
     }
 
+    /// The warning if the inventory can be the target of a `move`.
+    pub(crate) fn move_target(self) -> Option<Finding> {
+        inventory::move_target(self.project.directory.as_ref()?, self.ensemble)
+    }
+
     /// The finding if the hosts have other nodes of a cluster with this name.
     fn namesakes(self, views: &[NodeView]) -> Option<Finding> {
         let name = &self.ensemble.name;

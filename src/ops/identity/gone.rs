@@ -10,10 +10,10 @@ use tokio::task::JoinSet;
 use super::Inquiry;
 use super::ensembles::leads_without_ssh;
 use super::records::{MemberHistory, cluster_id, is_same_process, known_elsewhere};
-use super::survivors::{Histories, has_database};
+use super::survivors::{DatabaseFiles, has_database};
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
-use crate::base::finding::{Finding, Severity, Verdict};
+use crate::base::finding::Finding;
 use crate::hosts::facts::host_report::{HostReport, Reach, dial, read};
 use crate::hosts::facts::{ANSWER, Lack, NodeView, Service, acknowledges_writes};
 use crate::hosts::transport::{FactsTimeout, Output, by_host};
@@ -63,37 +63,20 @@ impl Inquiry<'_> {
         Ok(())
     }
 
-    /// The findings about going on without the `gone` servers. `recovery` is given if the plan gives up a quorum, and says whether the
-    /// operator has named the survivor.
-    pub(crate) async fn check_losses(
+    /// The finding against a plan that gives up a quorum, if that quorum or its successor lives. An operator who `names_survivor`
+    /// gives up the writes of new servers.
+    pub(crate) async fn against_recovery(
         self,
         views: &[NodeView],
         gone: &BTreeSet<Sid>,
-        recovery: Option<bool>,
-        histories: impl AsyncFn(&[NodeView]) -> Histories,
-    ) -> Result<Verdict, Failure> {
-        let mut verdict = Verdict::refusing(exit::QUORUM, leader_without_quorum(views, gone));
-        if let Some(names_survivor) = recovery {
-            let of_new_servers =
-                self.against_leaving_new_servers(views, gone, names_survivor, histories).await?;
-            let finding = match of_new_servers.or_else(|| working_quorum(views).filter(|_| !gone.is_empty()))
-            {
-                None => leading_without_ssh(&self.with_client_ports(views).await),
-                found => found,
-            };
-            verdict.refuse(exit::QUORUM, finding);
-        }
-        let second = self.second_ensemble(views).await;
-        // A repeated recovery must not succeed while the servers that it calls lost are running.
-        let is_repeated =
-            MemberHistory::of(&self.ensemble.name, views).lost.iter().any(|it| gone.contains(&Sid(it.id)));
-        match second {
-            Some(finding) if is_repeated && finding.severity == Severity::Error => {
-                verdict.refuse(exit::QUORUM, [finding])
-            }
-            second => verdict.warn(second),
-        }
-        Ok(verdict)
+        names_survivor: bool,
+        files: &dyn DatabaseFiles,
+    ) -> Result<Option<Finding>, Failure> {
+        let of_new_servers = self.against_leaving_new_servers(views, gone, names_survivor, files).await?;
+        Ok(match of_new_servers.or_else(|| working_quorum(views).filter(|_| !gone.is_empty())) {
+            None => leading_without_ssh(&self.with_client_ports(views).await),
+            found => found,
+        })
     }
 
     /// Fails if the server runs or can be started. If ssh does not reach its host, the other hosts probe its ports; if none of them
@@ -282,7 +265,7 @@ fn leading_without_ssh(views: &[NodeView]) -> Option<Finding> {
 
 /// The finding if a leader has yet to notice that its quorum is `gone`. A plan would count on that leader, and so skip the checks of
 /// a recovery.
-fn leader_without_quorum(views: &[NodeView], gone: &BTreeSet<Sid>) -> Option<Finding> {
+pub(crate) fn leader_without_quorum(views: &[NodeView], gone: &BTreeSet<Sid>) -> Option<Finding> {
     let leader = views.iter().find(|view| view.says_it_leads())?;
     if acknowledges_writes(views) || leader.members()?.is_quorum(|sid| !gone.contains(&sid)) {
         return None;

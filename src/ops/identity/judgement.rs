@@ -3,8 +3,6 @@
 use super::ownership::Ownership;
 use super::recoveries::{Recoveries, RecoveryRecord};
 use super::{cluster_id, locate};
-use crate::base::failure::exit;
-use crate::base::finding::{Refusal, Verdict};
 use crate::hosts::facts::{Judgement, NodeView, Standing};
 
 /// What the operator's machine knows of a cluster.
@@ -43,8 +41,16 @@ pub(crate) enum Intent {
     UseData,
     /// Stops a server or replaces its certificates, and leaves its database alone.
     Stop,
-    /// Starts a server as it is deployed, also with another release or a restored database.
+    /// Stops a server permanently, so that another host can take its id.
+    Replace,
+    /// Starts or restarts a server as it is deployed.
     Start,
+    /// Restarts a server with another release.
+    Upgrade,
+    /// Transfers the leadership.
+    Lead,
+    /// Starts a server with the database of a backup.
+    Restore,
     /// Writes the inventory's settings and members, also in a recovery.
     Deploy,
     Destroy,
@@ -74,32 +80,20 @@ fn table(standing: Standing) -> [Permit; 6] {
 }
 
 pub(crate) fn permits(intent: Intent, view: &NodeView) -> bool {
-    match table(view.judgement.standing)[intent as usize] {
+    let [use_data, stop, start, deploy, destroy, destroy_data] = table(view.judgement.standing);
+    let permit = match intent {
+        Intent::UseData => use_data,
+        Intent::Stop | Intent::Replace => stop,
+        Intent::Start | Intent::Upgrade | Intent::Lead | Intent::Restore => start,
+        Intent::Deploy => deploy,
+        Intent::Destroy => destroy,
+        Intent::DestroyData => destroy_data,
+    };
+    match permit {
         Permit::Yes => true,
         Permit::Certain => !view.judgement.is_in_doubt,
         Permit::No => false,
     }
-}
-
-const KEEP_FOREIGN_DATA: &str = "leave out --data, or correct the inventory; before you delete those files by hand, check \
-                                 whether a stopped ensemble still needs them";
-
-/// The reasons why a command with this intent may not act on these nodes.
-pub(crate) fn refusals<'a>(intent: Intent, nodes: impl IntoIterator<Item = &'a NodeView>) -> Vec<Refusal> {
-    let mut verdict = Verdict::default();
-    for view in nodes.into_iter().filter(|view| !permits(intent, view)) {
-        let Judgement { standing, is_in_doubt, mut finding } = view.judgement.clone();
-        if let (Intent::DestroyData, Standing::ForeignDatabase, Some(finding)) =
-            (intent, standing, &mut finding)
-        {
-            finding.fix = KEEP_FOREIGN_DATA.into();
-        }
-        let is_unconfirmed_loss = is_in_doubt && matches!(standing, Standing::GivenUp | Standing::Forked);
-        let code =
-            if intent == Intent::Deploy && !is_unconfirmed_loss { exit::FAILED } else { exit::PREFLIGHT };
-        verdict.refuse(code, finding);
-    }
-    verdict.refusals()
 }
 
 #[cfg(test)]

@@ -31,7 +31,7 @@ pub(crate) mod survivors;
 pub(crate) mod unfinished_move;
 
 pub(crate) use gather::Inquiry;
-pub(crate) use judgement::{Evidence, Intent, judge, permits, refusals};
+pub(crate) use judgement::{Evidence, Intent, judge, permits};
 pub(crate) use ownership::{unmarked, unreadable};
 pub(crate) use project::Project;
 pub(crate) use records::{DeployedList, MemberHistory, RecordedServer, cluster_id, joined, known_elsewhere};

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Inquiry;
 use super::databases::gone_flags;
 use super::records::{MemberHistory, RecordedServer, cluster_id};
-use super::survivors::{Histories, describe, is_contained_in_one_of, survivors};
+use super::survivors::{DatabaseFiles, describe, is_contained_in_one_of, survivors};
 use super::unfinished_move::{self, UnfinishedMove};
 use crate::base::advice::advice;
 use crate::base::failure::Failure;
@@ -26,7 +26,7 @@ impl Inquiry<'_> {
         views: &[NodeView],
         gone: &BTreeSet<Sid>,
         names_survivor: bool,
-        histories: impl AsyncFn(&[NodeView]) -> Histories,
+        files: &dyn DatabaseFiles,
     ) -> Result<Option<Finding>, Failure> {
         let unfinished = unfinished_move::find(self.project, self.ensemble);
         let of_move = match nodes_of_move(unfinished.as_ref()) {
@@ -50,7 +50,7 @@ impl Inquiry<'_> {
             return Ok(None);
         }
         let unfinished = unfinished.filter(|_| self.ensemble.leaving.is_empty());
-        Ok(compare(views, &new, gone, unfinished, histories).await.or_else(|| unreachable(views, &new)))
+        Ok(compare(views, &new, gone, unfinished, files).await.or_else(|| unreachable(views, &new)))
     }
 
     /// The facts of the new servers that `views` lack, and that are or may be deployed. The hosts have a record of them, unless those
@@ -109,14 +109,14 @@ async fn compare(
     new: &[NodeView],
     gone: &BTreeSet<Sid>,
     unfinished: Option<UnfinishedMove>,
-    histories: impl AsyncFn(&[NodeView]) -> Histories,
+    files: &dyn DatabaseFiles,
 ) -> Option<Finding> {
     survivors(new).next()?;
     // A replacement has the id of its predecessor.
     let is_replaced = |view: &NodeView| new.iter().any(|it| it.node.sid == view.node.sid);
     let old: Vec<NodeView> = views.iter().filter(|view| !is_replaced(view)).cloned().collect();
     let all = [&old, new].concat();
-    let histories = histories(&all).await;
+    let histories = files.histories(&all).await;
     let ahead = survivors(new).filter(|view| !is_contained_in_one_of(view, &old, &histories));
     let ahead = ahead.map(NodeView::place).collect::<Vec<_>>().join(", ");
     if ahead.is_empty() {

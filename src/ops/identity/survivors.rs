@@ -7,6 +7,7 @@ use super::records::{MemberHistory, cluster_files};
 use crate::base::advice::advice;
 use crate::base::finding::Finding;
 use crate::hosts::facts::{Lack, NodeView};
+use crate::hosts::transport::Reply;
 use crate::inventory::{Ensemble, Node};
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
@@ -22,6 +23,14 @@ pub(crate) struct LastTxn {
 
 /// By survivor: its last txn, or why that is unknown. Empty if the files were not read.
 pub(crate) type Histories = BTreeMap<Sid, Result<LastTxn, String>>;
+
+/// Reads the databases of nodes, running or not.
+pub(crate) trait DatabaseFiles: Sync {
+    /// Where the histories of the survivors end. Empty while there is a leader.
+    fn histories<'a>(&'a self, views: &'a [NodeView]) -> Reply<'a, Histories>;
+
+    fn last_zxid<'a>(&'a self, node: &'a Node) -> Reply<'a, Result<Zxid, String>>;
+}
 
 /// Whether the node has a complete database.
 pub(super) fn has_database(view: &NodeView) -> bool {

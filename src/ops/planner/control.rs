@@ -7,20 +7,18 @@ use serde::Serialize;
 
 use super::membership::Act;
 use super::model::{Effect, Set, bit, each};
-use super::preparation::{as_if_set_aside, note_on_setting_aside};
+use super::preparation::{Preparation, as_if_set_aside, note_on_setting_aside};
 use super::step::{Backup, Update};
 use super::{Action, Observation, Plan, Step, first_on_each_host};
-use crate::base::advice::{Advice, advice, zkctl};
+use crate::base::advice::{advice, zkctl};
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Refusal};
-use crate::engine::Installation;
-use crate::hosts::agent::protocol::NodeSpec;
 use crate::hosts::agent::server_release::without_control_socket;
 use crate::hosts::agent::{Mode, Owner};
 use crate::hosts::facts::Standing;
-use crate::hosts::facts::{Lack, NodeView, Service};
+use crate::hosts::facts::{NodeView, Service};
 use crate::identity::databases::{self, can_rejoin};
-use crate::identity::{self, Intent, attributes, cluster_id, earlier, unreadable};
+use crate::identity::{Intent, cluster_id};
 use crate::inventory::{Ensemble, Node};
 
 /// The operation on the nodes.
@@ -77,19 +75,19 @@ impl Control {
     }
 
     pub(crate) fn intent(&self) -> Intent {
-        if self.verb == Verb::Stop { Intent::Stop } else { Intent::Start }
+        match self.verb {
+            Verb::Start | Verb::Restart => Intent::Start,
+            Verb::Stop => Intent::Stop,
+            Verb::Upgrade => Intent::Upgrade,
+            Verb::Lead => Intent::Lead,
+        }
     }
 
-    /// The facts of the chosen nodes. `start` does nothing to a member that runs, whatever recovery it has missed.
-    pub(crate) fn subjects(&self, views: &[NodeView]) -> Vec<NodeView> {
-        let is_left_alone = |view: &NodeView| {
-            self.verb == Verb::Start && view.is_running() && view.judgement.standing == Standing::GivenUp
-        };
-        views
-            .iter()
-            .filter(|view| self.nodes.contains(&view.node.name) && !is_left_alone(view))
-            .cloned()
-            .collect()
+    /// Whether the node is chosen. `start` does nothing to a member that runs, whatever recovery it has missed.
+    pub(crate) fn acts_on(&self, view: &NodeView) -> bool {
+        let is_left_alone =
+            self.verb == Verb::Start && view.is_running() && view.judgement.standing == Standing::GivenUp;
+        self.nodes.contains(&view.node.name) && !is_left_alone
     }
 
     /// The pids of the running servers, by node.
@@ -129,8 +127,8 @@ impl Control {
     }
 }
 
-/// Plans `start`, `stop`, `restart`, `upgrade`, `rollback` or `lead`.
-pub(crate) fn control(wanted: &Control, views: &[NodeView]) -> Plan {
+/// Sets the databases of half restored nodes aside, if they can take the database of a leader instead.
+pub(crate) fn prepare(wanted: &Control, views: &[NodeView]) -> Preparation {
     let (mut then, mut rejoining, mut notes) = (views.to_vec(), Vec::new(), Vec::new());
     let starts = |view: &&mut NodeView| wanted.verb != Verb::Stop && wanted.is_due(view);
     for view in
@@ -147,9 +145,16 @@ pub(crate) fn control(wanted: &Control, views: &[NodeView]) -> Plan {
             ),
         );
     }
-    let mut plan = of_own_nodes(wanted, &then);
-    if !rejoining.is_empty() && !plan.is_empty() {
-        plan.steps.insert(0, Step::new(Action::SetAside, rejoining));
+    let steps = Vec::from_iter((!rejoining.is_empty()).then(|| Step::new(Action::SetAside, rejoining)));
+    Preparation { steps, notes, views: then }
+}
+
+/// Plans `start`, `stop`, `restart`, `upgrade`, `rollback` or `lead`.
+pub(crate) fn control(wanted: &Control, views: &[NodeView]) -> Plan {
+    let Preparation { steps, notes, views } = prepare(wanted, views);
+    let mut plan = of_own_nodes(wanted, &views);
+    if !plan.is_empty() {
+        plan.steps.splice(0..0, steps);
         plan.notes.extend(notes);
     }
     plan
@@ -161,28 +166,8 @@ fn of_own_nodes(wanted: &Control, views: &[NodeView]) -> Plan {
     let seen = Observation::of(views);
     plan.leaderless = seen.change.model.leader().is_none();
     let list = seen.list_in_force();
-    if wanted.verb != Verb::Stop {
-        plan.refusals =
-            super::refusals(chosen().filter_map(|view| half_restored(wanted, view)), exit::PREFLIGHT);
-    }
-    let is_retried = chosen().any(|view| wanted.is_due(view) && waits_for_its_disk(view));
-    if matches!(wanted.verb, Verb::Start | Verb::Restart) && plan.refusals.is_empty() && !is_retried {
-        plan.refusals = super::refusals(
-            databases::shortage(&list, views, |_| false, &databases::Attempt::default()),
-            exit::FAILED,
-        );
-    }
-    if wanted.verb != Verb::Stop && plan.refusals.is_empty() {
-        let obstacles =
-            chosen().filter_map(|view| cannot_start(view).or_else(|| not_as_deployed(wanted, view)));
-        plan.refusals = super::refusals(obstacles, exit::PREFLIGHT);
-    }
-    if matches!(wanted.verb, Verb::Start | Verb::Restart | Verb::Upgrade) && plan.refusals.is_empty() {
-        let split = earlier::separate_quorums(views, |view| wanted.is_due(view));
-        plan.refusals = super::refusals(split, exit::PREFLIGHT);
-    }
     let due = seen.set_of(views.iter().filter(|view| wanted.is_due(view)));
-    if due == 0 || !plan.refusals.is_empty() {
+    if due == 0 {
         return plan;
     }
     match wanted.verb {
@@ -210,82 +195,6 @@ fn of_own_nodes(wanted: &Control, views: &[NodeView]) -> Plan {
         plan.steps.insert(0, Step::new(Action::Upload, lacks));
     }
     plan
-}
-
-/// A server must not start while its restore is incomplete.
-fn half_restored(wanted: &Control, view: &NodeView) -> Option<Finding> {
-    (view.is_half_restored() && wanted.verb != Verb::Stop).then(|| {
-        let fix = advice!("run the same `{}` again to complete the restore", zkctl!("restore"; "FILE"));
-        Finding::error("a restore was interrupted there", fix).on(&view.node.name)
-    })
-}
-
-/// Whether systemd would try to start this stopped server until its log disk is mounted.
-fn waits_for_its_disk(view: &NodeView) -> bool {
-    let has_unit = view.facts.as_ref().is_ok_and(|facts| facts.unit.is_some());
-    has_unit && !view.is_running() && Lack::of(view) == Some(Lack::LogDirectory)
-}
-
-/// A problem that would keep the server from starting again, or lose its data.
-fn cannot_start(view: &NodeView) -> Option<Finding> {
-    let facts = view.facts.as_ref().ok()?;
-    let set_aside = advice!("run `{}`", zkctl!("deploy", "--set-aside", view.node.name));
-    databases::stray_logs(view, set_aside).or_else(|| Some(facts.finding()?.on(&view.node.name)))
-}
-
-/// Refuses a node that was never deployed, or deployed differently from the inventory: it could be stopped but not started.
-fn not_as_deployed(wanted: &Control, view: &NodeView) -> Option<Finding> {
-    let facts = view.facts.as_ref().ok()?;
-    let refuse = |what: &str, fix: Advice| Some(Finding::error(what, fix).on(&view.node.name));
-    if facts.retired && facts.process.is_none() {
-        return refuse(
-            "this node was moved, replaced or removed, so its data is out of date",
-            advice!(
-                "if this is the ensemble's current inventory, run `{}` to let the node rejoin",
-                zkctl!("deploy")
-            ),
-        );
-    }
-    let is_there = match view.node.installation() {
-        Installation::Binary => facts.release.is_some(),
-        Installation::Archive | Installation::Foreign => facts.zoo_cfg.is_some(),
-    };
-    if !is_there && facts.process.is_none() {
-        return refuse("not deployed yet", advice!("run `{}`, which starts servers too", zkctl!("deploy")));
-    }
-    if facts.my_id.is_none()
-        && facts.node_file.is_some()
-        && view.storage().is_some()
-        && !view.node.is_foreign()
-    {
-        let what = format!("{} is gone", view.node.paths.my_id());
-        return refuse(
-            &what,
-            advice!("mount the disk; if it is permanently lost, run `{}`", zkctl!("deploy")),
-        );
-    }
-    if let Some(old) = attributes::lost_address(view) {
-        let what = format!("its server is deployed with the address {old}, which its host no longer has");
-        return refuse(&what, advice!("`{}` says how to go on", zkctl!("deploy")));
-    }
-    let deployed = facts.node_file.as_deref().and_then(NodeSpec::from_node_file)?;
-    let spec = NodeSpec::of(&wanted.ensemble, &view.node);
-    let spec = NodeSpec { systemd: spec.systemd.or(deployed.systemd), ..spec };
-    let same = deployed.is_kept_as(&spec) && deployed.ports == spec.ports && deployed.bind == spec.bind;
-    if (&deployed.dir, &deployed.data, &deployed.txlog) != (&spec.dir, &spec.data, &spec.txlog)
-        && !view.is_running()
-    {
-        let what = "its files have moved, but it is still deployed with their old paths";
-        return refuse(what, advice!("`{}` says how to go on", zkctl!("deploy")));
-    }
-    if same {
-        return None;
-    }
-    let fix = match view.is_half_restored() {
-        true => "undo that edit of the inventory until the interrupted restore is complete".into(),
-        false => advice!("run `{}`, which restarts the servers that need it", zkctl!("deploy")),
-    };
-    refuse("the inventory's settings for the unit, user, logs or ports differ from what was deployed", fix)
 }
 
 fn start(seen: &Observation, views: &[NodeView], due: Set) -> Step {
@@ -415,34 +324,11 @@ fn lead(seen: &Observation, views: &[NodeView], due: Set, plan: &mut Plan) {
     plan.refusals.push(Refusal::new(exit::QUORUM, finding));
 }
 
-/// A server that zkctl did not start may use the node's database.
-fn foreign(view: &NodeView) -> Option<Finding> {
-    let facts = view.facts.as_ref().ok().filter(|facts| facts.process.is_none())?;
-    let port = facts.taken_ports.first()?.port;
-    let what = format!(
-        "port {port} is in use by a process that zkctl did not start. That \
-         process may be using the node's data"
-    );
-    Some(Finding::error(what, "stop it first").on(&view.node.name))
-}
-
 /// Plans a restore of the nodes that `wanted` starts. An unreachable host is skipped if the others form a quorum: its server syncs
 /// from them when it returns.
 pub(crate) fn restore(wanted: &Control, backup: &Arc<Backup>, views: &[NodeView]) -> Plan {
-    let (known, outside): (Vec<&NodeView>, Vec<&NodeView>) = views.iter().partition(|view| view.in_inventory);
+    let known: Vec<&NodeView> = views.iter().filter(|view| view.in_inventory).collect();
     let mut plan = Plan::default();
-    let stranger = |view: &&NodeView| {
-        let what = "it is a member of the ensemble but is not in the inventory".to_owned();
-        Finding::error(
-            what,
-            advice!("run `{}` first to remove the server from the ensemble", zkctl!("deploy")),
-        )
-        .on(&view.node.name)
-    };
-    let strangers = outside.iter().filter(|view| view.is_running()).map(stranger);
-    let obstacles = known.iter().filter_map(|view| not_as_deployed(wanted, view).or_else(|| foreign(view)));
-    let obstacles = obstacles.chain(strangers).chain(known.iter().copied().filter_map(unreadable));
-    plan.refusals.extend(super::refusals(obstacles, exit::PREFLIGHT));
     for view in &known {
         if let Err(gone) = &view.facts {
             let text = format!(
@@ -487,12 +373,7 @@ pub(crate) fn restore(wanted: &Control, backup: &Arc<Backup>, views: &[NodeView]
 
 /// Plans the permanent stop of one server, if its host is reachable and the others keep their quorum.
 pub(crate) fn leave(name: &str, views: &[NodeView]) -> Plan {
-    let leaving = views.iter().filter(|view| view.node.name == name);
-    let refusals = identity::refusals(Intent::Stop, leaving);
-    let mut plan = Plan { refusals, ..Plan::default() };
-    if !plan.refusals.is_empty() {
-        return plan;
-    }
+    let mut plan = Plan::default();
     let Some(view) = views.iter().find(|view| view.node.name == name && view.is_deployed()) else {
         return plan;
     };

@@ -8,36 +8,27 @@ use super::fitness::{self, needs_program};
 use super::goal::{AllowedChanges, Goal};
 use super::membership::Change;
 use super::model::{Set, each, set_of};
-use super::preparation::{self, DatabaseChoices};
+use super::preparation::DatabaseChoices;
 use super::step::{PasswordSwitch, Update};
-use super::{
-    Action, Observation, Plan, Step, admission, first_on_each_host, notes, reconfig_obstacles,
-    several_leaders,
-};
-use crate::base::advice::{advice, zkctl};
+use super::{Action, Observation, Plan, Step, admission, first_on_each_host, notes, reconfig_obstacles};
+use crate::base::advice::advice;
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Verdict};
 use crate::hosts::facts::Standing;
-use crate::hosts::facts::{Lack, NodeView, live_members};
+use crate::hosts::facts::{NodeView, live_members};
 use crate::identity::survivors::{self, Histories};
-use crate::identity::{self, attributes, behind, databases};
+use crate::identity::{attributes, behind, databases};
 use crate::planner::releases;
 use zkctl_proto::config::{Member, MemberList, Role};
 use zkctl_proto::ids::Sid;
 
-/// A plan without refusals, and the findings that refuse it.
+/// A plan without refusals, and the findings about what would make its steps fail.
 pub(crate) struct JudgedPlan {
     pub(crate) plan: Plan,
     pub(crate) verdict: Verdict,
-    /// The verdict names a cause that leaves nothing to plan. Other findings would only follow from it.
-    pub(crate) is_blocked: bool,
 }
 
 impl JudgedPlan {
-    fn blocked(exit: u8, findings: impl IntoIterator<Item = Finding>) -> JudgedPlan {
-        JudgedPlan { plan: Plan::default(), verdict: Verdict::refusing(exit, findings), is_blocked: true }
-    }
-
     /// The plan, with the findings as its refusals.
     pub(crate) fn into_plan(self) -> Plan {
         Plan { refusals: self.verdict.refusals(), ..self.plan }
@@ -65,7 +56,7 @@ pub(crate) struct Recovery {
 }
 
 impl Recovery {
-    fn attempt(&self) -> databases::Attempt {
+    pub(crate) fn attempt(&self) -> databases::Attempt {
         let mut flags = self.choices.flags();
         flags.extend(self.allows_older.then(|| "--allow-older".to_owned()));
         databases::Attempt { flags, move_arguments: self.move_arguments.clone() }
@@ -78,63 +69,29 @@ impl Recovery {
     }
 }
 
-/// Plans a deploy.
-pub(crate) fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
-    judged(goal, OtherSteps::default(), &Recovery::default(), views).into_plan()
-}
-
-/// Plans a deploy among the `other` steps of a command.
+/// Plans a deploy among the `other` steps of a command. The rules must have found no contradiction in the facts.
 pub(crate) fn judged(
     goal: &Goal,
     other: OtherSteps<'_>,
     recovery: &Recovery,
     views: &[NodeView],
 ) -> JudgedPlan {
-    let conflicts = preparation::conflicts(goal, &recovery.choices, views);
-    if let Some(code) = conflicts.first().map(|first| first.exit) {
-        return JudgedPlan::blocked(code, conflicts.into_iter().map(|refusal| refusal.finding));
-    }
-    // With another id in the inventory, the facts have one server twice.
-    let other_id = |view: &NodeView| Some(attributes::other_id(view)?.on(&view.node.name));
-    let other_id = views.iter().filter(|view| view.in_inventory && view.says_it_leads()).find_map(other_id);
-    let doubt = other_id
-        .or_else(|| two_leaders(views))
-        .or_else(|| attributes::unknown_voters(&goal.allowed.gone, &goal.ensemble.name, views));
-    let doubt = doubt.or_else(|| attributes::displaced_old_nodes(goal.wanted(), &recovery.attempt(), views));
-    if let Some(finding) = doubt.or_else(|| attributes::id_of_a_successor(goal.wanted(), views)) {
-        return JudgedPlan::blocked(exit::FAILED, [finding]);
-    }
-    let vanished = vanished_databases(recovery, views);
-    if !vanished.is_empty() {
-        return JudgedPlan::blocked(exit::FAILED, vanished);
-    }
-
     let goal = goal.next_stage(views);
-    let verdict = Verdict::refusing(exit::FAILED, unallowed_changes(&goal, views));
+    let verdict = Verdict::refusing(exit::FAILED, reconfig_obstacles::other_weights(&goal, views));
     let mut draft = Draft::observe(&goal, views, verdict);
     if other.stops_old_server {
         draft.predict_election();
     }
     draft.check_keep_old();
-    draft.decide_on_founding(recovery);
+    draft.decide_on_founding();
     if let Err(finding) = draft.add_recovery(recovery) {
-        // The ensemble may be healthy elsewhere, so the database of a removed node is no reason for a recovery.
-        let retired = attributes::retired_with_data(goal.wanted(), views);
-        if !retired.is_empty() {
-            return JudgedPlan::blocked(exit::FAILED, retired);
-        }
-        // Scripts know an interrupted restore by the exit code that `attributes::obstacles` gives it.
-        let code = if views.iter().any(NodeView::is_half_restored) { exit::FAILED } else { exit::QUORUM };
-        return JudgedPlan::blocked(code, [*finding]);
-    }
-    let stray_logs = preparation::stray_logs(&recovery.choices, views);
-    if !stray_logs.is_empty() {
-        return JudgedPlan::blocked(exit::PREFLIGHT, stray_logs);
+        let plan = Plan { dead_end: Some(*finding), ..Plan::default() };
+        return JudgedPlan { plan, verdict: Verdict::default() };
     }
 
     draft.add_moves();
     draft.check_restarts_outside_the_inventory();
-    draft.check_quorum_loss();
+    draft.note_quorum_loss();
     draft.check_keep_old_in_recovery(recovery);
     draft.compare_files();
     draft.add_file_steps();
@@ -147,7 +104,7 @@ pub(crate) fn judged(
 
     draft.check_hosts();
     draft.add_notes();
-    JudgedPlan { plan: draft.plan, verdict: draft.verdict, is_blocked: false }
+    JudgedPlan { plan: draft.plan, verdict: draft.verdict }
 }
 
 /// The inventory's members, and the servers that `--keep-old` must keep in the list as observers: with TLS or Kerberos, a leader
@@ -230,26 +187,13 @@ impl<'a> Draft<'a> {
     }
 
     /// A deploy founds a new ensemble only if every node is known to have no data.
-    fn decide_on_founding(&mut self, recovery: &Recovery) {
-        if self.views.iter().any(|view| view.has_data() || view.is_half_restored()) {
-            return;
-        }
-        let unasked: Vec<Finding> = self.views.iter().filter_map(may_have_data).collect();
-        if !unasked.is_empty() {
-            if !self.views.iter().any(NodeView::is_running) {
-                self.verdict.refuse(exit::PARTIAL, unasked);
-            }
-            return;
-        }
-        self.plan.initialize = true;
-        if self.goal.ensemble.leaving.is_empty() {
-            self.verdict.refuse(exit::PREFLIGHT, self.reachable_nodes().filter_map(missing_disk));
+    fn decide_on_founding(&mut self) {
+        let may_have_data = |view: &NodeView| {
+            view.has_data() || view.is_half_restored() || (view.in_inventory && view.facts.is_err())
+        };
+        self.plan.initialize = !self.views.iter().any(may_have_data);
+        if self.plan.initialize && self.goal.ensemble.leaving.is_empty() {
             self.plan.notes.push("no node has data, so this command creates a new, empty ensemble".into());
-        } else {
-            let what = "none of the old nodes has data, so there is nothing to move";
-            let deploy = recovery.attempt().deploy_of_old_nodes().unwrap_or_else(|| zkctl!("deploy"));
-            let fix = advice!("`{}` says how to begin a new ensemble", deploy);
-            self.verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix)]);
         }
     }
 
@@ -336,9 +280,7 @@ impl<'a> Draft<'a> {
         self.verdict.refuse(exit::PREFLIGHT, [finding]);
     }
 
-    /// Only `--gone` may give up a majority. Forgotten members may hold acknowledged writes, and may go on as an ensemble of
-    /// their own.
-    fn check_quorum_loss(&mut self) {
+    fn note_quorum_loss(&mut self) {
         self.plan.may_lose_writes |= self.seen.change.gives_up_a_majority();
         let behind = self
             .views
@@ -348,16 +290,6 @@ impl<'a> Draft<'a> {
         if let Some(loss) = behind.filter_map(|it| it.finding.as_ref()).next() {
             self.plan.may_lose_writes |= self.plan.leaderless;
             self.plan.notes.push(loss.what.clone());
-        }
-        if self.plan.may_lose_writes && self.forgotten != 0 {
-            let what = "the members named by --forget may still be running, and the \
-             remaining voters are not a majority";
-            let fix = "start those members, or use --gone if they are permanently lost";
-            self.verdict.refuse(exit::QUORUM, [Finding::error(what, fix)]);
-        } else if self.plan.may_lose_writes {
-            let Goal { ensemble, allowed, .. } = self.goal;
-            let unasked = survivors::unasked(ensemble, self.views, &allowed.gone);
-            self.verdict.refuse(exit::QUORUM, unasked);
         }
     }
 
@@ -468,9 +400,6 @@ impl<'a> Draft<'a> {
         for view in self.reachable_nodes() {
             if touched.contains(view.node.name.as_str()) {
                 obstacles.extend(fitness::obstacles(self.goal, view, receivers.contains(&view.node.name)));
-                if !view.is_running() && (!view.is_deployed() || self.plan.initialize) {
-                    obstacles.extend(identity::unreadable(view));
-                }
             }
         }
         obstacles.extend(reconfig_obstacles::obstacles(self.goal, self.views, self.plan.may_lose_writes));
@@ -568,86 +497,13 @@ fn must_restart(goal: &Goal, view: &NodeView) -> bool {
     view.in_inventory && !differences::reasons_to_restart(goal, view, facts).is_empty()
 }
 
-/// Every reason to refuse a deploy on the reachable hosts, including nodes that it would not change now.
-pub fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
-    let named = views.iter().filter(|view| view.in_inventory);
-    let unfit = named.flat_map(|view| fitness::obstacles(goal, view, needs_program(goal, view)));
-    let of_apache = reconfig_obstacles::obstacles(goal, views, false);
-    let of_connections = connections::obstacles(goal, views);
-    let conflicts = preparation::conflicts(goal, &DatabaseChoices::default(), views);
-    let of_identity = unallowed_changes(goal, views);
-    conflicts
-        .into_iter()
-        .map(|refusal| refusal.finding)
-        .chain(of_identity)
-        .chain(unfit)
-        .chain(of_apache)
-        .chain(of_connections)
-        .collect()
-}
-
-fn unallowed_changes(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
-    let mut findings = attributes::obstacles(goal.wanted(), views);
-    findings.extend(reconfig_obstacles::other_weights(goal, views));
-    findings
-}
-
-/// Servers of two ensembles cannot become one: they may hold different data.
-fn two_leaders(views: &[NodeView]) -> Option<Finding> {
-    let what =
-        format!("{}. If this persists, these servers are in different ensembles", several_leaders(views)?);
-    let fix = advice!(
-        "stop the servers whose data you want to discard (`{}`), then {}",
-        zkctl!("stop", "NODE", "--force"),
-        zkctl!("deploy").worded("deploy")
-    );
-    Some(Finding::error(what, fix))
-}
-
-/// If no node has data: the nodes that had some. An empty ensemble must not take the place of theirs.
-fn vanished_databases(recovery: &Recovery, views: &[NodeView]) -> Vec<Finding> {
-    if views.iter().any(|view| view.has_data() || view.is_half_restored()) {
-        return Vec::new();
+/// What would make a step fail on the reachable hosts, including those of nodes that a deploy would not change now.
+pub(crate) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
+    let mut findings = Vec::from_iter(reconfig_obstacles::other_weights(goal, views));
+    for view in views.iter().filter(|view| view.in_inventory) {
+        findings.extend(fitness::obstacles(goal, view, needs_program(goal, view)));
     }
-    let node = if views.iter().all(|view| view.facts.is_ok()) { "node" } else { "reachable node" };
-    let fix = advice!(
-        "no {node} has data, so an empty ensemble would be created. If disks are not \
-         mounted, mount them and run `{}`. {}",
-        zkctl!("restart"),
-        databases::without_survivors(views, &recovery.attempt())
-    );
-    let finding = |view: &NodeView| {
-        let lack = Lack::of(view).filter(|lack| lack.is_loss())?;
-        let what = [lack.describe(view)]
-            .into_iter()
-            .chain(attributes::new_paths(view))
-            .collect::<Vec<_>>()
-            .join("; ");
-        Some(Finding::error(what, fix.clone()).on(&view.node.name))
-    };
-    views.iter().filter(|view| view.in_inventory).filter_map(finding).collect()
-}
-
-/// Detects an unmounted disk: the unit, which is on the root disk, exists, but the node's files do not.
-fn missing_disk(view: &NodeView) -> Option<Finding> {
-    let facts = view.facts.as_ref().ok()?;
-    let (dir, has_unit) = (&view.node.paths.dir, facts.unit.is_some());
-    (has_unit && facts.zoo_cfg.is_none() && !facts.retired).then(|| {
-        let what = format!(
-            "it was deployed before, but its files in {dir} are missing: the disk may not be mounted"
-        );
-        let fix = advice!(
-            "mount the disk; if the data is permanently lost, run `{}` so \
-             that a new ensemble can be deployed",
-            zkctl!("destroy")
-        );
-        Finding::error(what, fix).on(&view.node.name)
-    })
-}
-
-/// A node of the inventory that could not be asked may hold the only copy of the data.
-fn may_have_data(view: &NodeView) -> Option<Finding> {
-    let why = view.facts.as_ref().err()?;
-    let fix = "a new ensemble is created only when zkctl can verify that none of its nodes has data";
-    view.in_inventory.then(|| Finding::error(why.to_string(), fix).on(&view.node.name))
+    findings.extend(reconfig_obstacles::obstacles(goal, views, false));
+    findings.extend(connections::obstacles(goal, views));
+    findings
 }

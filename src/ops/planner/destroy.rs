@@ -1,29 +1,14 @@
 //! The plan of `destroy`: stops the inventory's servers, and removes what `deploy` made. It touches no other node.
 
 use super::model::Effect;
-use super::preparation::is_given_up;
-use super::{Action, Plan, Step, first_on_each_host, refusals};
-use crate::base::advice::{advice, zkctl};
-use crate::base::failure::exit;
-use crate::base::finding::Finding;
+use super::{Action, Plan, Step, first_on_each_host};
 use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::facts::{NodeView, live_members};
-use crate::identity::{MemberHistory, unreadable};
-use zkctl_proto::config::MemberList;
 
-/// With `data`, the databases are removed too. `older` says why the inventory is older than the ensemble, if it is.
-pub(crate) fn destroy(cluster: &str, data: bool, older: Option<&str>, views: &[NodeView]) -> Plan {
+/// With `data`, the databases are removed too.
+pub(crate) fn destroy(data: bool, views: &[NodeView]) -> Plan {
     let named = || views.iter().filter(|view| view.in_inventory);
-    let mut refused = refusals(named().filter(|_| data).filter_map(unreadable), exit::PREFLIGHT);
-    if refused.is_empty() {
-        let is_of_this_ensemble = |view: &&NodeView| view.in_inventory || !is_given_up(view);
-        let own: Vec<NodeView> = views.iter().filter(is_of_this_ensemble).cloned().collect();
-        refused = refusals(voters_of_another_list(cluster, older, &own), exit::PREFLIGHT);
-    }
-    let mut plan = Plan { refusals: refused, ..Plan::default() };
-    if !plan.refusals.is_empty() {
-        return plan;
-    }
+    let mut plan = Plan::default();
     for view in named().filter(|view| view.facts.is_err()) {
         let why = view.why_unknown().filter(|_| view.extra.stranger.is_some());
         plan.later.push(why.unwrap_or_else(|| format!("{}: its host cannot be reached", view.node.name)));
@@ -78,56 +63,4 @@ fn what_is_removed(view: &NodeView, data: bool) -> String {
     } else {
         format!("{place}: {dir} is removed, except for the database in {database}")
     }
-}
-
-/// The finding if the inventory names voters of an ensemble that it does not describe, which would go on without them.
-fn voters_of_another_list(cluster: &str, older: Option<&str>, views: &[NodeView]) -> Option<Finding> {
-    let list = live_members(views).or_else(|| MemberHistory::of(cluster, views).current()?.members())?;
-    let votes =
-        |view: &&NodeView| list.voters().any(|voter| voter.sid == view.node.sid) && view.is_deployed();
-    let names = |in_inventory: bool| {
-        let voters = views.iter().filter(|view| view.in_inventory == in_inventory).filter(votes);
-        voters.map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(", ")
-    };
-    let (named, others) = (names(true), names(false));
-    if named.is_empty() {
-        return None;
-    }
-    if let Some(why) = older {
-        return Some(Finding::error(
-            format!("{why}, and it names current voters: {named}"),
-            "get the current inventory",
-        ));
-    }
-    if let Some(finding) = unrecorded_change(&list, &named, views) {
-        return Some(finding);
-    }
-    let what = format!(
-        "the ensemble would lose the voters {named}, and the inventory does not list \
-         the ensemble's other voters: {others}"
-    );
-    let fix = advice!(
-        "add the other voters to the inventory to destroy them too, or first let `{}` remove them",
-        zkctl!("deploy")
-    );
-    (!others.is_empty()).then(|| Finding::error(what, fix))
-}
-
-/// The finding if the members have changed in a way that the inventory lacks. A command records its change only at its end.
-fn unrecorded_change(list: &MemberList, voters: &str, views: &[NodeView]) -> Option<Finding> {
-    let has_left =
-        |view: &&NodeView| view.in_inventory && view.facts.as_ref().is_ok_and(|facts| facts.retired);
-    let (sign, edit) = if let Some(view) = views.iter().find(has_left) {
-        (format!("{} has left it", view.place()), "take that node out of")
-    } else {
-        let unknown = list.voters().find(|voter| views.iter().all(|view| view.node.sid != voter.sid))?;
-        (format!("server {} on {} votes in it", unknown.sid, unknown.address().host), "add that node to")
-    };
-    Some(Finding::error(
-        format!(
-            "this inventory may be older than the ensemble ({sign}), and some of \
-             its nodes are current voters: {voters}"
-        ),
-        format!("get the current inventory, or {edit} this inventory"),
-    ))
 }

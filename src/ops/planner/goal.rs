@@ -114,7 +114,7 @@ impl Goal {
         ClusterFile { secrets, ..file }
     }
 
-    pub(super) fn wanted(&self) -> Wanted<'_> {
+    pub(crate) fn wanted(&self) -> Wanted<'_> {
         Wanted { ensemble: &self.ensemble, allowed: &self.allowed }
     }
 

@@ -60,6 +60,8 @@ pub(crate) struct Plan {
     /// Changes that cannot be made now, each with the reason.
     pub(crate) later: Vec<String>,
     pub(crate) refusals: Vec<Refusal>,
+    /// Why there are no steps: with the databases that are left, no leader can be elected.
+    pub(crate) dead_end: Option<Finding>,
     /// Whether this is the first start of a new ensemble.
     pub(crate) initialize: bool,
     /// Whether acknowledged writes may be lost, because the quorum is permanently lost.

@@ -4,13 +4,10 @@ use std::collections::BTreeSet;
 
 use super::goal::Goal;
 use super::{Action, Step};
-use crate::base::advice::{Advice, advice, zkctl};
-use crate::base::failure::exit;
-use crate::base::finding::{Finding, Refusal};
 use crate::hosts::agent::protocol::{Answer, NodeFacts};
 use crate::hosts::agent::{Directory, Owner, Storage};
 use crate::hosts::facts::{Judgement, Lack, NodeView, Service, Standing};
-use crate::identity::databases::{self, can_rejoin, has_stray_logs};
+use crate::identity::databases::{can_rejoin, has_stray_logs};
 use crate::identity::{self, Evidence, Intent};
 
 /// What the operator has decided about the databases that a deploy finds.
@@ -130,7 +127,7 @@ fn is_adoptable(view: &NodeView) -> bool {
 }
 
 /// A copied database would compete with the ensemble's own, or with a copy of a third ensemble, and the highest epoch would win.
-fn why_not_adoptable(views: &[NodeView]) -> Option<&'static str> {
+pub(crate) fn why_not_adoptable(views: &[NodeView]) -> Option<&'static str> {
     let foreign = || views.iter().filter(|view| is_adoptable(view));
     let origin = |view: &NodeView| Some(view.storage()?.data.owner.as_ref()?.cluster_id.clone());
     let is_own = |view: &NodeView| view.is_deployed() && view.has_data() && !is_adoptable(view);
@@ -149,86 +146,9 @@ fn why_not_adoptable(views: &[NodeView]) -> Option<&'static str> {
     }
 }
 
-/// The refusals of the table of intents, each with what a deploy can do about its node.
-pub(super) fn conflicts(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]) -> Vec<Refusal> {
-    let mut refused: Vec<NodeView> =
-        subjects(views).filter(|view| !identity::permits(Intent::Deploy, view)).cloned().collect();
-    if refused.is_empty() {
-        return Vec::new();
-    }
-    let adoption = match why_not_adoptable(views) {
-        None => "; to start this cluster with that data, for example from copied disks or after a `destroy`, pass --adopt".to_owned(),
-        Some(why) if choices.adopt => format!("; --adopt cannot be used for these databases, because {why}"),
-        Some(_) => String::new(),
-    };
-    let of_inventory = |is_wanted: fn(&NodeView) -> bool| {
-        Vec::from_iter(views.iter().filter(|view| view.in_inventory && is_wanted(view)))
-    };
-    for view in refused.iter_mut().filter(|view| !view.judgement.is_in_doubt) {
-        let Some(finding) = &mut view.judgement.finding else { continue };
-        finding.fix = match view.judgement.standing {
-            Standing::OtherCluster => format!("give the node another directory, or correct the inventory{adoption}").into(),
-            Standing::Forked => {
-                "two groups of nodes were recovered separately, and each may have writes that the other lacks. Decide which \
-                 group's data to keep, and name only the nodes of the other group with --set-aside".into()
-            }
-            Standing::GivenUp if view.in_inventory => advice!(
-                "that database may have writes that the recovered ensemble lacks. To rename it and let the node join as a \
-                 new server, {}",
-                again_with_set_aside(choices, &of_inventory(is_given_up))
-            ),
-            Standing::GivenUp => format!(
-                "power its host off, and add --gone {}. To use the host again, list the node in the inventory",
-                view.node.sid
-            ).into(),
-            Standing::ForeignDatabase => advice!(
-                "if the wrong disk is mounted, mount the right one. If the directory belongs to another ensemble that is \
-                 stopped, give this node a different directory in the inventory. To rename that database and start \
-                 without it, {}{adoption}",
-                with_set_aside(choices, &of_inventory(|view| view.judgement.standing == Standing::ForeignDatabase))
-            ),
-            _ => continue,
-        };
-    }
-    let mut refusals = identity::refusals(Intent::Deploy, &refused);
-    // Scripts know a refused recovery by this exit code.
-    let is_recovery =
-        |refusal: &&mut Refusal| refusal.exit == exit::PREFLIGHT && !goal.allowed.gone.is_empty();
-    refusals.iter_mut().filter(is_recovery).for_each(|refusal| refusal.exit = exit::QUORUM);
-    refusals
-}
-
-/// The nodes on which a deploy may act. The planner would start a node outside the inventory too, if its member list were the newest.
-pub(crate) fn subjects(views: &[NodeView]) -> impl Iterator<Item = &NodeView> {
-    views.iter().filter(|view| view.in_inventory || (is_given_up(view) && Lack::of(view).is_none()))
-}
-
-/// The nodes whose servers would refuse to start.
-pub(super) fn stray_logs(choices: &DatabaseChoices, views: &[NodeView]) -> Vec<Finding> {
-    let nodes: Vec<&NodeView> =
-        views.iter().filter(|view| view.in_inventory && has_stray_logs(view)).collect();
-    nodes.iter().filter_map(|view| databases::stray_logs(view, with_set_aside(choices, &nodes))).collect()
-}
-
-/// The advice to set the databases of these nodes aside.
-fn again_with_set_aside(choices: &DatabaseChoices, nodes: &[&NodeView]) -> Advice {
-    let names = nodes.iter().map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(",");
-    let deploy = zkctl!("deploy", "--set-aside", names);
-    match choices.set_aside {
-        Some(_) => deploy.worded(format!("run the command again with --set-aside {names}")),
-        None => advice!("run `{}`", deploy),
-    }
-}
-
-/// Like `again_with_set_aside`, but the servers that serve must be stopped first.
-fn with_set_aside(choices: &DatabaseChoices, nodes: &[&NodeView]) -> Advice {
-    let again = again_with_set_aside(choices, nodes);
-    let running: Vec<&str> = nodes
-        .iter()
-        .filter(|view| view.service() != Service::No)
-        .map(|view| view.node.name.as_str())
-        .collect();
-    if running.is_empty() { again } else { advice!("`{}`, then {}", zkctl!("stop").args(running), again) }
+/// Whether a deploy may act on the node. The planner would start a node outside the inventory too, if its member list were the newest.
+pub(crate) fn is_subject(view: &NodeView) -> bool {
+    view.in_inventory || (is_given_up(view) && Lack::of(view).is_none())
 }
 
 /// The facts of a node after `Action::SetAside`.

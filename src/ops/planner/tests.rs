@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::control::{Control, Verb, control};
-use super::converge::converge;
+use super::control::{Control, Verb};
 use super::goal::{AllowedChanges, Goal};
 use super::*;
 use crate::hosts::agent::protocol::{Answer, HostFacts, NodeFacts, ProcessFacts, TakenPort};
@@ -15,6 +14,7 @@ use crate::hosts::transport::Program;
 use crate::identity::{MemberHistory, RecordedServer};
 use crate::inventory::{Node, parse};
 use crate::planner::render::Renderer;
+use crate::rules::plans::{control, converge};
 use zkctl_proto::config::Role;
 use zkctl_proto::ids::Sid;
 

@@ -227,6 +227,7 @@ impl Plan {
     pub(crate) fn to_plan(&self) -> super::Plan {
         super::Plan {
             readdresses: false,
+            dead_end: None,
             steps: self.steps.iter().map(Step::to_step).collect(),
             nodes: self.nodes.clone(),
             notes: self.notes.clone(),

@@ -32,10 +32,11 @@ use self::steps::Completion;
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Verdict;
 use crate::hosts::facts::NodeView;
-use crate::identity::{self, Intent, unfinished_move};
+use crate::identity::Intent;
 use crate::planner::causes::add_danger;
 use crate::planner::status::status;
-use crate::planner::{Plan, Step, view};
+use crate::planner::{Plan, view};
+use crate::rules::{self, Depth, Ruling};
 use crate::runner::event::{Event, Question};
 use crate::runner::executor::Executor;
 use crate::runner::job::{Job, Outcome, confirm, program};
@@ -106,54 +107,29 @@ async fn stages<O: Operation>(
 
 /// The plan to show to the operator, with the refusals of all checks. Reports their warnings.
 async fn checked_plan<O: Operation>(job: &Job<'_>, operation: &O, facts: &O::Facts) -> Result<Plan, Failure> {
-    let forbidden = steps::forbidden(operation, facts);
-    // A deploy words these refusals itself, because its flags can lift them.
-    if !forbidden.is_empty() && operation.intent() != Intent::Deploy {
-        return Ok(Plan { refusals: forbidden, ..Plan::default() });
-    }
-    if operation.intent() != Intent::Deploy {
-        let unfinished = unfinished_move::finding(&job.project, &job.ensemble);
-        let unfinished = unfinished.or_else(|| {
-            identity::attributes::unknown_voters(&job.project.gone, &job.ensemble.name, facts.views())
-        });
-        job.context.report_all(unfinished.map(|finding| finding.to_string()), Event::Warning);
-    }
+    let situation = steps::situation(operation, facts, job.inquiry());
     // One host does not keep a command from the others, unless the command would found the ensemble.
     let is_founding =
-        operation.intent() == Intent::Deploy && !facts.views().iter().any(NodeView::is_deployed);
-    let subjects = operation.subjects(facts);
+        situation.intent() == Intent::Deploy && !facts.views().iter().any(NodeView::is_deployed);
+    let subjects: Vec<NodeView> = situation.subjects().cloned().collect();
     if is_founding || subjects.iter().all(|view| view.facts.is_err()) {
         let refusals = Verdict::refusing(exit::PREFLIGHT, other_users::occupied(&subjects)).refusals();
         if !refusals.is_empty() {
             return Ok(Plan { refusals, ..Plan::default() });
         }
     }
-    let mut verdict = operation.check(facts).await?;
-    if matches!(operation.intent(), Intent::Stop | Intent::Destroy | Intent::DestroyData) {
-        // A node that cannot be reached fails by itself, after the others have been stopped.
-        let reachable =
-            Vec::from_iter(operation.subjects(facts).iter().filter(|view| view.facts.is_ok()).cloned());
-        let elsewhere = job.inquiry().running_elsewhere(facts.views(), &reachable).await;
-        verdict.refuse(exit::PREFLIGHT, elsewhere);
+    let Ruling { mut plan, mut verdict, has_cause } = rules::apply(situation, Depth::Probes).await?;
+    if !has_cause {
+        verdict.append(operation.check(facts).await?);
     }
-    let mut plan = operation.plan(facts);
-    if verdict.includes_planner {
+    if verdict.includes_planner || has_cause {
         plan.refusals.clear();
     }
     verdict.append(restartable::check(job, &plan, facts.views()).await);
     verdict.append(other_users::check(job, &plan, facts.views(), Extent::Plan).await);
-    verdict.append(check_start(job, &plan, facts.views()).await);
     plan.refusals.extend(verdict.refusals());
     job.context.report_all(verdict.warnings(), Event::Warning);
     Ok(plan)
-}
-
-/// Keeps a plan from starting a second ensemble while ssh cannot reach the first. A recovery has checks of its own.
-pub(crate) async fn check_start(job: &Job<'_>, plan: &Plan, views: &[NodeView]) -> Verdict {
-    if plan.may_lose_writes || !plan.steps.iter().any(Step::starts) {
-        return Verdict::default();
-    }
-    Verdict::refusing(exit::PREFLIGHT, job.inquiry().against_start(views).await)
 }
 
 /// The stages that run under the locks. `answered` is the question by which the operator agreed to the plan.
@@ -165,7 +141,7 @@ async fn run_locked<O: Operation>(
 ) -> Result<Completion, Failure> {
     // The facts from before the question and the locks may be minutes old.
     let facts = operation.observe(&executor).await;
-    let plan = steps::plan(operation, &facts);
+    let plan = steps::plan(operation, &facts, executor.inquiry());
     consent::check_plan(agreed, &plan)?;
     consent::check_question(answered, operation.question(&plan, &facts).as_ref())?;
 

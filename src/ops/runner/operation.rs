@@ -5,15 +5,15 @@ use std::time::Duration;
 use crate::base::failure::Failure;
 use crate::base::finding::Verdict;
 use crate::hosts::facts::NodeView;
-use crate::identity::Intent;
 use crate::inventory::Node;
 use crate::planner::{Plan, Step};
+use crate::rules::Situation;
 use crate::runner::event::{Event, Question};
 use crate::runner::executor::Executor;
 use crate::runner::job::Context;
 
 /// What an operation plans from.
-pub(crate) trait Facts: Sized {
+pub(crate) trait Facts: Sized + Sync {
     async fn gather(executor: &Executor) -> Self;
 
     fn views(&self) -> &[NodeView];
@@ -31,19 +31,14 @@ impl Facts for Vec<NodeView> {
 
 /// A change of an ensemble. The executor executes its steps. Of its own methods, only `begin`, `before_step` and `recover` may
 /// change anything; they run after consent, under the locks.
-pub(crate) trait Operation {
+pub(crate) trait Operation: Sync {
     type Facts: Facts;
 
     /// Longest wait after the last step for the final check to pass.
     const FINAL_WAIT: Duration = Duration::from_secs(10);
 
-    /// What the command does to its nodes. `identity` says by this which nodes it may act on.
-    fn intent(&self) -> Intent;
-
-    /// The nodes on which the command acts.
-    fn subjects(&self, facts: &Self::Facts) -> Vec<NodeView> {
-        facts.views().iter().filter(|view| view.in_inventory).cloned().collect()
-    }
+    /// What the command wants, and on which nodes it acts. The rules say by this what it may not do.
+    fn situation<'a>(&'a self, facts: &'a Self::Facts) -> Situation<'a>;
 
     /// The steps that are left.
     fn plan(&self, facts: &Self::Facts) -> Plan;
@@ -55,7 +50,7 @@ pub(crate) trait Operation {
     /// which it started or stopped are still so.
     fn verify(&self, facts: &Self::Facts) -> Result<(), Failure>;
 
-    /// The checks that need more than the planner's facts.
+    /// The checks of the hosts that need more than the planner's facts. A rule of identity or recovery belongs into `rules`.
     async fn check(&self, _facts: &Self::Facts) -> Result<Verdict, Failure> {
         Ok(Verdict::default())
     }

@@ -14,12 +14,13 @@ use crate::base::failure::{Failure, exit};
 use crate::base::finding::Refusal;
 use crate::base::operator::operator_here;
 use crate::hosts::facts::{self, Contact, NodeView};
-use crate::identity::{self, MemberHistory};
+use crate::identity::{self, Inquiry, MemberHistory};
 use crate::inventory::Node;
 use crate::planner::goal::Goal;
 use crate::planner::preparation::is_given_up;
 use crate::planner::status::{Health, status};
 use crate::planner::{Action, Plan, Step};
+use crate::rules::{Situation, plans};
 use crate::runner::event::Event;
 use crate::runner::executor::{AGAIN, Executor, keeps_locks};
 use zkctl_proto::ids::Sid;
@@ -36,17 +37,17 @@ pub(crate) struct Completion {
     pub(super) views: Vec<NodeView>,
 }
 
-/// The reasons why the operation may not act on its nodes.
-pub(super) fn forbidden<O: Operation>(operation: &O, facts: &O::Facts) -> Vec<Refusal> {
-    identity::refusals(operation.intent(), &operation.subjects(facts))
+pub(super) fn situation<'a, O: Operation>(
+    operation: &'a O,
+    facts: &'a O::Facts,
+    inquiry: Inquiry<'a>,
+) -> Situation<'a> {
+    operation.situation(facts).with_inquiry(inquiry).planned_by(|| operation.plan(facts))
 }
 
-/// The operation's plan, refused if it may not act on its nodes, or would stop a server that it cannot start again.
-pub(super) fn plan<O: Operation>(operation: &O, facts: &O::Facts) -> Plan {
-    let mut plan = operation.plan(facts);
-    if plan.refusals.is_empty() {
-        plan.refusals = forbidden(operation, facts);
-    }
+/// The operation's plan, refused if the facts break a rule, or if it would stop a server that it cannot start again.
+pub(super) fn plan<O: Operation>(operation: &O, facts: &O::Facts, inquiry: Inquiry<'_>) -> Plan {
+    let mut plan = plans::of(situation(operation, facts, inquiry));
     plan.refusals.extend(restartable::by_facts(&plan, facts.views()).refusals());
     plan
 }
@@ -60,7 +61,7 @@ pub(crate) async fn execute<O: Operation>(
 ) -> Result<Completion, Failure> {
     let mut run = Run::new(operation.equip(executor.clone()), agreed, facts.views());
     loop {
-        let plan = plan(operation, &facts);
+        let plan = plan(operation, &facts, executor.inquiry());
         if let Some(failure) = Failure::refused(&plan.refusals) {
             return Err(failure.state(run.describe_state(&plan).await).next(AGAIN));
         }

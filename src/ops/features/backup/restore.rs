@@ -8,12 +8,11 @@ use crate::base::failure::{Failure, exit};
 use crate::base::finding::{Finding, Verdict};
 use crate::hosts::agent::protocol::Answer;
 use crate::hosts::facts::NodeView;
-use crate::identity::Intent;
-use crate::identity::attributes::unknown_voters;
 use crate::planner::control::{Control, Verb, control, restore as plan_for};
 use crate::planner::fitness::{FIRST_LOG_BYTES, lacks_room};
 use crate::planner::step::{Backup, WriteSnapshot};
 use crate::planner::{Action, Plan, Step};
+use crate::rules::Situation;
 use crate::runner::event::Question;
 use crate::runner::executor::Executor;
 use crate::runner::job::{Context, Job, Outcome};
@@ -134,8 +133,11 @@ const AGAIN: &str = "run the same command again";
 impl Operation for Restore<'_> {
     type Facts = Vec<NodeView>;
 
-    fn intent(&self) -> Intent {
-        Intent::Start
+    fn situation<'a>(&'a self, views: &'a Vec<NodeView>) -> Situation<'a> {
+        match self.progress {
+            Progress::Replaced => Situation::of_control(&self.wanted, views),
+            _ => Situation::of_restore(&self.wanted, views),
+        }
     }
 
     fn plan(&self, views: &Vec<NodeView>) -> Plan {
@@ -155,12 +157,7 @@ impl Operation for Restore<'_> {
     }
 
     async fn check(&self, views: &Vec<NodeView>) -> Result<Verdict, Failure> {
-        // The voters would keep their data.
-        let elsewhere = unknown_voters(&self.job.project.gone, &self.job.ensemble.name, views);
-        Ok(Verdict::refusing(
-            exit::PREFLIGHT,
-            elsewhere.into_iter().chain(lacking_room(views, &self.manifest.contents)),
-        ))
+        Ok(Verdict::refusing(exit::PREFLIGHT, lacking_room(views, &self.manifest.contents)))
     }
 
     fn question(&self, _: &Plan, views: &Vec<NodeView>) -> Option<Question> {

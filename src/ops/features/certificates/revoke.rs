@@ -21,6 +21,7 @@ use crate::inventory::Node;
 use crate::planner::releases::too_old;
 use crate::planner::step::CertificatePurpose;
 use crate::planner::{Plan, Step};
+use crate::rules::Situation;
 use crate::runner::event::Question;
 use crate::runner::executor::unfinished;
 use crate::runner::job::{Context, Job, Outcome};
@@ -158,8 +159,8 @@ impl Operation for Revocation<'_> {
     /// The servers look once a second for connections to close.
     const FINAL_WAIT: Duration = Duration::from_secs(60);
 
-    fn intent(&self) -> Intent {
-        Intent::Stop
+    fn situation<'a>(&'a self, survey: &'a Survey) -> Situation<'a> {
+        Situation::new(self.rollout.cluster(), Intent::Stop, &survey.views)
     }
 
     fn plan(&self, survey: &Survey) -> Plan {

@@ -14,9 +14,10 @@ use crate::base::pem::certificates_in;
 use crate::hosts::agent::protocol::{NodeSpec, Request, Response};
 use crate::hosts::facts::{NodeView, live_members};
 use crate::inventory::Node;
-use crate::planner::control::{Control, Verb, control};
+use crate::planner::control::{Control, Verb};
 use crate::planner::step::{AuthorityFile, CertificateFile, CertificatePurpose};
 use crate::planner::{Action, Plan, Step};
+use crate::rules::plans::control;
 use crate::runner::executor::{Executor, unfinished};
 use crate::runner::job::Job;
 use crate::runner::{Facts, changed_since};
@@ -198,6 +199,10 @@ impl<'a> Rollout<'a> {
 
     fn left(&self) -> &[Stage] {
         &self.stages[self.done.unwrap_or(0)..]
+    }
+
+    pub(super) fn cluster(&self) -> &str {
+        &self.job.ensemble.name
     }
 
     /// The steps that are left. Taking the survey has made zkctl's servers read their files.

@@ -27,6 +27,7 @@ use crate::base::pem::NEXT_AUTHORITY;
 use crate::identity::Intent;
 use crate::planner::step::{AuthorityFile, CertificatePurpose};
 use crate::planner::{Action, Plan, Step};
+use crate::rules::Situation;
 use crate::runner::event::Question;
 use crate::runner::job::{Context, Job, Outcome};
 use crate::runner::{self, Operation, changed_since};
@@ -131,8 +132,8 @@ struct Rotating<'a> {
 impl Operation for Rotating<'_> {
     type Facts = Survey;
 
-    fn intent(&self) -> Intent {
-        Intent::Stop
+    fn situation<'a>(&'a self, survey: &'a Survey) -> Situation<'a> {
+        Situation::new(self.rollout.cluster(), Intent::Stop, &survey.views)
     }
 
     fn plan(&self, survey: &Survey) -> Plan {

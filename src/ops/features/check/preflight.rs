@@ -1,4 +1,4 @@
-//! All checks of a deploy, for `check`, `--dry-run` and the run itself. The findings that would make its plan fail refuse it, and
+//! The checks of a deploy's hosts, for `check`, `--dry-run` and the run itself. The findings that would make its plan fail refuse it, and
 //! the others are warnings.
 //!
 //! So a fault on a host that the plan leaves alone, or a closed port that no starting server needs, keeps no operator from
@@ -10,24 +10,21 @@ use std::sync::Arc;
 use super::run::ask_all;
 use super::{Blocks, CheckedHost, Findings, of_hosts};
 use crate::base::failure::exit;
-use crate::base::finding::{Finding, Severity, Verdict};
+use crate::base::finding::{Finding, Verdict};
 use crate::features::check::other_engine;
 use crate::features::deploy_goal::DeployGoal;
 use crate::hosts::facts::{NodeView, named_files};
-use crate::identity::unfinished_move;
-use crate::inventory::{Connection, Ensemble, Inventory, Node, move_target};
+use crate::inventory::{Connection, Ensemble, Inventory, Node};
 use crate::planner::converge::{JudgedPlan, obstacles};
 use crate::planner::preparation::prepare;
-use crate::planner::{Action, Plan, Step, service_user};
-use crate::runner::job::{Job, earlier_readings};
-use zkctl_proto::config::{MemberList, Role};
+use crate::planner::{Plan, Step, service_user};
+use crate::runner::job::Job;
+use zkctl_proto::config::Role;
 
 /// A deploy that is to be checked.
 pub(crate) struct Preflight<'a> {
     pub(crate) job: &'a Job<'a>,
     pub(crate) inventory: &'a Inventory,
-    /// The member list before the command's own change.
-    pub(crate) origin: &'a MemberList,
     pub(crate) goal: &'a DeployGoal,
     /// For `zkctl check`: says why hosts cannot be asked, and times each disk by writing a file, which nothing else may do before
     /// consent.
@@ -40,20 +37,6 @@ impl Preflight<'_> {
         let goal = &*self.goal.state;
         let mut verdict = Verdict::default();
         verdict.includes_planner = true;
-        match self.outdated_inventory(views) {
-            Some(outdated) if outdated.severity == Severity::Error => {
-                // The other findings would advise flags that make this inventory work.
-                verdict.refuse(exit::FAILED, [outdated]);
-                return verdict;
-            }
-            doubt => verdict.warn(doubt),
-        }
-        verdict.refuse(exit::FAILED, earlier_readings::findings(job, inventory, views).await);
-        let judged = self.goal.plan(inventory, views, None);
-        if judged.is_blocked {
-            verdict.append(judged.verdict);
-            return verdict;
-        }
         let new_users = service_user::to_create(inventory, views);
         let views = service_user::as_if_created(inventory, views);
         let (mut hosts, mut conditions) = self.ask(&views).await;
@@ -61,23 +44,6 @@ impl Preflight<'_> {
         let views = &with_port_holders(&views, &hosts);
         let JudgedPlan { plan, verdict: of_planner, .. } = self.goal.plan(inventory, views, None);
         verdict.append(of_planner);
-        if plan.initialize {
-            // To set a stranger's database aside says nothing about the cluster's own data.
-            let is_deployed =
-                |name: &String| views.iter().any(|view| view.node.name == *name && view.is_deployed());
-            let is_asked_for =
-                plan.steps.iter().any(|step| step.changes_databases() && step.nodes.iter().any(is_deployed));
-            match move_target(&job.context.directory, &job.ensemble).filter(|_| self.is_check) {
-                Some(warning) => verdict.warn([warning]),
-                None => verdict.refuse(exit::FAILED, job.inquiry().against_founding(views, is_asked_for)),
-            }
-        }
-        let adopts = |view: &&NodeView| {
-            plan.steps
-                .iter()
-                .any(|step| matches!(step.action, Action::Adopt) && step.nodes.contains(&view.node.name))
-        };
-        verdict.refuse(exit::FAILED, job.inquiry().against_adoption(views.iter().filter(adopts)));
         verdict.warn(obstacles(goal, &prepare(goal, &self.goal.recovery.choices, views).views));
 
         let touched = plan.touched();
@@ -104,21 +70,6 @@ impl Preflight<'_> {
         verdict.refuse(exit::PREFLIGHT, fatal);
         verdict.warn(others);
         verdict
-    }
-
-    /// Why the inventory does not describe the ensemble: a move is unfinished, or others have changed the members.
-    fn outdated_inventory(&self, views: &[NodeView]) -> Option<Finding> {
-        let Preflight { job, goal, .. } = *self;
-        if job.context.approver.allows_older_inventory() {
-            return None;
-        }
-        let gone = &goal.state.allowed.gone | &goal.state.allowed.forget;
-        // A move cannot be completed after its hosts or its data are lost.
-        let is_lost = !gone.is_empty()
-            || (views.iter().any(|view| view.facts.is_ok()) && !views.iter().any(NodeView::has_data));
-        let is_other_command = job.ensemble.leaving.is_empty() && !is_lost;
-        let unfinished = unfinished_move::finding(&job.project, &job.ensemble).filter(|_| is_other_command);
-        unfinished.or_else(|| Some(job.inquiry().outdated(views, self.origin, &gone)?.finding()))
     }
 
     /// The problems with files that the settings name, and with a change of engine.

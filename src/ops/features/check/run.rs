@@ -7,23 +7,24 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::task::JoinSet;
 
 use super::conditions::Conditions;
-
 use super::kerberos_script::{self, KerberosReport};
 use super::{
     CheckedHost, HostReport, Preflight, Reach, Trouble, admin_port, clock, lacks_quorum, read,
     readable_secrets, watchdogs, ways,
 };
 use crate::base::failure::{Failure, exit};
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, Verdict};
 use crate::features::deploy_goal::GoalInputs;
 use crate::hosts::facts::host_report::inspect;
 use crate::hosts::transport::{Command, Fleet, Output, by_host};
 use crate::inventory::{Ensemble, Node};
+use crate::planner::Plan;
 use crate::planner::goal::AllowedChanges;
+use crate::rules::{self, Depth, Invocation, Ruling};
 use crate::runner::event::Event;
 use crate::runner::job::{Context, chosen, in_order};
 use crate::runner::other_users::{self, Extent};
-use crate::runner::{check_start, restartable};
+use crate::runner::restartable;
 
 #[derive(Clone, Debug)]
 pub struct Checked {
@@ -50,24 +51,39 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
         // It may have been an election.
         views = job.settled_facts().await;
     }
-    let goal = inputs.goal(AllowedChanges::default(), &views);
+    let mut goal = inputs.goal(AllowedChanges::default(), &views);
+    goal.recovery.allows_older = context.approver.allows_older_inventory();
     let mut findings = Vec::from_iter(goal.certificate_failure.as_ref().map(Finding::of_ensemble));
-    let origin = &job.ensemble.members();
-    let preflight = Preflight { job, inventory: &inventory, origin, goal: &goal, is_check: true };
-    let mut verdict = preflight.verdict(&views).await;
-    let plan = goal.plan(&inventory, &views, None).plan;
+    let invocation = Invocation {
+        verb: "check",
+        inventory: &inventory,
+        origin: &job.ensemble.members(),
+        gone: &BTreeSet::new(),
+        new_node: None,
+        stops_old_server: false,
+        files: job,
+    };
+    let situation = goal.situation(invocation, &views).with_inquiry(job.inquiry());
+    let situation = situation.planned_by(|| goal.plan(&inventory, &views, None).plan);
+    let (plan, mut verdict) = match rules::apply(situation, Depth::Probes).await {
+        Ok(Ruling { plan, verdict, has_cause: true }) => (plan, verdict),
+        Ok(Ruling { plan, mut verdict, has_cause: false }) => {
+            let preflight = Preflight { job, inventory: &inventory, goal: &goal, is_check: true };
+            verdict.append(preflight.verdict(&views).await);
+            (plan, verdict)
+        }
+        Err(failure) => (Plan::default(), Verdict::refusing(exit::FAILED, [Finding::of_ensemble(&failure)])),
+    };
     verdict.append(restartable::check(job, &plan, &views).await);
     verdict.append(other_users::check(job, &plan, &views, Extent::Everything).await);
     verdict.refuse(exit::PREFLIGHT, other_users::occupied(&views));
-    verdict.append(check_start(job, &plan, &views).await);
-    verdict.warn(job.inquiry().second_ensemble(&views).await);
     // `deploy` does not repeat these warnings: no step depends on them.
     let (ports, secrets, jobs) = tokio::join!(
         admin_port::warnings(job, &views),
         readable_secrets::on_hosts(job, &goal.state.renderer, &views),
         watchdogs::warnings(job, &views)
     );
-    verdict.warn(merged(ports.into_iter().chain(secrets).chain(jobs)));
+    verdict.warn(ports.into_iter().chain(secrets).chain(jobs));
     verdict.warn(readable_secrets::on_this_machine(&inventory.ensemble));
     job.fleet.close().await;
     context.reporter.report(&Event::Done { node: cluster.clone(), text: String::new() });
@@ -86,18 +102,6 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
             nodes.map(|node| node.host.clone()).filter(|host| known.insert(host.clone())).collect();
     }
     Ok(Checked { cluster, hosts: by_host(&job.ensemble, &job.ensemble.nodes).len(), findings })
-}
-
-/// Joins the findings that differ only in their nodes.
-fn merged(findings: impl Iterator<Item = Finding>) -> Vec<Finding> {
-    let mut all: Vec<Finding> = Vec::new();
-    for finding in findings {
-        match all.iter_mut().find(|known| known.is_like(&finding)) {
-            Some(known) => known.nodes.extend(finding.nodes),
-            None => all.push(finding),
-        }
-    }
-    all
 }
 
 /// Asks all hosts of an ensemble. If `thorough`, it also times their disks.

@@ -3,12 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::Finding;
 use crate::features::backup::history::History;
 use crate::hosts::facts::NodeView;
-use crate::identity::survivors::{Histories, LastTxn, survivors};
-use crate::inventory::{Node, Paths};
+use crate::hosts::transport::Reply;
+use crate::identity::survivors::{DatabaseFiles, Histories, LastTxn, survivors};
+use crate::inventory::Node;
 use crate::runner::job::Job;
+use zkctl_proto::zxid::Zxid;
 
 /// Empty while there is a leader. A learner proves nothing by serving, because it may not have noticed yet that its leader is gone.
 pub(super) async fn read(job: &Job<'_>, views: &[NodeView]) -> Histories {
@@ -40,30 +41,12 @@ pub(super) async fn read(job: &Job<'_>, views: &[NodeView]) -> Histories {
     histories
 }
 
-/// The findings about nodes that would start from an outdated copy of their database, while no leader can bring it up to date.
-pub(super) async fn stale_copies(job: &Job<'_>, views: &[NodeView]) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    if views.iter().any(NodeView::acknowledges_writes) {
-        return findings;
+impl DatabaseFiles for Job<'_> {
+    fn histories<'a>(&'a self, views: &'a [NodeView]) -> Reply<'a, Histories> {
+        Box::pin(read(self, views))
     }
-    let end = async |node: &Node| History::of_host(job, node).await?.end().await.map(|end| end.zxid);
-    for view in survivors(views) {
-        let Some(paths) = view.whereabouts.left_behind.clone() else { continue };
-        let original = Node { paths, ..view.node.clone() };
-        let (new, Paths { data, txlog, .. }) = (view.database_dirs(), &original.paths);
-        let what = match (end(&original).await, end(&view.node).await) {
-            (Ok(old), Ok(copy)) if old <= copy => continue,
-            (Ok(old), Ok(copy)) => format!(
-                "its database in {data} and {txlog} ends with zxid {old}, but the copy in {new} ends with {copy}"
-            ),
-            (Err(why), _) | (_, Err(why)) => {
-                format!("its database in {data} and {txlog} cannot be compared with the copy in {new}: {why}")
-            }
-        };
-        let fix = format!(
-            "copy the files again while the server is stopped. To go on with the present copy instead, rename {data}/version-2"
-        );
-        findings.push(Finding::error(what, fix).on(&view.node.name));
+
+    fn last_zxid<'a>(&'a self, node: &'a Node) -> Reply<'a, Result<Zxid, String>> {
+        Box::pin(async move { History::of_host(self, node).await?.end().await.map(|end| end.zxid) })
     }
-    findings
 }

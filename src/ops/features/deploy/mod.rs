@@ -19,15 +19,16 @@ use crate::features::certificates::{self, RetiredKeys};
 use crate::features::check::Preflight;
 use crate::features::deploy_goal::{DeployGoal, GoalInputs};
 use crate::hosts::agent::Mode;
-use crate::hosts::facts::{NodeView, Service, Standing};
+use crate::hosts::facts::{NodeView, Service};
 use crate::hosts::transport::unoptimized;
-use crate::identity::{Intent, founding, gone, unfinished_move};
+use crate::identity::{founding, gone, unfinished_move};
 use crate::inventory::session_key::{KEY_FROM, KEY_OPTIONAL, Passwords};
 use crate::inventory::{Engine, Ensemble, Inventory, Node, deployed_host, remember, replace_file};
 use crate::planner::goal::AllowedChanges;
-use crate::planner::preparation::{prepare, subjects};
+use crate::planner::preparation::prepare;
 use crate::planner::step::PasswordSwitch;
 use crate::planner::{Action, DatabaseChoices, Plan, Step};
+use crate::rules::{Invocation, Situation};
 use crate::runner::event::Question;
 use crate::runner::executor::{AGAIN, Executor, keeps_locks};
 use crate::runner::job::{Context, Job, Outcome, read};
@@ -283,13 +284,18 @@ fn copy_password_settings(from: &Ensemble, to: &mut Ensemble) {
 impl Operation for Converge<'_> {
     type Facts = Vec<NodeView>;
 
-    fn intent(&self) -> Intent {
-        Intent::Deploy
-    }
-
-    /// As they are once their databases are set aside or adopted.
-    fn subjects(&self, views: &Vec<NodeView>) -> Vec<NodeView> {
-        subjects(&prepare(&self.goal.state, &self.goal.recovery.choices, views).views).cloned().collect()
+    fn situation<'a>(&'a self, views: &'a Vec<NodeView>) -> Situation<'a> {
+        let Deployment { verb, inventory, origin, new_node, old_server, .. } = &self.deployment;
+        let invocation = Invocation {
+            verb,
+            inventory,
+            origin,
+            gone: &self.gone,
+            new_node: new_node.as_deref(),
+            stops_old_server: old_server.is_some(),
+            files: self.job,
+        };
+        self.goal.situation(invocation, views)
     }
 
     fn plan(&self, views: &Vec<NodeView>) -> Plan {
@@ -326,47 +332,14 @@ impl Operation for Converge<'_> {
 
     async fn check(&self, views: &Vec<NodeView>) -> Result<Verdict, Failure> {
         let job = self.job;
-        let Deployment { inventory, origin, new_node, old_server, .. } = &self.deployment;
-        let prepared = prepare(&self.goal.state, &self.goal.recovery.choices, views).views;
-        // `replace` stops the old server itself.
-        let moved = self.goal.state.allowed.moves.iter().filter(|name| Some(*name) != new_node.as_ref());
-        if !subjects(&prepared).any(|view| view.judgement.standing == Standing::Misplaced) {
-            job.inquiry().refuse_living(&prepared, &self.gone, &moved.cloned().collect()).await?;
-        }
-        let new = views.iter().find(|view| Some(&view.node.name) == new_node.as_ref());
-        if let Some(why) = new.and_then(NodeView::why_unknown) {
-            return Err(Failure::new(exit::PARTIAL, why).state("nothing was changed"));
-        }
+        let Deployment { inventory, old_server, .. } = &self.deployment;
         if views.iter().any(|view| view.in_inventory && lacks_server(view))
             && let Some(text) = unoptimized(&self.goal.state.program)
         {
             job.context.warning(text);
         }
-        let has_data = prepared.iter().any(NodeView::has_data);
-        let is_empty =
-            !has_data && prepared.iter().all(|view| view.facts.is_ok() && !view.acknowledges_writes());
-        let has_no_source = is_empty || (!has_data && old_server.is_some());
-        if let Some(name) = new_node.as_ref().filter(|_| has_no_source && self.deployment.verb == "replace") {
-            let what = format!(
-                "{name} cannot be replaced: no other node that answers has a database that its new server could copy"
-            );
-            let next = advice!("`{}` says how to bring the other nodes back first", zkctl!("deploy"));
-            return Err(Failure::new(exit::FAILED, what).state("nothing was changed").advise(next));
-        }
-        let plan = (!self.gone.is_empty() || !has_data).then(|| self.plan(views));
-        let gives_up_writes = is_empty || plan.is_some_and(|plan| plan.may_lose_writes || plan.initialize);
-        let recovery = gives_up_writes.then(|| self.deployment.choices.survivor.is_some());
-        let histories = async |views: &[NodeView]| histories::read(job, views).await;
-        let mut losses = job.inquiry().check_losses(&prepared, &self.gone, recovery, histories).await?;
-        // If the data is on other servers, the planner's advice for an ensemble without any would mislead.
-        if is_empty && !losses.refusals().is_empty() {
-            losses.includes_planner = true;
-            return Ok(losses);
-        }
-        let preflight = Preflight { job, inventory, origin, goal: &self.goal, is_check: false };
+        let preflight = Preflight { job, inventory, goal: &self.goal, is_check: false };
         let mut verdict = preflight.verdict(views).await;
-        verdict.append(losses);
-        verdict.refuse(exit::FAILED, histories::stale_copies(job, &prepared).await);
         if let Some(old_server) = old_server {
             verdict.append(old_server.check(job).await);
         }

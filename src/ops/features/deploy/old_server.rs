@@ -9,8 +9,8 @@ use crate::base::failure::exit;
 use crate::base::finding::{Finding, Verdict};
 use crate::hosts::facts::NodeView;
 use crate::inventory::{Ensemble, Node};
-use crate::planner::control::leave;
 use crate::planner::{Action, Plan, Step, refusals};
+use crate::rules::plans;
 use crate::runner::job::Job;
 use crate::runner::restartable;
 
@@ -86,6 +86,6 @@ impl OldServer {
 
     /// The server's permanent stop, as a plan for the old inventory.
     fn leaving(&self) -> Plan {
-        leave(&self.node().name, &self.views)
+        plans::of(plans::leaving(&self.ensemble.name, &self.node().name, &self.views))
     }
 }

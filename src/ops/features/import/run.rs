@@ -18,9 +18,9 @@ use crate::base::failure::{Failure, exit};
 use crate::base::finding::Finding;
 use crate::hosts::transport::{Fleet, Output, Target};
 use crate::inventory::{Become, Destination, Ensemble, Ssh, parse};
-use crate::planner::converge::converge;
 use crate::planner::goal::AllowedChanges;
 use crate::planner::view::Plan;
+use crate::rules::plans::converge;
 use crate::runner::event::Event;
 use crate::runner::job::{Context, Job, goal, in_order, program, renderer};
 

@@ -4,10 +4,10 @@ use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::engine::Engine;
 use crate::hosts::facts::{NodeView, acknowledges_writes};
-use crate::identity::Intent;
 use crate::planner::Plan;
 use crate::planner::control::{Control, Verb, control as plan_for};
 use crate::planner::model::Effect;
+use crate::rules::{Situation, plans};
 use crate::runner::event::{Event, Question};
 use crate::runner::executor::Executor;
 use crate::runner::job::{Context, Job, Outcome};
@@ -39,12 +39,8 @@ struct Controlling {
 impl Operation for Controlling {
     type Facts = Vec<NodeView>;
 
-    fn intent(&self) -> Intent {
-        self.wanted.intent()
-    }
-
-    fn subjects(&self, views: &Vec<NodeView>) -> Vec<NodeView> {
-        self.wanted.subjects(views)
+    fn situation<'a>(&'a self, views: &'a Vec<NodeView>) -> Situation<'a> {
+        Situation::of_control(&self.wanted, views)
     }
 
     fn plan(&self, views: &Vec<NodeView>) -> Plan {
@@ -100,11 +96,12 @@ impl Operation for Controlling {
     }
 
     fn verify(&self, views: &Vec<NodeView>) -> Result<(), Failure> {
+        let subjects = || views.iter().filter(|view| self.wanted.acts_on(view));
         match self.wanted.verb {
             Verb::Lead => Ok(()),
-            Verb::Stop => self.wanted.subjects(views).iter().find_map(started_by_hand).map_or(Ok(()), Err),
+            Verb::Stop => subjects().find_map(started_by_hand).map_or(Ok(()), Err),
             _ => {
-                self.wanted.subjects(views).iter().find_map(taken_by_apache).map_or(Ok(()), Err)?;
+                subjects().find_map(taken_by_apache).map_or(Ok(()), Err)?;
                 are_up(views, |name| self.wanted.nodes.contains(name))
             }
         }
@@ -116,7 +113,7 @@ impl Operation for Controlling {
             return failure;
         }
         let views = executor.facts().await;
-        let plan = plan_for(&self.wanted, &views);
+        let plan = plans::control(&self.wanted, &views);
         let silent =
             views.iter().filter(|view| view.facts.is_err() && self.wanted.nodes.contains(&view.node.name));
         let mut left = plan.touched();

@@ -1,14 +1,13 @@
 //! `destroy`: stops an ensemble and removes what `deploy` made.
 
-use std::collections::BTreeSet;
-
 use crate::base::failure::Failure;
 use crate::hosts::facts::NodeView;
 use crate::identity::Intent;
-use crate::identity::attributes::unknown_voters;
+use crate::identity::attributes::has_unknown_voters;
 use crate::inventory::was_deployed;
 use crate::planner::Plan;
 use crate::planner::destroy::{destroy as plan_for, remaining};
+use crate::rules::Situation;
 use crate::runner::event::Question;
 use crate::runner::job::{Context, Job, Outcome, confirm};
 use crate::runner::{self, Operation};
@@ -46,8 +45,7 @@ pub async fn destroy(context: &Context, data: bool, dry_run: bool) -> Result<Out
 
 /// Whether a recovery has given these nodes up, or a move has given their votes to other servers.
 fn goes_on_elsewhere(job: &Job<'_>, views: &[NodeView]) -> bool {
-    job.project.knows_other_nodes(&job.ensemble, views)
-        || unknown_voters(&BTreeSet::new(), &job.ensemble.name, views).is_some()
+    job.project.knows_other_nodes(&job.ensemble, views) || has_unknown_voters(&job.ensemble.name, views)
 }
 
 struct Destroy<'a> {
@@ -58,15 +56,13 @@ struct Destroy<'a> {
 impl Operation for Destroy<'_> {
     type Facts = Vec<NodeView>;
 
-    fn intent(&self) -> Intent {
-        if self.data { Intent::DestroyData } else { Intent::Destroy }
+    fn situation<'a>(&'a self, views: &'a Vec<NodeView>) -> Situation<'a> {
+        let intent = if self.data { Intent::DestroyData } else { Intent::Destroy };
+        Situation::new(&self.job.ensemble.name, intent, views)
     }
 
     fn plan(&self, views: &Vec<NodeView>) -> Plan {
-        let ensemble = &self.job.ensemble;
-        let older = self.job.inquiry().outdated(views, &ensemble.members(), &BTreeSet::new());
-        let older = older.filter(|older| older.is_refused).map(|older| older.cause());
-        plan_for(&ensemble.name, self.data, older.as_deref(), views)
+        plan_for(self.data, views)
     }
 
     fn question(&self, plan: &Plan, views: &Vec<NodeView>) -> Option<Question> {

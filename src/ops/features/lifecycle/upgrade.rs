@@ -13,10 +13,10 @@ use crate::engine::Installation;
 use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::facts::NodeView;
 use crate::hosts::transport::{Fleet, Program, binaries};
-use crate::identity::Intent;
 use crate::inventory::{Engine, Ensemble, Node};
 use crate::planner::Plan;
 use crate::planner::control::{Control, Verb, control as plan_for};
+use crate::rules::Situation;
 use crate::runner::event::{Event, Question};
 use crate::runner::executor::Executor;
 use crate::runner::job::{Context, Job, Outcome, archive, chosen, program};
@@ -229,12 +229,8 @@ fn full_disks(wanted: &Control, views: &[NodeView]) -> Vec<Finding> {
 impl Operation for Upgrade {
     type Facts = Vec<NodeView>;
 
-    fn intent(&self) -> Intent {
-        Intent::Start
-    }
-
-    fn subjects(&self, views: &Vec<NodeView>) -> Vec<NodeView> {
-        self.wanted.subjects(views)
+    fn situation<'a>(&'a self, views: &'a Vec<NodeView>) -> Situation<'a> {
+        Situation::of_control(&self.wanted, views)
     }
 
     fn plan(&self, views: &Vec<NodeView>) -> Plan {

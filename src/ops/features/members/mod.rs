@@ -15,8 +15,8 @@ use crate::inventory::{
     Connection, Destination, EditError, Engine, Ensemble, Inventory, NewNode, Node, add_node, base_of,
     of_text, remove_node, set_host, set_joined, set_role,
 };
-use crate::planner::control::leave;
-use crate::planner::{DatabaseChoices, refusals};
+use crate::planner::DatabaseChoices;
+use crate::rules::plans;
 use crate::runner::job::{Context, Job, Outcome, no_such_node, stem};
 use zkctl_proto::config::Role;
 use zkctl_proto::ids::Sid;
@@ -359,17 +359,13 @@ fn with_new_time(
 async fn old_server(context: &Context, ensemble: Ensemble, name: &str) -> Result<Option<OldServer>, Failure> {
     let job = Job::new(context, ensemble);
     let views = job.settled_facts().await;
-    let plan = leave(name, &views);
     let old = async {
-        Failure::refused(&plan.refusals).map_or(Ok(()), Err)?;
+        let plan = job.permitted_plan(plans::leaving(&job.ensemble.name, name, &views)).await?;
         let Some(view) = views.iter().find(|view| view.node.name == name) else { return Ok(None) };
-        let elsewhere = job.inquiry().running_elsewhere(&views, std::slice::from_ref(view)).await;
-        Failure::refused(&refusals(elsewhere, exit::PREFLIGHT)).map_or(Ok(()), Err)?;
         if view.facts.is_err() {
             if !acknowledges_writes(&views) {
                 return Err(no_majority(&views, "a new server could not join"));
             }
-            job.inquiry().refuse_if_alive(&views, view).await?;
             let host = &view.node.host;
             context
                 .warning(format!("{name} on {host} cannot be reached: it is assumed to be permanently lost"));

@@ -58,7 +58,7 @@ pub(crate) struct Executor {
 }
 
 impl Executor {
-    fn inquiry(&self) -> Inquiry<'_> {
+    pub(super) fn inquiry(&self) -> Inquiry<'_> {
         Inquiry { fleet: &self.fleet, ensemble: &self.ensemble, project: &self.project }
     }
 

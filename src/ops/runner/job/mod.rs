@@ -2,7 +2,6 @@
 
 pub(crate) mod apache_archive;
 mod audit_log;
-pub(crate) mod earlier_readings;
 mod goal;
 
 use std::path::{Path, PathBuf};
@@ -19,6 +18,7 @@ use crate::identity::{self, Inquiry, Intent, MemberHistory, Project};
 use crate::inventory::{self, Ensemble, Inventory, InventoryProblem, Node, locate};
 use crate::planner::status::Status;
 use crate::planner::{Plan, refusals, view};
+use crate::rules::{self, Depth, Ruling, Situation, plans};
 use zkctl_proto::config::nearest;
 
 /// The environment of a command.
@@ -206,16 +206,15 @@ impl Job<'_> {
             .cloned()
             .partition(|view| identity::permits(Intent::UseData, view) && !is_lost(view));
         let is_any_left = usable.iter().any(|view| view.in_inventory && view.is_deployed());
-        let is_fatal = |view: &&NodeView| {
+        let is_fatal = |view: &NodeView| {
             !is_any_left || is_needed(view) || view.judgement.standing == Standing::OtherCluster
         };
-        let others = || others.iter().filter(|view| view.in_inventory);
-        if let Some(failure) =
-            Failure::refused(&identity::refusals(Intent::UseData, others().filter(is_fatal)))
-        {
+        let situation = Situation::new(&self.ensemble.name, Intent::UseData, views)
+            .acting_on(|view| view.in_inventory && is_fatal(view));
+        if let Some(failure) = Failure::refused(&plans::of(situation).refusals) {
             return self.end(Err(failure)).await;
         }
-        for view in others() {
+        for view in others.iter().filter(|view| view.in_inventory) {
             let why = match (view.judgement.standing, &view.judgement.finding) {
                 (Standing::GivenUp | Standing::Forked, _) | (_, None) => {
                     "the ensemble was recovered without that node"
@@ -232,10 +231,19 @@ impl Job<'_> {
 
     /// Fails, and closes the connections, if a node that ssh cannot reach answers on its client port as a second leader.
     pub(crate) async fn refuse_second_leader(&self, views: &[NodeView]) -> Result<(), Failure> {
-        match Failure::refused(&refusals(self.inquiry().second_leader(views).await, exit::PREFLIGHT)) {
-            Some(failure) => self.end(Err(failure)).await,
-            None => Ok(()),
+        let situation = Situation::new(&self.ensemble.name, Intent::UseData, views).acting_on(|_| false);
+        match self.permitted_plan(situation).await {
+            Err(failure) => self.end(Err(failure)).await,
+            Ok(_) => Ok(()),
         }
+    }
+
+    /// For a situation outside the runner: its plan, unless the planner or a rule refuses it.
+    pub(crate) async fn permitted_plan(&self, situation: Situation<'_>) -> Result<Plan, Failure> {
+        let Ruling { plan, verdict, .. } =
+            rules::apply(situation.with_inquiry(self.inquiry()), Depth::Probes).await?;
+        let refusal = Failure::refused(&plan.refusals).or_else(|| Failure::refused(&verdict.refusals()));
+        refusal.map_or(Ok(plan), Err)
     }
 
     /// Gives the project the record of the last recovery that these facts show.

@@ -1,28 +1,30 @@
 //! Stops a deploy that would change a secret, a name or a directory only because this release reads the inventory in
 //! another way than the release that deployed it.
 
-use super::Job;
+use super::Situation;
 use crate::base::advice::{Advice, advice, zkctl};
+use crate::base::failure::Failure;
 use crate::base::finding::Finding;
 use crate::hosts::facts::NodeView;
 use crate::hosts::transport::Command;
-use crate::inventory::{Inventory, Rereading};
+use crate::identity::Inquiry;
+use crate::inventory::Rereading;
 use zkctl_proto::config::Properties;
 
 /// A finding for each node that holds the earlier reading of a value.
-pub(crate) async fn findings(job: &Job<'_>, inventory: &Inventory, views: &[NodeView]) -> Vec<Finding> {
+pub(super) async fn findings(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
     let mut out = Vec::new();
-    for rereading in inventory.rereadings() {
-        for view in views.iter().filter(|view| view.in_inventory) {
-            if holds(job, view, &rereading).await {
+    for rereading in situation.invocation().inventory.rereadings() {
+        for view in situation.gathered.iter().filter(|view| view.in_inventory) {
+            if holds(situation.ask(), view, &rereading).await {
                 out.push(describe(&rereading).on(&view.node.name));
             }
         }
     }
-    out
+    Ok(out)
 }
 
-async fn holds(job: &Job<'_>, view: &NodeView, rereading: &Rereading) -> bool {
+async fn holds(inquiry: Inquiry<'_>, view: &NodeView, rereading: &Rereading) -> bool {
     let node = &view.node;
     match rereading {
         Rereading::Secret { key, now, earlier, .. } => {
@@ -44,7 +46,7 @@ async fn holds(job: &Job<'_>, view: &NodeView, rereading: &Rereading) -> bool {
             let Some((head, tail)) = node.paths.dir.rsplit_once(now.as_str()) else { return false };
             let command =
                 Command::new(["test".to_owned(), "-d".into(), format!("{head}{earlier}{tail}/conf")]);
-            job.fleet.run(&job.ensemble, node, command).await.is_ok_and(|output| output.is_ok())
+            inquiry.fleet.run(inquiry.ensemble, node, command).await.is_ok_and(|output| output.is_ok())
         }
         Rereading::Name { .. } => false,
         Rereading::Path { node: name, .. } => node.name == *name,

@@ -1,0 +1,160 @@
+//! The rules for a deploy that compare the inventory with the ensemble, and those for founding an ensemble.
+
+use super::{Deploy, Situation};
+use crate::base::advice::{advice, zkctl};
+use crate::base::failure::{Failure, exit};
+use crate::base::finding::Finding;
+use crate::hosts::facts::{Lack, NodeView};
+use crate::identity::{attributes, databases, unfinished_move, unreadable};
+use crate::planner::{Action, several_leaders};
+
+/// Fails unless the host of the command's new node has answered.
+pub(super) async fn new_host_is_silent(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
+    let is_new = |view: &&NodeView| Some(view.node.name.as_str()) == situation.invocation().new_node;
+    match situation.gathered.iter().find(is_new).and_then(NodeView::why_unknown) {
+        Some(why) => Err(Failure::new(exit::PARTIAL, why).state("nothing was changed")),
+        None => Ok(Vec::new()),
+    }
+}
+
+pub(super) async fn unfinished_move(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
+    let (Deploy { goal, recovery, .. }, views) = (situation.deploy(), situation.gathered);
+    // A move cannot be completed after its hosts or its data are lost.
+    let is_lost = !goal.allowed.gone.is_empty()
+        || !goal.allowed.forget.is_empty()
+        || (views.iter().any(|view| view.facts.is_ok()) && !views.iter().any(NodeView::has_data));
+    if recovery.allows_older || is_lost || !goal.ensemble.leaving.is_empty() {
+        return Ok(Vec::new());
+    }
+    let inquiry = situation.ask();
+    Ok(Vec::from_iter(unfinished_move::finding(inquiry.project, inquiry.ensemble)))
+}
+
+pub(super) async fn older_inventory(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
+    let Deploy { goal, recovery, .. } = situation.deploy();
+    if recovery.allows_older {
+        return Ok(Vec::new());
+    }
+    let gone = &goal.allowed.gone | &goal.allowed.forget;
+    let outdated = situation.ask().outdated(situation.gathered, situation.invocation().origin, &gone);
+    Ok(Vec::from_iter(outdated.map(|outdated| outdated.finding())))
+}
+
+/// With another id in the inventory, the facts have one server twice.
+pub(super) fn leader_with_other_id(situation: &Situation<'_>) -> Vec<Finding> {
+    let finding = |view: &NodeView| Some(attributes::other_id(view)?.on(&view.node.name));
+    Vec::from_iter(situation.listed().filter(|view| view.says_it_leads()).find_map(finding))
+}
+
+/// Servers of two ensembles cannot become one: they may hold different data.
+pub(super) fn two_leaders(views: &[NodeView]) -> Option<Finding> {
+    let what =
+        format!("{}. If this persists, these servers are in different ensembles", several_leaders(views)?);
+    let fix = advice!(
+        "stop the servers whose data you want to discard (`{}`), then {}",
+        zkctl!("stop", "NODE", "--force"),
+        zkctl!("deploy").worded("deploy")
+    );
+    Some(Finding::error(what, fix))
+}
+
+/// If no node has data: the nodes that had some. An empty ensemble must not take the place of theirs.
+pub(super) fn vanished_databases(situation: &Situation<'_>) -> Vec<Finding> {
+    let (recovery, views) = (situation.deploy().recovery, &*situation.views);
+    if views.iter().any(|view| view.has_data() || view.is_half_restored()) {
+        return Vec::new();
+    }
+    let node = if views.iter().all(|view| view.facts.is_ok()) { "node" } else { "reachable node" };
+    let fix = advice!(
+        "no {node} has data, so an empty ensemble would be created. If disks are not \
+         mounted, mount them and run `{}`. {}",
+        zkctl!("restart"),
+        databases::without_survivors(views, &recovery.attempt())
+    );
+    let finding = |view: &NodeView| {
+        let lack = Lack::of(view).filter(|lack| lack.is_loss())?;
+        let what = [lack.describe(view)]
+            .into_iter()
+            .chain(attributes::new_paths(view))
+            .collect::<Vec<_>>()
+            .join("; ");
+        Some(Finding::error(what, fix.clone()).on(&view.node.name))
+    };
+    views.iter().filter(|view| view.in_inventory).filter_map(finding).collect()
+}
+
+/// A node of the inventory that could not be asked may hold the only copy of the data.
+pub(super) fn unasked_before_founding(situation: &Situation<'_>) -> Vec<Finding> {
+    if situation.views.iter().any(|view| view.has_data() || view.is_half_restored() || view.is_running()) {
+        return Vec::new();
+    }
+    let finding = |view: &NodeView| {
+        let why = view.facts.as_ref().err()?;
+        let fix = "a new ensemble is created only when zkctl can verify that none of its nodes has data";
+        Some(Finding::error(why.to_string(), fix).on(&view.node.name))
+    };
+    situation.listed().filter_map(finding).collect()
+}
+
+pub(super) fn missing_disks(situation: &Situation<'_>) -> Vec<Finding> {
+    let founds = situation.plan().initialize && situation.deploy().goal.ensemble.leaving.is_empty();
+    situation.listed().filter(|_| founds).filter_map(missing_disk).collect()
+}
+
+/// Detects an unmounted disk: the unit, which is on the root disk, exists, but the node's files do not.
+fn missing_disk(view: &NodeView) -> Option<Finding> {
+    let facts = view.facts.as_ref().ok()?;
+    let (dir, has_unit) = (&view.node.paths.dir, facts.unit.is_some());
+    (has_unit && facts.zoo_cfg.is_none() && !facts.retired).then(|| {
+        let what = format!(
+            "it was deployed before, but its files in {dir} are missing: the disk may not be mounted"
+        );
+        let fix = advice!(
+            "mount the disk; if the data is permanently lost, run `{}` so \
+             that a new ensemble can be deployed",
+            zkctl!("destroy")
+        );
+        Finding::error(what, fix).on(&view.node.name)
+    })
+}
+
+pub(super) fn nothing_to_move(situation: &Situation<'_>) -> Vec<Finding> {
+    let Deploy { goal, recovery, .. } = situation.deploy();
+    if !situation.plan().initialize || goal.ensemble.leaving.is_empty() {
+        return Vec::new();
+    }
+    let what = "none of the old nodes has data, so there is nothing to move";
+    let deploy = recovery.attempt().deploy_of_old_nodes().unwrap_or_else(|| zkctl!("deploy"));
+    vec![Finding::error(what, advice!("`{}` says how to begin a new ensemble", deploy))]
+}
+
+/// The findings about new nodes with a step, whose directories cannot be read.
+pub(super) fn unreadable_new_nodes(situation: &Situation<'_>) -> Vec<Finding> {
+    let (plan, touched) = (situation.plan(), situation.plan().touched());
+    let is_new = |view: &&NodeView| {
+        touched.contains(view.node.name.as_str())
+            && !view.is_running()
+            && (!view.is_deployed() || plan.initialize)
+    };
+    situation.listed().filter(is_new).filter_map(unreadable).collect()
+}
+
+pub(super) async fn founding_beside_a_cluster(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
+    let (plan, views) = (situation.plan(), situation.gathered);
+    if !plan.initialize {
+        return Ok(Vec::new());
+    }
+    // To set the database of another owner aside says nothing about the cluster's own data.
+    let is_deployed = |name: &String| views.iter().any(|view| view.node.name == *name && view.is_deployed());
+    let is_asked_for =
+        plan.steps.iter().any(|step| step.changes_databases() && step.nodes.iter().any(is_deployed));
+    let is_check = situation.invocation().verb == "check";
+    let warning = situation.ask().move_target().filter(|_| is_check);
+    Ok(Vec::from_iter(warning.or_else(|| situation.ask().against_founding(views, is_asked_for))))
+}
+
+pub(super) async fn adoption_against_the_pin(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
+    let adoptions = || situation.plan().steps.iter().filter(|step| matches!(step.action, Action::Adopt));
+    let is_adopted = |view: &&NodeView| adoptions().any(|step| step.nodes.contains(&view.node.name));
+    Ok(Vec::from_iter(situation.ask().against_adoption(situation.gathered.iter().filter(is_adopted))))
+}

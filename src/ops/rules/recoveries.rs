@@ -1,0 +1,155 @@
+//! The rules for a deploy that goes on without some servers or databases.
+
+use super::{Deploy, Invocation, Situation};
+use crate::base::advice::{advice, zkctl};
+use crate::base::failure::{Failure, exit};
+use crate::base::finding::Finding;
+use crate::hosts::facts::{NodeView, Standing};
+use crate::identity::survivors::{self, survivors};
+use crate::identity::{MemberHistory, attributes};
+use crate::inventory::{Node, Paths};
+use zkctl_proto::ids::Sid;
+
+/// Fails if a server is alive whose id or vote the command gives to another.
+pub(super) async fn living_servers(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
+    if !situation.subjects().any(|view| view.judgement.standing == Standing::Misplaced) {
+        let Invocation { gone, new_node, .. } = situation.invocation();
+        // `replace` stops the old server itself.
+        let moved =
+            situation.deploy().goal.allowed.moves.iter().filter(|name| Some(name.as_str()) != new_node);
+        situation.ask().refuse_living(&situation.views, gone, &moved.cloned().collect()).await?;
+    }
+    Ok(Vec::new())
+}
+
+/// Whether all nodes are known to have no data.
+fn is_empty(views: &[NodeView]) -> bool {
+    views.iter().all(|view| view.facts.is_ok() && !view.has_data() && !view.acknowledges_writes())
+}
+
+/// Fails if the new server of a `replace` would find no database to copy.
+pub(super) async fn replacement_without_source(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
+    let Invocation { verb, new_node, stops_old_server, .. } = situation.invocation();
+    let has_data = situation.views.iter().any(NodeView::has_data);
+    let has_no_source = is_empty(&situation.views) || (!has_data && stops_old_server);
+    let Some(name) = new_node.filter(|_| has_no_source && verb == "replace") else { return Ok(Vec::new()) };
+    let what = format!(
+        "{name} cannot be replaced: no other node that answers has a database that its new server could copy"
+    );
+    let next = advice!("`{}` says how to bring the other nodes back first", zkctl!("deploy"));
+    Err(Failure::new(exit::FAILED, what).state("nothing was changed").advise(next))
+}
+
+/// If the data is on other servers, the advice for an ensemble without any would mislead.
+pub(super) async fn data_on_other_servers(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
+    if is_empty(&situation.views) { against_recovery(situation).await } else { Ok(Vec::new()) }
+}
+
+pub(super) async fn recovery_beside_an_ensemble(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
+    let (plan, views) = (situation.plan(), &situation.views);
+    let has_losses = !situation.invocation().gone.is_empty() || !views.iter().any(NodeView::has_data);
+    let gives_up_writes = has_losses && (plan.may_lose_writes || plan.initialize) && !is_empty(views);
+    if gives_up_writes { against_recovery(situation).await } else { Ok(Vec::new()) }
+}
+
+async fn against_recovery(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
+    let Invocation { gone, files, .. } = situation.invocation();
+    let names_survivor = situation.deploy().recovery.choices.survivor.is_some();
+    let finding = situation.ask().against_recovery(&situation.views, gone, names_survivor, files).await?;
+    Ok(Vec::from_iter(finding))
+}
+
+/// Whether the command declares a server lost that an earlier recovery has given up.
+fn is_repeated(situation: &Situation<'_>) -> bool {
+    let gone = situation.invocation().gone;
+    !gone.is_empty()
+        && MemberHistory::of(situation.cluster, &situation.views)
+            .lost
+            .iter()
+            .any(|it| gone.contains(&Sid(it.id)))
+}
+
+/// A repeated recovery must not succeed while the servers that it calls lost are running.
+pub(super) async fn repeated_beside_lost_servers(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
+    if !is_repeated(situation) {
+        return Ok(Vec::new());
+    }
+    Ok(Vec::from_iter(situation.ask().second_ensemble(&situation.views).await))
+}
+
+pub(super) async fn returned_lost_servers(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
+    if is_repeated(situation) {
+        return Ok(Vec::new());
+    }
+    Ok(Vec::from_iter(situation.ask().second_ensemble(&situation.views).await))
+}
+
+/// The ensemble may be healthy elsewhere, so the database of a removed node is no reason for a recovery.
+pub(super) fn dead_end_of_removed_nodes(situation: &Situation<'_>) -> Vec<Finding> {
+    if situation.plan().dead_end.is_none() {
+        return Vec::new();
+    }
+    attributes::retired_with_data(situation.deploy().goal.wanted(), &situation.views)
+}
+
+/// Scripts know an interrupted restore by the exit code that a node with another id has.
+pub(super) fn dead_end_of_a_restore(situation: &Situation<'_>) -> Vec<Finding> {
+    let is_interrupted = situation.views.iter().any(NodeView::is_half_restored);
+    Vec::from_iter(situation.plan().dead_end.clone().filter(|_| is_interrupted))
+}
+
+/// Whether the plan gives up a majority with members of `--forget` that cannot be reached.
+fn forgets_a_majority(situation: &Situation<'_>) -> bool {
+    let allowed = &situation.deploy().goal.allowed;
+    let is_member = |sid: &Sid| {
+        let knows_it = |view: &NodeView| {
+            view.node.sid == *sid || view.members().is_some_and(|list| list.get(*sid).is_some())
+        };
+        situation.views.iter().any(knows_it)
+    };
+    situation.plan().may_lose_writes && allowed.gone.intersection(&allowed.forget).any(is_member)
+}
+
+/// Only `--gone` may give up a majority. Forgotten members may hold acknowledged writes, and may go on as an ensemble of their own.
+pub(super) fn forgotten_majority(situation: &Situation<'_>) -> Vec<Finding> {
+    let what =
+        "the members named by --forget may still be running, and the remaining voters are not a majority";
+    let fix = "start those members, or use --gone if they are permanently lost";
+    Vec::from_iter(forgets_a_majority(situation).then(|| Finding::error(what, fix)))
+}
+
+pub(super) fn unasked_survivors(situation: &Situation<'_>) -> Vec<Finding> {
+    if !situation.plan().may_lose_writes || forgets_a_majority(situation) {
+        return Vec::new();
+    }
+    let Deploy { goal, .. } = situation.deploy();
+    Vec::from_iter(survivors::unasked(&goal.ensemble, &situation.views, &goal.allowed.gone))
+}
+
+/// The findings about nodes that would start from an outdated copy of their database, while no leader can bring it up to date.
+pub(super) async fn stale_copies(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
+    let (files, views) = (situation.invocation().files, &*situation.views);
+    let mut findings = Vec::new();
+    if views.iter().any(NodeView::acknowledges_writes) {
+        return Ok(findings);
+    }
+    for view in survivors(views) {
+        let Some(paths) = view.whereabouts.left_behind.clone() else { continue };
+        let original = Node { paths, ..view.node.clone() };
+        let (new, Paths { data, txlog, .. }) = (view.database_dirs(), &original.paths);
+        let what = match (files.last_zxid(&original).await, files.last_zxid(&view.node).await) {
+            (Ok(old), Ok(copy)) if old <= copy => continue,
+            (Ok(old), Ok(copy)) => format!(
+                "its database in {data} and {txlog} ends with zxid {old}, but the copy in {new} ends with {copy}"
+            ),
+            (Err(why), _) | (_, Err(why)) => {
+                format!("its database in {data} and {txlog} cannot be compared with the copy in {new}: {why}")
+            }
+        };
+        let fix = format!(
+            "copy the files again while the server is stopped. To go on with the present copy instead, rename {data}/version-2"
+        );
+        findings.push(Finding::error(what, fix).on(&view.node.name));
+    }
+    Ok(findings)
+}
