@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::features::backup::source;
 use crate::features::check;
 use crate::hosts::agent::protocol::{HostFacts, NodeFacts};
-use crate::hosts::facts::{self, ClusterFile, Service, Unreachable};
+use crate::hosts::facts::{self, ClusterFile, Facts, Service, Unreachable};
 use crate::hosts::transport::{FactsTimeout, Fleet};
 use crate::identity::{self, Evidence, Inquiry, Project};
 use crate::inventory::{Ensemble, Node};
@@ -53,7 +53,7 @@ pub(super) fn encode(views: &[facts::NodeView]) -> Vec<NodeView> {
         if let Ok(facts) = &mut facts {
             extra.encode_into(facts);
         }
-        NodeView { node, in_inventory, host, facts }
+        NodeView { node, in_inventory, host, facts: facts.map(Facts::into_sent) }
     };
     views.iter().cloned().map(encode).collect()
 }

@@ -32,6 +32,7 @@ impl<'a> GoalInputs<'a> {
     /// Reads templates, secrets and binaries. Plans will also hide the values of the settings in `more_secrets`.
     pub(crate) async fn load(
         context: &'a Context,
+        inventory: &Inventory,
         mut ensemble: Ensemble,
         templates: Option<&Path>,
         more_secrets: BTreeSet<String>,
@@ -40,7 +41,7 @@ impl<'a> GoalInputs<'a> {
         context.report_all(renderer.warnings(&ensemble), Event::Warning);
         let program = job::program(ensemble.binary.as_deref())?;
         let archive = job::archive(context, &ensemble)?;
-        let job = Job::new(context, ensemble);
+        let job = Job::for_ensemble(context, inventory, ensemble);
         let addresses = Addresses::find(&job, archive.as_deref()).await;
         Ok(GoalInputs { job, renderer, program, archive, addresses })
     }

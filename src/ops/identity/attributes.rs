@@ -10,7 +10,6 @@ use super::records::{MemberHistory, joined};
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::engine::base_of;
-use crate::hosts::agent::{configuration, static_settings};
 use crate::hosts::facts::{NodeView, Standing, live_members};
 use crate::inventory::{Ensemble, Node};
 use zkctl_proto::config::{Member, my_id_from_text};
@@ -177,12 +176,11 @@ pub(crate) fn retired_with_data(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Fin
 
 /// A directory that was deployed before clusters had ids is taken for the cluster's only if its members match.
 fn other_members(goal: Wanted<'_>, view: &NodeView, views: &[NodeView]) -> Option<Finding> {
-    let facts = view.facts.as_ref().ok()?;
     let (node, dir) = (&view.node.name, &view.node.paths.dir);
     if goal.allowed.moves.contains(node) || view.cluster_file().is_some() {
         return None;
     }
-    let config = configuration(facts.zoo_cfg.as_deref())?;
+    let config = view.configuration()?;
     let unknown = config.members.members.iter().find(|member| {
         let known =
             goal.ensemble.node_of(member.sid).is_some_and(|node| node.address == member.address().host);
@@ -203,7 +201,7 @@ fn other_members(goal: Wanted<'_>, view: &NodeView, views: &[NodeView]) -> Optio
 
 /// How the node's data and log directories would change. Its old ones are known to hold no database, unless their paths are relative.
 pub(crate) fn new_paths(view: &NodeView) -> Vec<String> {
-    let Some(config) = static_settings(view.zoo_cfg()) else { return Vec::new() };
+    let Some(config) = view.static_settings() else { return Vec::new() };
     let is_there = view.has_data() || view.srvr().is_some_and(|srvr| srvr.zxid == "0x0");
     // A relative path is the inventory's if it ends like that one, and the data is there.
     let is_relative_form = |old: &str, new: &str| {
@@ -385,7 +383,7 @@ pub(crate) fn addresses_first(name: &str) -> String {
 /// The node's address in its own member list, if its host has got another one, so that its server cannot open its ports.
 pub(crate) fn lost_address(view: &NodeView) -> Option<String> {
     let here = &view.whereabouts.addresses;
-    if !here.contains(&view.node.address) || static_settings(view.zoo_cfg())?.quorum_listen_on_all_ips {
+    if !here.contains(&view.node.address) || view.static_settings()?.quorum_listen_on_all_ips {
         return None;
     }
     let own = view.members()?.get(view.node.sid)?.address().host.clone();

@@ -3,7 +3,7 @@
 use super::survivors::has_database;
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
-use crate::hosts::agent::{Storage, configuration};
+use crate::hosts::agent::Storage;
 use crate::hosts::facts::{Lack, NodeView, Service};
 use crate::inventory::Engine;
 use zkctl_proto::config::MemberList;
@@ -225,7 +225,7 @@ pub(crate) fn remark(view: &NodeView) -> Option<Finding> {
     // The directories were looked at before the server was asked. Its lock files are there from its start.
     let process =
         view.process().filter(|process| process.engine == Engine::Zkctl && process.up_ms > SURVEY_MS)?;
-    let (config, paths) = (configuration(view.zoo_cfg())?, &view.node.paths);
+    let (config, paths) = (view.configuration()?, &view.node.paths);
     let is_as_configured = config.data_dir == paths.data && config.data_log_dir == paths.txlog;
     let gone = [(&paths.data, data), (&paths.txlog, txlog)]
         .into_iter()

@@ -153,8 +153,14 @@ fn raise_join_times(views: &mut [NodeView]) {
 /// The directory of a member that the inventory does not name may have gone to another cluster or another node. That member has no
 /// files then, and no command must stop the server that runs there.
 fn forget_successor(view: &mut NodeView, cluster_id: Option<&str>) {
-    if view.cluster_file().is_some_and(|file| Some(file.id.as_str()) != cluster_id) {
-        view.facts = Ok(NodeFacts { name: view.node.name.clone(), ..NodeFacts::default() });
+    let marked = || view.cluster_file_fault().and(Some(view.storage()?.data.owner.clone()?.cluster_id));
+    if view
+        .cluster_file()
+        .map(|file| file.id)
+        .or_else(marked)
+        .is_some_and(|id| Some(id.as_str()) != cluster_id)
+    {
+        view.facts = Ok(NodeFacts { name: view.node.name.clone(), ..NodeFacts::default() }.into());
         view.extra = ExtraFacts::default();
     }
 }

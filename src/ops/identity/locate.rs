@@ -15,8 +15,8 @@ use super::records::{cluster_files, cluster_id};
 use super::survivors::has_database;
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
+use crate::hosts::agent::Directory;
 use crate::hosts::agent::protocol::NodeSpec;
-use crate::hosts::agent::{Directory, static_settings};
 use crate::hosts::facts::search::{self, FoundNode, SearchReport};
 use crate::hosts::facts::{Judgement, NodeView, Standing, Unreachable};
 use crate::hosts::transport::{FactsTimeout, Output, Target, by_host};
@@ -187,7 +187,7 @@ fn is_at_home(view: &NodeView) -> bool {
         spec.zoo_cfg.is_some() && paths.zoo_cfg.is_none() && !spec.is_foreign() && has_database
     };
     view.node_file()
-        .is_some_and(|spec| spec.dir == paths.dir && (view.is_deployed() || gets_own_zoo_cfg(&spec)))
+        .is_some_and(|spec| spec.dir == paths.dir && (view.is_deployed() || gets_own_zoo_cfg(spec)))
 }
 
 /// Whether the found node has the name and the host that the inventory gives it.
@@ -197,12 +197,12 @@ fn is_beside(found: &FoundNode, view: &NodeView, connection: Connection) -> bool
 
 /// The node with the data and log directories of its zoo.cfg, if these are not the inventory's.
 fn as_configured(view: &NodeView) -> Option<Node> {
-    let (config, mut node) = (static_settings(view.zoo_cfg())?, view.node.clone());
+    let (config, mut node) = (view.static_settings()?, view.node.clone());
     for (configured, listed) in
-        [(config.data_dir, &mut node.paths.data), (config.data_log_dir, &mut node.paths.txlog)]
+        [(&config.data_dir, &mut node.paths.data), (&config.data_log_dir, &mut node.paths.txlog)]
     {
-        if configured.starts_with('/') && Path::new(&configured) != Path::new(listed) {
-            *listed = configured;
+        if configured.starts_with('/') && Path::new(configured) != Path::new(listed) {
+            listed.clone_from(configured);
         }
     }
     (node.paths != view.node.paths).then_some(node)

@@ -59,6 +59,17 @@ impl Ownership<'_> {
             let fix = "give the node a `paths.data` and a `paths.txlog` of its own";
             return Some(judgement(Standing::SharedDirectory, what, fix.into()));
         }
+        if let Some(fault) = view.cluster_file_fault()
+            && let Some((standing, why)) = self.without_cluster_file(view, storage)
+        {
+            let fix = advice!(
+                "correct the inventory, or put the file back from a copy. If this is a node of cluster `{}`, you can also \
+                 remove the file, and run `{}`",
+                self.name.to_owned().into(),
+                zkctl!("deploy")
+            );
+            return Some(judgement(standing, format!("{fault}, and {why}"), fix));
+        }
         let what =
             directories.iter().find_map(|(path, directory)| self.foreign(view, storage, path, directory))?;
         let fix = advice!(
@@ -108,6 +119,22 @@ impl Ownership<'_> {
             (self.id() != Some(&file.id))
                 .then(|| format!("{dir} belongs to another cluster that is also called `{name}`"))
         })
+    }
+
+    /// The standing of a node whose cluster file cannot be used, and the reason. `None` if its mark, or else the cluster file of
+    /// another node, shows that it is this cluster's.
+    fn without_cluster_file(&self, view: &NodeView, storage: &Storage) -> Option<(Standing, String)> {
+        let node = &view.node;
+        if let Some(owner) = storage.data.owner.as_ref().or(storage.txlog.owner.as_ref()) {
+            let why = format!("the node's database is marked as that of {}", self.describe(owner));
+            let is_own = self.is_own(owner) || self.is_outdated(view, storage, owner);
+            return (!is_own).then_some((Standing::OtherCluster, why));
+        }
+        let is_listed = self.views.iter().filter_map(NodeView::cluster_file).any(|file| {
+            let contact = file.nodes.get(&node.sid.0).filter(|_| self.id() == Some(&file.id));
+            contact.is_some_and(|contact| contact.host == node.host && contact.spec.dir == node.paths.dir)
+        });
+        (!is_listed).then(|| (Standing::ForeignDatabase, "nothing else shows whose node this is".to_owned()))
     }
 
     fn describe(&self, owner: &Owner) -> String {

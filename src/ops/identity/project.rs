@@ -14,7 +14,7 @@ use crate::base::{durable, git};
 use crate::hosts::agent::sha256;
 use crate::hosts::facts::{ClusterFile, NodeView};
 use crate::inventory::{
-    self, Connection, Ensemble, Node, create_state_dir, deployed_host, forget_nodes, remember_nodes,
+    Connection, Ensemble, Inventory, Node, create_state_dir, deployed_host, forget_nodes, remember_nodes,
     state_dir,
 };
 use zkctl_proto::ids::Sid;
@@ -57,12 +57,8 @@ fn inventory_path(directory: &Path, ensemble: &Ensemble) -> PathBuf {
 }
 
 impl Project {
-    pub(crate) fn open(directory: &Path, ensemble: &Ensemble) -> Project {
-        Project {
-            directory: Some(directory.to_owned()),
-            pin: inventory::pin_in(&ensemble.file),
-            ..Project::default()
-        }
+    pub(crate) fn open(directory: &Path, inventory: &Inventory) -> Project {
+        Project { directory: Some(directory.to_owned()), pin: inventory.pin.clone(), ..Project::default() }
     }
 
     /// The path of a record of the cluster.

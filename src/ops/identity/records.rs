@@ -3,29 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use crate::hosts::agent::protocol::ProcessFacts;
-use crate::hosts::agent::static_settings;
 use crate::hosts::facts::{ClusterFile, Contact, NodeView, live_members};
+pub(crate) use crate::hosts::facts::{DeployedList, MemberHistory, RecordedServer};
 use crate::inventory::{Ensemble, Node};
 use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
 
 /// Number of lists that are kept. An inventory from before the oldest is not recognised as older.
 const KEPT: usize = 100;
-
-/// A server that may run although it is not a member: it has yet to join, or it was declared lost and could not be stopped.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RecordedServer {
-    pub(crate) id: i64,
-    /// Its address for the other servers.
-    pub(crate) address: String,
-    pub(crate) contact: Contact,
-    /// When it took over its id, if that is known.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    joined: Option<i64>,
-}
 
 impl RecordedServer {
     pub(crate) fn of(ensemble: &Ensemble, node: &Node) -> RecordedServer {
@@ -95,21 +83,6 @@ pub(super) fn is_same_process(one: &NodeView, other: &NodeView) -> bool {
     one.is_running() && process(one) == process(other)
 }
 
-/// A member list that was deployed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct DeployedList {
-    /// Counts the cluster's lists. The operators' clocks cannot order them.
-    pub(crate) number: u64,
-    /// As dynamic configuration.
-    members: String,
-    /// How it differs from the list before it.
-    pub(crate) change: String,
-    /// The operator. Empty, like `at`, for the list that the servers had when the record began.
-    pub(crate) by: String,
-    /// RFC 3339.
-    pub(crate) at: String,
-}
-
 impl DeployedList {
     pub(crate) fn members(&self) -> Option<MemberList> {
         MemberList::from_dynamic_text("members", &self.members).ok()
@@ -122,30 +95,6 @@ impl DeployedList {
         let parsed = || self.members().zip(MemberList::from_dynamic_text("members", &text).ok());
         self.members == text || parsed().is_some_and(|(own, other)| own.is_same_but_for_clients(&other))
     }
-}
-
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct MemberHistory {
-    /// Oldest first.
-    deployed: Vec<DeployedList>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) lost: Vec<RecordedServer>,
-    /// By id: the servers that an unfinished membership change has started. They receive every write before they are members.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) joining: BTreeMap<i64, RecordedServer>,
-    /// A random id for each time that the cluster has gone on without a majority of its voters, oldest first. A count would not tell
-    /// apart two recoveries from different survivors.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) recoveries: Vec<String>,
-    /// The ids that `--gone` named in the last recovery. Unlike `lost`, this keeps the nodes that have joined again.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) recovered_without: Vec<i64>,
-    /// The `acceptedEpoch` that the last recovery gave its voters.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) recovery_epoch: Option<u32>,
-    /// A random id for the last time that the cluster began with an empty database.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) founding: Option<String>,
 }
 
 impl MemberHistory {
@@ -178,8 +127,7 @@ impl MemberHistory {
 
     /// The record in one node's cluster file. Empty if there is none.
     pub(super) fn of_node(view: &NodeView) -> MemberHistory {
-        let text = view.facts.as_ref().ok().and_then(|facts| facts.cluster_file.as_deref());
-        text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+        view.history().cloned().unwrap_or_default()
     }
 
     /// A server's address in the last deployed list that has it.
@@ -395,8 +343,8 @@ pub(crate) fn cluster_id(name: &str, views: &[NodeView]) -> Option<String> {
 /// When each server took over its id, by the servers' zoo.cfg files.
 pub(crate) fn joined(views: &[NodeView]) -> BTreeMap<Sid, i64> {
     let mut out = BTreeMap::new();
-    let configs = views.iter().filter_map(|view| static_settings(view.zoo_cfg()));
-    for (sid, at) in configs.flat_map(|config| config.zkctl.joined) {
+    let configs = views.iter().filter_map(NodeView::static_settings);
+    for (sid, at) in configs.flat_map(|config| config.zkctl.joined.clone()) {
         let known = out.entry(sid).or_insert(at);
         *known = at.max(*known);
     }

@@ -62,7 +62,6 @@ pub(crate) use locate::create_state_dir;
 pub use locate::{NotLocated, Why, current_file, locate, locate_if_any, remember, state_dir};
 pub use parse::{Parsed, parse};
 pub(crate) use paths::{normal, secret_file};
-pub(crate) use pin::pin_in;
 pub use problem::InventoryProblem;
 pub(crate) use save::replace_file;
 pub(crate) use start_method::{Commands, StartMethod};

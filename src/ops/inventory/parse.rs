@@ -123,9 +123,10 @@ pub(super) fn parse_whole(file: &str, whole: &str, base: &Path) -> Result<Invent
     pasted.into_iter().for_each(|found| findings.add(Some(found.span), found.message, Some(found.help)));
     let mut findings = findings.take(file, text);
     match read {
-        Some((ensemble, extra)) if is_readable => Ok(Inventory {
+        Some(Content { ensemble, extra, pin }) if is_readable => Ok(Inventory {
             extra: ensemble.nodes.iter().map(|node| node.name.clone()).zip(extra).collect(),
             ensemble,
+            pin,
             text: whole.to_owned(),
             warnings: findings,
             rereadings: document.rereadings.take(),
@@ -140,7 +141,14 @@ pub(super) fn parse_whole(file: &str, whole: &str, base: &Path) -> Result<Invent
     }
 }
 
-fn examine<'a>(text: &'a str, base: &Path) -> (Document<'a>, Option<(Ensemble, Vec<ExtraSettings>)>) {
+/// What a valid inventory says.
+struct Content {
+    ensemble: Ensemble,
+    extra: Vec<ExtraSettings>,
+    pin: Option<String>,
+}
+
+fn examine<'a>(text: &'a str, base: &Path) -> (Document<'a>, Option<Content>) {
     let (problems, warnings) = (Findings::new(Severity::Error), Findings::new(Severity::Warning));
     let mut document = Document { text, tree: None, problems, warnings, rereadings: RefCell::default() };
     let value = spans::parse(text).map_err(Cause::from).map(|tree| {
@@ -153,7 +161,8 @@ fn examine<'a>(text: &'a str, base: &Path) -> (Document<'a>, Option<(Ensemble, V
             let top = At { document: &document, value: &value, path: Vec::new() };
             let extra = ExtraSettings::of_nodes(&top);
             let ensemble = read(&top, base).inspect(|ensemble| check::check(&top, ensemble));
-            return (document, ensemble.map(|ensemble| (ensemble, extra)));
+            let pin = pin::read(&top);
+            return (document, ensemble.map(|ensemble| Content { ensemble, extra, pin }));
         }
         Ok(Err(error)) if error.fault == Fault::DuplicateKey && report_duplicates(&document) => {
             return (document, None);
@@ -213,7 +222,6 @@ fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
     }
     let name = mandatory(top, "cluster", "the ensemble has no name", "add a line `cluster: NAME`");
     let name = name.and_then(|at| read_name(&at, true, |earlier| was_deployed(base, earlier, None)));
-    pin::read(top);
     let words = [("ssh", Connection::Ssh), ("local", Connection::Local)];
     let connection = top.word_of("connection", &words).unwrap_or(Connection::Ssh);
     let engine = top.get("engine").and_then(|at| read_engine(&at)).unwrap_or_default();

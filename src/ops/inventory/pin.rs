@@ -1,11 +1,6 @@
 //! `cluster_id`, with which an inventory pins the one ensemble that it means. zkctl never writes this key.
 
-use std::cell::RefCell;
-use std::path::Path;
-
-use super::walk::{At, Document, Findings};
-use super::{read_text, spans, yaml};
-use crate::base::finding::Severity;
+use super::walk::At;
 
 pub(super) fn read(top: &At<'_>) -> Option<String> {
     let at = top.entry("cluster_id")?;
@@ -17,14 +12,4 @@ pub(super) fn read(top: &At<'_>) -> Option<String> {
         return None;
     }
     Some(id)
-}
-
-/// The pin in an inventory's file. Programs can build an `Ensemble`, so that has no field for it.
-pub(crate) fn pin_in(file: &Path) -> Option<String> {
-    let whole = read_text(file).ok()?.into_string();
-    let text = Some(whole.trim_start_matches('\u{feff}')).filter(|text| text.contains("cluster_id"))?;
-    let (problems, warnings) = (Findings::new(Severity::Error), Findings::new(Severity::Warning));
-    let document =
-        Document { text, tree: spans::parse(text).ok()?, problems, warnings, rereadings: RefCell::default() };
-    read(&At { document: &document, value: &yaml::read(text).ok()?, path: Vec::new() })
 }

@@ -7,7 +7,6 @@ use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
 use crate::hosts::facts::NodeView;
 use crate::inventory::kerberos::SERVICE_PRINCIPAL;
-use zkctl_proto::config::Properties;
 
 /// Whether a running Apache server would refuse the server that is to start on this node.
 fn is_refused(new: &NodeView, views: &[NodeView]) -> bool {
@@ -16,15 +15,13 @@ fn is_refused(new: &NodeView, views: &[NodeView]) -> bool {
         else {
             return false;
         };
-        let lines = Properties::parse("", view.zoo_cfg().unwrap_or_default()).unwrap_or_default();
-        let is_on =
-            lines.get("quorum.auth.enableSasl").is_some_and(|on| on.value.eq_ignore_ascii_case("true"));
+        let is_on = view.setting("quorum.auth.enableSasl").is_some_and(|on| on.eq_ignore_ascii_case("true"));
         let members = view.members().unwrap_or_default().members;
         let is_listed =
             members.iter().flat_map(|member| &member.addresses).any(|at| at.host == new.node.address);
         // It may not have read the list in its zoo.cfg yet.
         let is_unsure = process.config_sha256.is_empty() && !new.is_deployed();
-        view.in_inventory && is_on && lines.get(SERVICE_PRINCIPAL).is_some() && (!is_listed || is_unsure)
+        view.in_inventory && is_on && view.setting(SERVICE_PRINCIPAL).is_some() && (!is_listed || is_unsure)
     };
     new.in_inventory && new.facts.is_ok() && !new.is_running() && views.iter().any(refuses)
 }

@@ -80,6 +80,12 @@ impl Protection {
         self.of(|key| node.config.get(key).map(String::as_str))
     }
 
+    /// The stage in the node's zoo.cfg.
+    pub(crate) fn as_deployed(&self, view: &NodeView) -> Adoption {
+        self.of(|key| view.setting(key))
+    }
+
+    #[cfg(test)]
     pub(crate) fn of_file(&self, zoo_cfg: &str) -> Adoption {
         let lines = lines(zoo_cfg);
         self.of(|key| value(&lines, key))
@@ -152,10 +158,10 @@ struct ServerStages {
 }
 
 impl ServerStages {
-    fn of(facts: &NodeFacts) -> Option<ServerStages> {
-        let zoo_cfg = facts.zoo_cfg.as_deref()?;
+    fn of(view: &NodeView) -> Option<ServerStages> {
+        let facts = view.facts.as_ref().ok().filter(|_| view.is_deployed())?;
         let is_certain = uses_its_zoo_cfg(facts);
-        Some(ServerStages { adopted: PROTECTIONS.each_ref().map(|one| one.of_file(zoo_cfg)), is_certain })
+        Some(ServerStages { adopted: PROTECTIONS.each_ref().map(|one| one.as_deployed(view)), is_certain })
     }
 
     /// The lowest and highest stage at which a peer can certainly connect with this server.
@@ -180,7 +186,7 @@ pub(super) struct Progress {
 impl Progress {
     pub(super) fn new(goal: &Goal, views: &[NodeView]) -> Progress {
         let known = views.iter().filter(|view| !goal.allowed.gone.contains(&view.node.sid));
-        let place = |view: &NodeView| Some((view.node.sid, ServerStages::of(view.facts.as_ref().ok()?)?));
+        let place = |view: &NodeView| Some((view.node.sid, ServerStages::of(view)?));
         let target = |view: &NodeView| PROTECTIONS.each_ref().map(|one| one.of_node(&view.node));
         let nodes = views.iter().filter(|view| view.in_inventory);
         Progress {
@@ -314,17 +320,16 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
 /// `Some` if a server that uses TLS with its peers would get both a new key store and a new trust store. The value is
 /// true if all these files are the operator's own (`config`), not managed by `tls`.
 fn replaces_both_stores(view: &NodeView) -> Option<bool> {
-    let zoo_cfg = view.facts.as_ref().ok()?.zoo_cfg.as_deref()?;
-    let is_used = TLS.of_file(zoo_cfg) >= Adoption::Used && TLS.of_node(&view.node) > Adoption::Off;
+    let found = &view.properties()?.entries;
+    let is_used = TLS.as_deployed(view) >= Adoption::Used && TLS.of_node(&view.node) > Adoption::Off;
     if !is_used || !view.is_running() || !view.in_inventory {
         return None;
     }
-    let found = lines(zoo_cfg);
     let of_tls = |path: &str| {
         [view.node.paths.certificate(), view.node.paths.authority()].iter().any(|own| own == path)
     };
     let change = |keys: &[&str]| {
-        let old = keys.iter().filter_map(|key| value(&found, key)).find(|path| !path.is_empty())?;
+        let old = keys.iter().filter_map(|key| value(found, key)).find(|path| !path.is_empty())?;
         let new =
             keys.iter().filter_map(|key| view.node.config.get(*key)).find(|path| !path.is_empty())?.as_str();
         // Replacing one file managed by `tls` with another is checked where certificates are issued.

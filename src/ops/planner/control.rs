@@ -268,7 +268,7 @@ fn not_as_deployed(wanted: &Control, view: &NodeView) -> Option<Finding> {
         let what = format!("its server is deployed with the address {old}, which its host no longer has");
         return refuse(&what, advice!("`{}` says how to go on", zkctl!("deploy")));
     }
-    let deployed = facts.node_file.as_deref().and_then(NodeSpec::from_node_file)?;
+    let deployed = view.node_file()?;
     let spec = NodeSpec::of(&wanted.ensemble, &view.node);
     let spec = NodeSpec { systemd: spec.systemd.or(deployed.systemd), ..spec };
     let same = deployed.is_kept_as(&spec) && deployed.ports == spec.ports && deployed.bind == spec.bind;

@@ -68,7 +68,7 @@ fn has_something_left(view: &NodeView, data: bool) -> bool {
         has_settings || facts.release.is_some() || facts.unit.is_some()
     };
     let has_database = || view.has_data() || view.storage().is_some_and(|storage| storage.data.has_epoch());
-    view.is_running() || view.facts.as_ref().is_ok_and(has_files) || (data && has_database())
+    view.is_running() || view.facts.as_deref().is_ok_and(has_files) || (data && has_database())
 }
 
 fn what_is_removed(view: &NodeView, data: bool) -> String {

@@ -97,6 +97,7 @@ pub(super) fn of(
         why.push("systemd would not start the server after a reboot".into());
     }
     why.extend(view.old_unit_problem().map(|finding| finding.what));
+    why.extend(view.record_faults());
     why.extend(why_new.filter(|_| facts.certificate.is_some()).map(str::to_owned));
     if need == Need::Files && other_release {
         why.push("bin points to another release".into());
@@ -109,8 +110,7 @@ pub(super) fn of(
 /// The plan for a server that `--keep-old` leaves running. It gets the new cluster file, so that the new nodes can be found
 /// from its host if the move is reverted.
 pub(super) fn of_kept(view: &NodeView, cluster_file: &str) -> Option<NodePlan> {
-    let facts = view.facts.as_ref().ok().filter(|facts| facts.zoo_cfg.is_some())?;
-    let is_old = !has_cluster_file(facts, cluster_file);
+    let is_old = view.is_deployed() && !has_cluster_file(view, cluster_file);
     let why = vec!["the cluster's list of nodes changes".to_owned()];
     is_old.then(|| NodePlan {
         node: view.node.name.clone(),
@@ -162,7 +162,7 @@ pub(super) fn reasons_to_restart(goal: &Goal, view: &NodeView, facts: &NodeFacts
         why.push(format!("it gets release {release}"));
     }
     let kept = spec(goal, view);
-    let before = facts.node_file.as_deref().and_then(NodeSpec::from_node_file);
+    let before = view.node_file();
     if before.is_some_and(|before| !before.is_kept_as(&kept)) {
         why.push("its user, log or unit settings change".into());
     } else if view.under_systemd()
@@ -245,13 +245,13 @@ fn file_changes(
 ) -> Vec<FileChange> {
     let paths = &view.node.paths;
     let mut out = Vec::new();
-    out.extend(change(goal, facts, &paths.zoo_cfg(), facts.zoo_cfg.as_deref(), &files.zoo_cfg));
+    out.extend(change(goal, view, &paths.zoo_cfg(), facts.zoo_cfg.as_deref(), &files.zoo_cfg));
     for (name, text) in &files.apache {
         let path = format!("{}/{name}", paths.conf());
-        out.extend(change(goal, facts, &path, facts.apache_files.get(*name).map(String::as_str), text));
+        out.extend(change(goal, view, &path, facts.apache_files.get(*name).map(String::as_str), text));
     }
     if facts.my_id.as_deref().is_none_or(|id| id.trim() != files.my_id.trim()) {
-        out.extend(change(goal, facts, &paths.my_id(), facts.my_id.as_deref(), &files.my_id));
+        out.extend(change(goal, view, &paths.my_id(), facts.my_id.as_deref(), &files.my_id));
     }
     let spec = spec(goal, view);
     if view.under_systemd() && !view.node.is_foreign() {
@@ -260,15 +260,19 @@ fn file_changes(
         } else {
             format!("/etc/systemd/system/{}", spec.unit)
         };
-        out.extend(change(goal, facts, &path, facts.unit.as_deref(), &files.unit));
+        out.extend(change(goal, view, &path, facts.unit.as_deref(), &files.unit));
     }
-    if out.is_empty() && paths.zoo_cfg.is_some() && facts.node_file.is_none() {
+    if out.is_empty()
+        && paths.zoo_cfg.is_some()
+        && facts.node_file.is_none()
+        && view.record_faults().is_empty()
+    {
         // An imported ensemble that needs no other change does not get zkctl's files either.
         return out;
     }
     // zkctl's own two files are listed without a diff, which would not help the operator.
     let node_file = spec.to_node_file(view.under_systemd());
-    let is_cluster_file_current = has_cluster_file(facts, cluster_file) && !expects_removed_node(goal, view);
+    let is_cluster_file_current = has_cluster_file(view, cluster_file) && !expects_removed_node(goal, view);
     for (path, old, is_same) in [
         (spec.node_file(), &facts.node_file, facts.node_file.as_ref() == Some(&node_file)),
         (spec.cluster_file(), &facts.cluster_file, is_cluster_file_current),
@@ -280,9 +284,10 @@ fn file_changes(
     out
 }
 
-/// Whether the node has this cluster file. The record of member lists in it is no reason for a change.
-fn has_cluster_file(facts: &NodeFacts, text: &str) -> bool {
-    facts.cluster_file.as_deref().and_then(ClusterFile::read) == ClusterFile::read(text)
+/// Whether the node has this cluster file. The record of member lists in it is no reason for a change, unless it is corrupt.
+fn has_cluster_file(view: &NodeView, text: &str) -> bool {
+    let is_intact = view.decoded().is_some_and(|decoded| decoded.history.fault().is_none());
+    is_intact && view.cluster_file() == ClusterFile::read(text)
 }
 
 /// Whether the node's cluster file says that a server is joining which the command removes.
@@ -292,11 +297,11 @@ fn expects_removed_node(goal: &Goal, view: &NodeView) -> bool {
         || !history.joining_among(&goal.allowed.gone, &goal.ensemble).is_empty()
 }
 
-fn change(goal: &Goal, facts: &NodeFacts, path: &str, old: Option<&str>, new: &str) -> Option<FileChange> {
+fn change(goal: &Goal, view: &NodeView, path: &str, old: Option<&str>, new: &str) -> Option<FileChange> {
     if old == Some(new) {
         return None;
     }
-    let (before, after) = (goal.mask(facts, old.unwrap_or("")), goal.mask(facts, new));
+    let (before, after) = (goal.mask(view, old.unwrap_or("")), goal.mask(view, new));
     let from = if old.is_none() { "/dev/null" } else { path };
     let diff =
         TextDiff::from_lines(before.as_str(), after.as_str()).unified_diff().header(from, path).to_string();

@@ -7,7 +7,6 @@ use super::connections::{self, Adopted, Progress};
 use super::reconfig_obstacles::{has_dynamic_file, must_rejoin};
 use super::zoo_cfg_edit::edited;
 use crate::engine::Installation;
-use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::agent::sha256;
 use crate::hosts::facts::{ClusterFile, NodeView};
 use crate::hosts::transport::{Program, binaries};
@@ -87,10 +86,10 @@ impl Goal {
         let files = self.renderer.render(&self.ensemble, &node, members)?;
         let files = files.beside_own_flags(&node, view.facts.as_ref().ok());
         // With reconfig enabled, Apache ZooKeeper writes zoo.cfg itself, so the file is edited and not replaced.
-        let is_dynamic = |found: &&str| node.engine.profile().rewrites_zoo_cfg && has_dynamic_file(found);
-        Ok(match found.filter(|found| node.paths.zoo_cfg.is_some() || is_dynamic(found)) {
+        let is_dynamic = node.engine.profile().rewrites_zoo_cfg && has_dynamic_file(view);
+        Ok(match found.filter(|_| node.paths.zoo_cfg.is_some() || is_dynamic) {
             // A joining Apache ZooKeeper adopts the others' list, which lacks it, and could not restart with that list.
-            Some(found) if must_rejoin(view, found, members) => {
+            Some(found) if must_rejoin(view, members) => {
                 Rendered { zoo_cfg: edited(&without(found, names_members), &files.zoo_cfg), ..files }
             }
             Some(found) => Rendered { zoo_cfg: edited(found, &files.zoo_cfg), ..files },
@@ -140,8 +139,8 @@ impl Goal {
     }
 
     /// Masks the secrets in a file's text: those of the inventory, and those that the node's cluster file names.
-    pub(super) fn mask(&self, facts: &NodeFacts, text: &str) -> String {
-        let noted = facts.cluster_file.as_deref().and_then(ClusterFile::read).map(|file| file.secrets);
+    pub(super) fn mask(&self, view: &NodeView, text: &str) -> String {
+        let noted = view.cluster_file().map(|file| file.secrets);
         let known = self.renderer.secrets().cloned();
         secrets::mask(text, &known.chain(noted.into_iter().flatten()).collect())
     }

@@ -9,7 +9,7 @@ use super::{Plan, Step, arithmetic, differences, split};
 use crate::hosts::facts::{NodeView, Service, live_members};
 use crate::identity::{DeployedList, MemberHistory};
 use crate::inventory::Node;
-use zkctl_proto::config::{Member, MemberList, Properties};
+use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
 
 /// Records the changes that must wait, and why. `end` is the state after the plan.
@@ -142,7 +142,7 @@ fn shut_out(views: &[NodeView]) -> Option<String> {
     };
     let running = || views.iter().filter(|view| view.in_inventory && view.is_running());
     let use_tls = running().find_map(|view| {
-        let zoo_cfg = Properties::parse("", view.zoo_cfg()?).ok()?;
+        let zoo_cfg = view.properties()?;
         let now = |key: &str| zoo_cfg.get(key).map(|entry| entry.value.clone());
         let node = &view.node;
         match (node.takes_only_tls(), takes_tls(&|key| node.config.get(key).cloned())) {

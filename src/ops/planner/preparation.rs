@@ -252,7 +252,7 @@ fn as_if_adopted(view: &mut NodeView, owner: Owner) {
 
 fn as_if_unconfigured(view: &mut NodeView) {
     if let Ok(facts) = &mut view.facts {
-        *facts = NodeFacts {
+        let sent = NodeFacts {
             zoo_cfg: None,
             node_file: None,
             cluster_file: None,
@@ -262,7 +262,8 @@ fn as_if_unconfigured(view: &mut NodeView) {
             retired: false,
             answer: Answer::Refused,
             my_id: facts.my_id.as_ref().map(|_| view.node.sid.to_string()),
-            ..facts.clone()
+            ..NodeFacts::clone(facts)
         };
+        *facts = sent.into();
     }
 }

@@ -9,7 +9,7 @@ use crate::base::finding::Finding;
 use crate::hosts::agent::allows_reconfig;
 use crate::hosts::facts::{NodeView, Service, live_members};
 use crate::inventory::Node;
-use zkctl_proto::config::{Member, MemberList, Properties};
+use zkctl_proto::config::{Member, MemberList};
 
 /// All obstacles. `loses_writes`: the quorum is permanently lost, and the remaining voters are to continue alone.
 pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> Vec<Finding> {
@@ -17,7 +17,7 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> 
     let Some(now) = live_members(views).filter(|_| views.iter().any(uses_dynamic_files)) else {
         return Vec::new();
     };
-    if !views.iter().any(|view| has_dynamic_file(view.zoo_cfg().unwrap_or_default()) || allows(&view.node)) {
+    if !views.iter().any(|view| has_dynamic_file(view) || allows(&view.node)) {
         let changes = !now.is_same_but_for_clients(&wanted);
         return if changes { static_beside_reconfigured(views).collect() } else { Vec::new() };
     }
@@ -52,7 +52,7 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> 
 
 /// Whether the server needs the full member list in zoo.cfg to join again, because its dynamic file does not list it, or
 /// has other hosts than `wanted`.
-pub(super) fn must_rejoin(view: &NodeView, zoo_cfg: &str, wanted: &MemberList) -> bool {
+pub(super) fn must_rejoin(view: &NodeView, wanted: &MemberList) -> bool {
     let has_its_host =
         |member: &Member| wanted.get(member.sid).is_none_or(|it| it.address().host == member.address().host);
     let is_named = || {
@@ -65,7 +65,7 @@ pub(super) fn must_rejoin(view: &NodeView, zoo_cfg: &str, wanted: &MemberList) -
         // zkctl's server finds its last line in its database, which may be set aside before the start.
         false => view.members().is_some_and(|list| list.get(view.node.sid).is_none()),
     };
-    has_dynamic_file(zoo_cfg) && !serves && is_outdated
+    has_dynamic_file(view) && !serves && is_outdated
 }
 
 /// Whether the engine that runs on the node, or would be started there, keeps its members in dynamic files.
@@ -85,8 +85,8 @@ pub(super) fn has_static_members(node: &Node) -> bool {
     node.engine.profile().rewrites_zoo_cfg && !allows(node)
 }
 
-pub(super) fn has_dynamic_file(zoo_cfg: &str) -> bool {
-    Properties::parse("", zoo_cfg).is_ok_and(|has| has.get("dynamicConfigFile").is_some())
+pub(super) fn has_dynamic_file(view: &NodeView) -> bool {
+    view.setting("dynamicConfigFile").is_some()
 }
 
 /// Whether the inventory lets a node take part in reconfigs.
@@ -96,8 +96,7 @@ fn allows(node: &Node) -> bool {
 
 /// Whether a server skips ACL checks. A server that is not known to run does not count against it.
 fn skips_acl(view: &NodeView) -> bool {
-    let has = Properties::parse("", view.zoo_cfg().unwrap_or_default()).unwrap_or_default();
-    !view.is_running() || has.get("skipACL").is_some_and(|entry| entry.value.trim() == "yes")
+    !view.is_running() || view.setting("skipACL").is_some_and(|value| value.trim() == "yes")
 }
 
 /// A server that would ignore a reconfig, and keep counting votes by the old list.

@@ -5,7 +5,6 @@ use crate::base::finding::Finding;
 use crate::hosts::agent::server_release::{AFTER_FIRST, is_before, is_first, lacks, upgrade_first};
 use crate::hosts::facts::NodeView;
 use crate::inventory::Engine;
-use zkctl_proto::config::Properties;
 
 /// Beginnings of the settings that the first release ignores or refuses.
 const NOT_IN_FIRST: &[&str] = &[
@@ -74,7 +73,7 @@ pub(crate) fn unknown_settings(view: &NodeView) -> Option<Finding> {
         return None;
     }
     let facts = view.facts.as_ref().ok()?;
-    let deployed = Properties::parse("zoo.cfg", facts.zoo_cfg.as_deref()?).ok()?.entries;
+    let deployed = &view.properties()?.entries;
     let needs = |key: &str| {
         let since = SINCE.iter().find(|(start, version)| key.starts_with(start) && is_before(facts, version));
         let in_first = || is_missing_in_first(key) && is_first(facts);

@@ -14,13 +14,13 @@ use thiserror::Error;
 use super::jaas_file;
 use crate::base::template::environment;
 use crate::engine::JVM_OPTIONS;
-use crate::hosts::agent::protocol::{NodeFacts, NodeSpec};
+use crate::hosts::agent::protocol::NodeSpec;
+use crate::hosts::facts::Facts;
 use crate::inventory::jvm_settings;
 use crate::inventory::kerberos::{JAAS_FILE, OF_JAAS};
 use crate::inventory::{Apache, Ensemble, Node, SETTINGS, Scope, secrets};
 use zkctl_proto::config::{
-    Cause, Draft, Member, MemberList, MyId, Problem, Properties, escaped, finish_with_causes, names_members,
-    without,
+    Cause, Draft, Member, MemberList, MyId, Problem, escaped, finish_with_causes, names_members, without,
 };
 use zkctl_proto::text::{Kind, latin1};
 
@@ -39,7 +39,7 @@ pub struct Rendered {
 impl Rendered {
     /// Adapts the files of a foreign Apache ZooKeeper to what it has from its own start script or unit: a setting that its JVM has
     /// already changes no file.
-    pub(crate) fn beside_own_flags(mut self, node: &Node, facts: Option<&NodeFacts>) -> Rendered {
+    pub(crate) fn beside_own_flags(mut self, node: &Node, facts: Option<&Facts>) -> Rendered {
         let Some(facts) = facts.filter(|_| node.is_foreign()) else { return self };
         let has_options = facts.apache_files.contains_key(JVM_OPTIONS);
         if has_options {
@@ -47,11 +47,11 @@ impl Rendered {
             self.apache.insert(0, (JVM_OPTIONS, jvm_settings::options_file(&node.config)));
         }
         let process = facts.process.as_ref().filter(|process| process.engine == node.engine);
-        let (Some(process), Some(found)) = (process, &facts.zoo_cfg) else { return self };
+        let Some(process) = process.filter(|_| facts.zoo_cfg.is_some()) else { return self };
         if !has_options && crate::hosts::agent::lacking_flags(facts, &node.config).is_empty() {
             self.apache.retain(|(name, _)| *name != JVM_OPTIONS);
         }
-        let lines = Properties::parse("zoo.cfg", found).unwrap_or_default();
+        let lines = facts.decoded().zoo_cfg.known().cloned().unwrap_or_default();
         // Apache ZooKeeper reads zoo.cfg as Latin-1, so a path in UTF-8 names another directory than it seems to.
         let is_read_as = |key: &str, path: &str| {
             let read =
@@ -396,6 +396,7 @@ fn read_back(node: &Node, members: &MemberList, rendered: &Rendered) -> Result<(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::hosts::agent::protocol::NodeFacts;
     use crate::inventory::parse;
 
     fn ensemble(text: &str) -> Ensemble {
@@ -510,7 +511,7 @@ mod tests {
             let process = Some(ProcessFacts { engine: node.engine, jvm_settings, ..ProcessFacts::example() });
             let zoo_cfg = Some("readonlymode.enabled = true\n".to_owned());
             let facts = NodeFacts { process, zoo_cfg, ..NodeFacts::default() };
-            let files = rendered(&text, "a").beside_own_flags(node, Some(&facts));
+            let files = rendered(&text, "a").beside_own_flags(node, Some(&facts.into()));
             let is_ours =
                 |line: &&str| ["jute", "snapCount", "readonly"].iter().any(|key| line.starts_with(key));
             let found = files.zoo_cfg.lines().filter(is_ours).collect::<Vec<_>>().join(" ");

@@ -10,7 +10,7 @@ use crate::inventory::{Inventory, Node};
 /// Whether the node's user is missing, and may be created.
 fn gets_user(inventory: &Inventory, view: &NodeView) -> bool {
     view.in_inventory
-        && view.facts.as_ref().is_ok_and(NodeFacts::lacks_user)
+        && view.facts.as_deref().is_ok_and(NodeFacts::lacks_user)
         && inventory.extra(&view.node.name).creates_user
 }
 

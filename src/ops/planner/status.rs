@@ -5,8 +5,8 @@ use super::preparation::is_given_up;
 use super::{several_leaders, shortage_of_databases, split};
 use crate::base::advice::{Advice, Arguments, advice, zkctl};
 use crate::base::finding::Finding;
-use crate::hosts::agent::protocol::{Answer, NodeFacts, NodeSpec};
-use crate::hosts::agent::{Mode, Srvr, static_settings};
+use crate::hosts::agent::protocol::{Answer, NodeFacts};
+use crate::hosts::agent::{Mode, Srvr};
 use crate::hosts::facts::{NodeView, Service, Standing, live_members};
 use crate::identity::ensembles::serving_without_its_voters;
 use crate::identity::survivors::survivors;
@@ -264,12 +264,12 @@ fn expected_members(ensemble: &Ensemble, views: &[NodeView], live: Option<&Membe
 /// The TLS state of peer and client connections, from the running servers' zoo.cfg. `None` if both are off.
 fn tls_states(views: &[NodeView]) -> Option<TlsStates> {
     let running = || views.iter().filter(|view| view.is_running());
-    let common = |of: &dyn Fn(&NodeView, &str) -> TlsState| {
-        let states: Vec<TlsState> = running().filter_map(|view| Some(of(view, view.zoo_cfg()?))).collect();
+    let common = |of: &dyn Fn(&NodeView) -> TlsState| {
+        let states: Vec<TlsState> = running().filter(|view| view.is_deployed()).map(of).collect();
         let first = states.first().copied().unwrap_or(TlsState::Off);
         if states.iter().all(|state| *state == first) { first } else { TlsState::Changing }
     };
-    let servers = common(&|_, file| match connections::TLS.of_file(file) {
+    let servers = common(&|view| match connections::TLS.as_deployed(view) {
         Adoption::Off => TlsState::Off,
         Adoption::Accepted => TlsState::Accepted,
         Adoption::Used => TlsState::Used,
@@ -278,7 +278,7 @@ fn tls_states(views: &[NodeView]) -> Option<TlsStates> {
     let has_port_in_member_list = |view: &NodeView| {
         view.members().is_some_and(|list| list.get(view.node.sid).is_some_and(|own| own.client.is_some()))
     };
-    let clients = common(&|view, file| match static_settings(Some(file)) {
+    let clients = common(&|view| match view.static_settings() {
         Some(config)
             if config.client.is_none()
                 && config.secure_client.is_some()
@@ -523,10 +523,11 @@ fn deviations(
         ));
     }
     out.extend(view.old_unit_problem());
+    out.extend(view.record_warnings());
     if facts.process.is_none() {
         return out;
     }
-    let deployed = facts.node_file.as_deref().and_then(NodeSpec::from_node_file).map(|spec| spec.engine);
+    let deployed = view.node_file().map(|spec| spec.engine);
     if let Some(runs) =
         view.last_engine().filter(|runs| *runs != view.node.engine && deployed == Some(view.node.engine))
     {
@@ -555,7 +556,7 @@ fn deviations(
             advice!("`{}` changes it", zkctl!("deploy")),
         ));
     }
-    let port = static_settings(facts.zoo_cfg.as_deref()).and_then(|config| Some(config.client?.port));
+    let port = view.static_settings().and_then(|config| Some(config.client.as_ref()?.port));
     if let Some(port) = port.filter(|port| *port != view.node.client_port) {
         out.push(Finding::warning(
             format!("its client port is {port}, but the inventory says {}", view.node.client_port),
@@ -632,7 +633,7 @@ mod tests {
         let summary = |facts: &[Option<NodeFacts>]| {
             let gone = || crate::hosts::facts::Unreachable::new("x".into());
             let view = |(node, facts): (&Node, &Option<NodeFacts>)| NodeView {
-                facts: facts.clone().ok_or_else(gone),
+                facts: facts.clone().map(Into::into).ok_or_else(gone),
                 ..NodeView::example(node, NodeFacts::default())
             };
             let views: Vec<NodeView> = ensemble.nodes.iter().zip(facts).map(view).collect();

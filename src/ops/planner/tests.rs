@@ -462,7 +462,7 @@ fn the_way_to_keep_what_clients_did_includes_ports() {
     let changed = members.replace("10.128:2182:2183:participant", "10.128:2888:2183:participant;2191");
     assert_ne!(members, changed);
     let mut views = running(&goal, "zk1");
-    for facts in views.iter_mut().flat_map(|view| &mut view.facts) {
+    for facts in views.iter_mut().flat_map(|view| view.facts.as_deref_mut()) {
         let process = facts.process.as_mut().unwrap();
         process.members.clone_from(&changed);
         process.settings_sha256 = facts.zoo_cfg.as_deref().map(crate::hosts::agent::settings_sha256);

@@ -17,7 +17,7 @@ use crate::engine::release_numbers;
 use crate::hosts::facts::NodeView;
 use crate::hosts::transport::{Command, Program, by_host};
 use crate::inventory::kerberos::JAAS;
-use crate::inventory::{Ensemble, Node};
+use crate::inventory::{Inventory, Node};
 use crate::planner::goal::Goal;
 use crate::planner::step::{CertificateFile, CertificatePurpose};
 use crate::planner::{Action, Plan, Step};
@@ -105,13 +105,14 @@ fn has_default_check(node: &Node) -> bool {
 /// Refuses an upgrade to an archive that would not accept the servers' present certificates.
 pub(crate) async fn check_upgrade(
     context: &Context,
-    ensemble: &Ensemble,
+    inventory: &Inventory,
     archive: Option<&Program>,
 ) -> Result<(), Failure> {
+    let ensemble = &inventory.ensemble;
     if ensemble.tls.is_none() || !archive.is_some_and(|archive| compares(&archive.release)) {
         return Ok(());
     }
-    let job = Job::new(context, ensemble.clone());
+    let job = Job::new(context, inventory);
     let (addresses, views) = (Addresses::find(&job, archive).await, job.facts().await);
     job.fleet.close().await;
     let next = if ensemble.makes_certificates() {

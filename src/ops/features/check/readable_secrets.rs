@@ -21,7 +21,6 @@ use crate::inventory::tls::{Certificates, for_node};
 use crate::inventory::{Ensemble, secret_file};
 use crate::planner::render::Renderer;
 use crate::runner::job::{Job, in_order};
-use zkctl_proto::config::Properties;
 
 /// A file of a node that only its server and root should read.
 #[derive(Clone, Debug)]
@@ -59,10 +58,8 @@ pub(super) async fn on_hosts(job: &Job<'_>, renderer: &Renderer, views: &[NodeVi
 fn host_files(view: &NodeView, renderer: &Renderer) -> Vec<HostFile> {
     let node = &view.node;
     let mut holds = BTreeMap::new();
-    let lines = Properties::parse("zoo.cfg", view.zoo_cfg().unwrap_or_default()).unwrap_or_default();
-    if let Some(entry) =
-        lines.entries.iter().find(|entry| renderer.hides(&entry.key) && !entry.value.is_empty())
-    {
+    let mut entries = view.properties().into_iter().flat_map(|lines| &lines.entries);
+    if let Some(entry) = entries.find(|entry| renderer.hides(&entry.key) && !entry.value.is_empty()) {
         holds.insert(node.paths.zoo_cfg(), format!("the secret `{}`", entry.key));
     }
     if view.facts.as_ref().is_ok_and(|facts| facts.certificate_sha256.is_some()) {

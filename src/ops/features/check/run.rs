@@ -40,7 +40,8 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     let (_, inventory) = context.inventory()?;
     context.warn(&inventory.warnings);
     let nodes = chosen(&inventory.ensemble, names)?;
-    let inputs = GoalInputs::load(context, inventory.ensemble.clone(), None, BTreeSet::new()).await?;
+    let inputs =
+        GoalInputs::load(context, &inventory, inventory.ensemble.clone(), None, BTreeSet::new()).await?;
     let job = &inputs.job;
     let cluster = job.ensemble.name.clone();
     let text = "asking its hosts".to_owned();
@@ -76,6 +77,9 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
         |(finding, code): &&(Finding, _)| *code != Some(exit::PARTIAL) || finding.severity != Severity::Error;
     findings.extend(verdict.findings().filter(is_own).map(|(finding, _)| finding.clone()));
     findings.extend(views.iter().filter_map(crate::hosts::facts::NodeView::hang));
+    for view in &views {
+        findings.extend(view.record_warnings().into_iter().map(|warning| warning.on(&view.node.name)));
+    }
     let is_chosen = |name: &String| nodes.iter().any(|node| node.name == *name);
     findings.retain(|f| names.is_empty() || f.nodes.iter().chain(&f.from).any(is_chosen));
     findings.sort_by_key(|finding| finding.severity);

@@ -42,20 +42,23 @@ impl Transport for OptionalSsh {
     }
 }
 
-/// The inventory's ensemble, unless the target names servers of which it has none. The error says why the inventory cannot be used.
-async fn ensemble(context: &Context, named: Option<&[(String, u16)]>) -> Result<Option<Ensemble>, String> {
+/// The inventory, unless the target names servers of which it has none. The error says why the inventory cannot be used.
+async fn inventory_for(
+    context: &Context,
+    named: Option<&[(String, u16)]>,
+) -> Result<Option<Inventory>, String> {
     let Context { directory, argument, environment, .. } = context;
     let located = inventory::locate_if_any(directory, argument.as_deref(), environment.as_deref());
     let Some(file) = located.map_err(|error| error.to_string())? else { return Ok(None) };
-    let Ok(Inventory { ensemble, .. }) = inventory::load(&directory.join(&file)) else {
+    let Ok(inventory) = inventory::load(&directory.join(&file)) else {
         return Err(format!("the inventory {} cannot be loaded", file.display()));
     };
-    let own = ensemble.client_ports();
+    let own = inventory.ensemble.client_ports();
     let Some(named) = named.filter(|named| !named.iter().any(|server| own.contains(server))) else {
-        return Ok(Some(ensemble));
+        return Ok(Some(inventory));
     };
     let (named, own) = tokio::join!(addresses(named), addresses(&own));
-    Ok(named.iter().any(|address| own.contains(address)).then_some(ensemble))
+    Ok(named.iter().any(|address| own.contains(address)).then_some(inventory))
 }
 
 /// The addresses of those servers whose names resolve in time.
@@ -69,9 +72,9 @@ async fn addresses(servers: &[(String, u16)]) -> Vec<SocketAddr> {
 /// Fails if the hosts show that the inventory's nodes are those of another cluster, or include servers that a recovery has given
 /// up. A host that ssh does not reach shows only whether its server leads.
 pub async fn refuse_other_cluster(context: &Context) -> Result<(), Failure> {
-    let Ok(Some(ensemble)) = ensemble(context, None).await else { return Ok(()) };
+    let Ok(Some(inventory)) = inventory_for(context, None).await else { return Ok(()) };
     let unattended = Context { transport: Arc::new(OptionalSsh), ..context.clone() };
-    let job = Job::new(&unattended, ensemble);
+    let job = Job::new(&unattended, &inventory);
     let views = job.inquiry().gather(false, FactsTimeout::InAll(ACCEPT)).await;
     // A client may reach any server that serves.
     job.usable_nodes(&views, |view| matches!(view.service(), Service::As(_))).await?;
@@ -94,15 +97,15 @@ pub async fn apply_audited(
     plan: Plan,
     rate: u32,
 ) -> Result<(), Failure> {
-    let ensemble = ensemble(context, named).await.unwrap_or_else(|why| {
+    let inventory = inventory_for(context, named).await.unwrap_or_else(|why| {
         context.warning(advice!("`{}` will not show this change: {why}", zkctl!("audit")).to_string());
         None
     });
-    let Some(ensemble) = ensemble else {
+    let Some(inventory) = inventory else {
         return apply(context, servers, plan, rate).await;
     };
     let unattended = Context { transport: Arc::new(OptionalSsh), ..context.clone() };
-    let job = Job::new(&unattended, ensemble);
+    let job = Job::new(&unattended, &inventory);
     let mut entry = job.entry(&crate::planner::Plan::default());
     let Plan { top, creates, changes, deletes, advances, .. } = &plan;
     entry.steps.push(format!("{top}: create {creates}, change {changes} and delete {deletes} znodes"));

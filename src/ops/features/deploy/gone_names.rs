@@ -24,7 +24,7 @@ pub async fn gone_ids(
     }
     let (path, _) = locate(&context.directory, context.argument.as_deref(), context.environment.as_deref())
         .map_err(|error| Failure::new(exit::USAGE, error.to_string()))?;
-    let job = Job::new(context, read(&context.directory.join(path))?.ensemble);
+    let job = Job::new(context, &read(&context.directory.join(path))?);
     let old = old_inventory.map(|file| read(&context.directory.join(file))).transpose()?;
     let listed = old.iter().flat_map(|old| &old.ensemble.nodes).chain(&job.ensemble.nodes);
     let mut known: BTreeMap<String, Sid> = listed.map(|node| (node.name.clone(), node.sid)).collect();

@@ -110,9 +110,14 @@ pub(super) async fn converge(
     }
     deployment.secret_files.iter().for_each(|file| file.resolve(&mut ensemble));
     ensemble.binary = options.binary.clone().or(ensemble.binary);
-    let mut inputs =
-        GoalInputs::load(context, ensemble, options.template_dir.as_deref(), deployment.secrets.clone())
-            .await?;
+    let mut inputs = GoalInputs::load(
+        context,
+        &deployment.inventory,
+        ensemble,
+        options.template_dir.as_deref(),
+        deployment.secrets.clone(),
+    )
+    .await?;
     let project = Arc::make_mut(&mut inputs.job.project);
     (project.gone, project.moves) = (options.allowed.gone.clone(), options.allowed.moves.clone());
     let (is_edited, mut cluster_id) = (deployment.before.is_some(), String::new());

@@ -17,7 +17,7 @@ use super::{
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Finding;
 use crate::hosts::transport::{Fleet, Output, Target};
-use crate::inventory::{Become, Destination, Ensemble, Ssh, parse};
+use crate::inventory::{Become, Destination, Ssh, of_text};
 use crate::planner::converge::converge;
 use crate::planner::goal::AllowedChanges;
 use crate::planner::view::Plan;
@@ -95,12 +95,11 @@ async fn plan(context: &Context, fleet: &Arc<Fleet>, file: &Path, text: &str) ->
         let what = format!("this ensemble cannot be described by an inventory:\n{why}");
         Failure::new(exit::INVALID, what).state("nothing was changed or written")
     };
-    let (ensemble, _) = parse(&file.display().to_string(), text, &context.directory).map_err(|problems| {
-        invalid(problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))
-    })?;
-    let mut ensemble = Ensemble { file: file.to_owned(), ..ensemble };
+    let inventory =
+        of_text(file, text.to_owned(), &context.directory).map_err(|error| invalid(error.to_string()))?;
+    let mut ensemble = inventory.ensemble.clone();
     let renderer = renderer(&mut ensemble, None).map_err(|failure| invalid(failure.what.clone()))?;
-    let mut job = Job::new(context, ensemble);
+    let mut job = Job::for_ensemble(context, &inventory, ensemble);
     job.fleet = Arc::clone(fleet);
     let views = job.facts().await;
     let goal = goal(&job, Arc::new(renderer), program(None)?, AllowedChanges::default(), &views);

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
-use crate::hosts::agent::configuration;
 use crate::hosts::facts::{self, Lack, NodeView};
 use crate::hosts::transport::{FactsTimeout, Fleet};
 use crate::inventory::Ensemble;
@@ -67,7 +66,7 @@ fn examined(view: &NodeView) -> ExaminedServer {
 fn max_buffer(view: &NodeView) -> Option<u64> {
     let process = view.process()?;
     if !view.runs_apache() {
-        return Some(configuration(view.zoo_cfg())?.jute_max_buffer as u64);
+        return Some(view.configuration()?.jute_max_buffer as u64);
     }
     match process.jvm_settings.iter().find(|(key, _)| key == "jute.maxbuffer") {
         Some((_, value)) => {
@@ -79,9 +78,8 @@ fn max_buffer(view: &NodeView) -> Option<u64> {
 
 /// The finding if a node has the `myid` of another.
 fn shared_id(view: &NodeView, views: &[NodeView]) -> Option<Finding> {
-    let id_of = |view: &NodeView| view.facts.as_ref().ok()?.my_id.as_ref()?.trim().parse::<i64>().ok();
-    let (id, node) = (id_of(view).filter(|id| *id != view.node.sid.0)?, &view.node);
-    let twin = views.iter().find(|other| other.node.sid != node.sid && id_of(other) == Some(id))?;
+    let (id, node) = (view.my_id().filter(|id| *id != view.node.sid)?, &view.node);
+    let twin = views.iter().find(|other| other.node.sid != node.sid && other.my_id() == Some(id))?;
     let (sid, data) = (node.sid, &node.paths.data);
     let fix = advice!("write {sid} into {data}/myid, and run `{}`", zkctl!("restart", node.name));
     Some(Finding::warning(format!("this server has the same myid ({id}) as {}", twin.node.name), fix))

@@ -80,7 +80,7 @@ async fn survey(context: &Context, fleet: &Arc<Fleet>, names: &[String]) -> Resu
     let named = chosen(&inventory.ensemble, names)?;
     let ensemble = &inventory.ensemble;
     let remote = if ensemble.connection == Connection::Local { Vec::new() } else { ensemble.nodes.clone() };
-    let project = &Project::open(&context.directory, ensemble);
+    let project = &Project::open(&context.directory, &inventory);
     let inquiry = Inquiry { fleet, ensemble, project };
     let (mut views, client_ports) = tokio::join!(
         inquiry.gather(true, FactsTimeout::InAll(facts::GLANCE)),
@@ -119,7 +119,7 @@ async fn survey(context: &Context, fleet: &Arc<Fleet>, names: &[String]) -> Resu
 fn needs_newer_agent(view: &NodeView) -> bool {
     let is_closed = |facts: &NodeFacts| facts.answer.silence() == Some(Silence::Closed);
     let is_crowded =
-        view.runs(|engine| engine.takes_admin_commands) && view.facts.as_ref().is_ok_and(is_closed);
+        view.runs(|engine| engine.takes_admin_commands) && view.facts.as_deref().is_ok_and(is_closed);
     let (members, my_id) = (view.members().unwrap_or_default().to_dynamic_text(), view.node.sid.to_string());
     let client =
         view.zoo_cfg().and_then(|text| crate::hosts::agent::client_of_member(text, &members, Some(&my_id)));

@@ -14,7 +14,7 @@ use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::facts::NodeView;
 use crate::hosts::transport::{Fleet, Program, binaries};
 use crate::identity::Intent;
-use crate::inventory::{Engine, Ensemble, Node};
+use crate::inventory::{Engine, Inventory, Node};
 use crate::planner::Plan;
 use crate::planner::control::{Control, Verb, control as plan_for};
 use crate::runner::event::{Event, Question};
@@ -42,7 +42,7 @@ pub async fn upgrade(
         crate::hosts::transport::unoptimized(&program).into_iter().for_each(|text| context.warning(text));
     }
     let archive = if file.is_none() { archive(context, &inventory.ensemble)? } else { None };
-    crate::features::certificates::check_upgrade(context, &inventory.ensemble, archive.as_deref()).await?;
+    crate::features::certificates::check_upgrade(context, &inventory, archive.as_deref()).await?;
     let of_archive = archive.as_ref().map(|archive| archive.release.clone());
     let (ensemble, first) = (inventory.ensemble.clone(), Arc::clone(&program));
     let to = move |_: &[NodeView], view: &NodeView| match view.node.installation() {
@@ -52,15 +52,13 @@ pub async fn upgrade(
         }
         Installation::Archive | Installation::Foreign => Ok(of_archive.clone()),
     };
-    change(context, inventory.ensemble, nodes, dry_run, Programs { program: Some(program), archive }, &to)
-        .await
+    change(context, &inventory, nodes, dry_run, Programs { program: Some(program), archive }, &to).await
 }
 
 /// Gives nodes the release that they had before.
 pub async fn rollback(context: &Context, nodes: &[String], dry_run: bool) -> Result<Outcome, Failure> {
     let (_, inventory) = context.inventory()?;
-    let ensemble = inventory.ensemble;
-    let named = chosen(&ensemble, nodes)?;
+    let named = chosen(&inventory.ensemble, nodes)?;
     let to = |views: &[NodeView], view: &NodeView| {
         let Some(release) = rollback_target(views, view) else { return Ok(None) };
         let mut others = views.iter().filter(|other| named.iter().any(|node| node.name == other.node.name));
@@ -85,7 +83,7 @@ pub async fn rollback(context: &Context, nodes: &[String], dry_run: bool) -> Res
         );
         Err(Failure::new(exit::FAILED, what).state("nothing was changed").advise(next))
     };
-    change(context, ensemble, nodes, dry_run, Programs::default(), &to).await
+    change(context, &inventory, nodes, dry_run, Programs::default(), &to).await
 }
 
 /// The release to which a rollback returns a node, if it changes the node.
@@ -136,7 +134,9 @@ fn may_have_changed_without(views: &[NodeView], other: &NodeView, view: &NodeVie
 
 /// Whether the node's last upgrade installed another build of the same version.
 fn kept_its_version(view: &NodeView) -> bool {
-    let Ok(NodeFacts { release: Some(a), previous: Some(b), .. }) = &view.facts else { return false };
+    let Ok(NodeFacts { release: Some(a), previous: Some(b), .. }) = view.facts.as_deref() else {
+        return false;
+    };
     is_same_version(a, b)
 }
 
@@ -163,13 +163,14 @@ struct Programs {
 
 async fn change(
     context: &Context,
-    ensemble: Ensemble,
+    inventory: &Inventory,
     nodes: &[String],
     dry_run: bool,
     programs: Programs,
     to: &Target<'_>,
 ) -> Result<Outcome, Failure> {
-    let nodes: BTreeSet<String> = chosen(&ensemble, nodes)?.into_iter().map(|node| node.name).collect();
+    let ensemble = &inventory.ensemble;
+    let nodes: BTreeSet<String> = chosen(ensemble, nodes)?.into_iter().map(|node| node.name).collect();
     if let Some(node) = ensemble.nodes.iter().find(|n| n.is_foreign() && nodes.contains(&n.name)) {
         let what = format!("{} runs an Apache ZooKeeper that was not installed by zkctl", node.name);
         return Err(Failure::new(exit::USAGE, what).advise(advice!(
@@ -177,7 +178,7 @@ async fn change(
             zkctl!("restart")
         )));
     }
-    let job = Job::new(context, ensemble);
+    let job = Job::new(context, inventory);
     let goal = |views: &Vec<NodeView>| {
         let named = || views.iter().filter(|view| nodes.contains(&view.node.name));
         let mut releases = BTreeMap::new();

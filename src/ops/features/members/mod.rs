@@ -86,11 +86,12 @@ pub async fn change_members_with(
         return resume_removal(context, options, choices, (path, inventory), name, *gone).await;
     }
     let mut edited = edit(context, &inventory, change, &file, &base)?;
-    let old = inventory.ensemble.clone();
-    let mut from = edited.text.is_some().then(|| old.clone());
+    let old = inventory.clone();
+    let mut from = edited.text.is_some().then(|| old.ensemble.clone());
     if let (MemberChange::Replace { name, .. }, None) = (change, &from) {
         from = before_edit(context, &old, name).await;
-        let known = from.as_ref().zip(old.node(name)).and_then(|(from, node)| from.node_of(node.sid));
+        let known =
+            from.as_ref().zip(old.ensemble.node(name)).and_then(|(from, node)| from.node_of(node.sid));
         if let Some(Node { name: deployed, host, .. }) = known.filter(|known| known.name != *name) {
             let what = format!("{name} has the id of {deployed} on {host}, and a node cannot be renamed");
             return Err(
@@ -111,7 +112,7 @@ pub async fn change_members_with(
     let mut deployment = Deployment {
         before,
         choices: choices.clone(),
-        origin: old.members(),
+        origin: old.ensemble.members(),
         question: Some(edited.question),
         subject: Some(match change {
             MemberChange::Add { new: NewMember { name, .. }, .. }
@@ -124,17 +125,17 @@ pub async fn change_members_with(
     match change {
         MemberChange::Remove { name, gone: true } => {
             refuse_without_majority(context, &old, name).await?;
-            options.allowed.gone.extend(old.node(name).map(|node| node.sid));
+            options.allowed.gone.extend(old.ensemble.node(name).map(|node| node.sid));
         }
         MemberChange::Remove { name, gone: false } => {
-            deployment.inventory.ensemble.removed.extend(old.node(name).cloned());
+            deployment.inventory.ensemble.removed.extend(old.ensemble.node(name).cloned());
         }
         MemberChange::Add { new, .. } => deployment.new_node = Some(new.name.clone()),
         MemberChange::Replace { name, .. } => {
             options.allowed.moves.insert(name.clone());
             deployment.new_node = Some(name.clone());
             if let Some(from) = from {
-                deployment.old_server = old_server(context, from, name).await?;
+                deployment.old_server = old_server(Job::for_ensemble(context, &old, from), name).await?;
             }
         }
         MemberChange::Convert { role: Role::Observer, .. } => {
@@ -154,7 +155,7 @@ async fn resume_removal(
     name: &str,
     gone: bool,
 ) -> Result<Outcome, Failure> {
-    let views = facts_of(context, &inventory.ensemble).await;
+    let views = facts_of(context, &inventory).await;
     let ensemble = &mut inventory.ensemble;
     let joining = MemberHistory::of(&ensemble.name, &views).joining_beyond(&views);
     let is_left = |node: &Node| node.name == name && ensemble.node_of(node.sid).is_none();
@@ -331,8 +332,9 @@ fn now(ensemble: &Ensemble) -> i64 {
 
 /// The ensemble with a node on the host where the others know it. An earlier run or a manual edit may have changed its host in
 /// the inventory while its old server still runs. `None` if the others know no other host.
-async fn before_edit(context: &Context, ensemble: &Ensemble, name: &str) -> Option<Ensemble> {
-    let views = facts_of(context, ensemble).await;
+async fn before_edit(context: &Context, inventory: &Inventory, name: &str) -> Option<Ensemble> {
+    let ensemble = &inventory.ensemble;
+    let views = facts_of(context, inventory).await;
     let known = known_elsewhere(ensemble, &views, name)?;
     let mut ensemble = ensemble.clone();
     *ensemble.nodes.iter_mut().find(|node| node.name == name)? = known;
@@ -356,8 +358,7 @@ fn with_new_time(
 }
 
 /// The old server to stop before its replacement starts. `None` if there is nothing to stop.
-async fn old_server(context: &Context, ensemble: Ensemble, name: &str) -> Result<Option<OldServer>, Failure> {
-    let job = Job::new(context, ensemble);
+async fn old_server(job: Job<'_>, name: &str) -> Result<Option<OldServer>, Failure> {
     let views = job.settled_facts().await;
     let plan = leave(name, &views);
     let old = async {
@@ -371,7 +372,7 @@ async fn old_server(context: &Context, ensemble: Ensemble, name: &str) -> Result
             }
             job.inquiry().refuse_if_alive(&views, view).await?;
             let host = &view.node.host;
-            context
+            job.context
                 .warning(format!("{name} on {host} cannot be reached: it is assumed to be permanently lost"));
         }
         if plan.is_empty() {
@@ -383,8 +384,12 @@ async fn old_server(context: &Context, ensemble: Ensemble, name: &str) -> Result
 }
 
 /// Refuses to remove one server if others are missing too, and the rest has no quorum.
-async fn refuse_without_majority(context: &Context, ensemble: &Ensemble, gone: &str) -> Result<(), Failure> {
-    let views = facts_of(context, ensemble).await;
+async fn refuse_without_majority(
+    context: &Context,
+    inventory: &Inventory,
+    gone: &str,
+) -> Result<(), Failure> {
+    let views = facts_of(context, inventory).await;
     let others_are_missing = views.iter().any(|view| view.facts.is_err() && view.node.name != gone);
     if others_are_missing && !acknowledges_writes(&views) {
         return Err(no_majority(&views, "no single server can be removed"));
@@ -427,8 +432,8 @@ fn offer_new_node(context: &Context, ensemble: &Ensemble) {
     context.note(text);
 }
 
-async fn facts_of(context: &Context, ensemble: &Ensemble) -> Vec<NodeView> {
-    let job = Job::new(context, ensemble.clone());
+async fn facts_of(context: &Context, inventory: &Inventory) -> Vec<NodeView> {
+    let job = Job::new(context, inventory);
     let views = job.settled_facts().await;
     job.fleet.close().await;
     views

@@ -45,7 +45,7 @@ pub async fn migrate(
         prove_early(context, options, &with_engine(&path, &inventory, &names, engine)?).await?;
         return key_rollout.disable().await;
     }
-    let job = Job::new(context, inventory.ensemble.clone());
+    let job = Job::new(context, &inventory);
     let views = job.facts().await;
     if needs_key_off && views.iter().any(session_key::may_issue_keyed_passwords) {
         // An earlier run has disabled the key in the inventory, but not yet on all servers.
@@ -201,7 +201,7 @@ async fn prove_early(
 ) -> Result<(), Failure> {
     let mut ensemble = wanted.ensemble.clone();
     let renderer = renderer(&mut ensemble, options.template_dir.as_deref())?;
-    let job = Job::new(context, ensemble);
+    let job = Job::for_ensemble(context, wanted, ensemble);
     let found = other_engine::prove(&job, &renderer, &job.facts().await, &[]).await;
     job.end(Failure::refused(&refusals(found, exit::PREFLIGHT)).map_or(Ok(()), Err)).await
 }

@@ -9,14 +9,13 @@ use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
 use crate::features::deploy::secret_file::{SecretFile, reference};
 use crate::features::deploy::{ConvergeOptions, Deployment, converge};
-use crate::hosts::facts::NodeView;
+use crate::hosts::facts::{Fact, NodeView};
 use crate::inventory::session_key::{
     KEY, KEY_FILE, KEY_FROM, KEY_OPTIONAL, NEVER, Passwords, switched, with_config,
 };
 use crate::inventory::{Inventory, Node};
 use crate::planner::connections::uses_its_zoo_cfg;
 use crate::runner::job::{Context, Outcome};
-use zkctl_proto::config::Properties;
 
 /// A change of the session key's settings.
 pub(super) struct KeyRollout<'a> {
@@ -124,8 +123,11 @@ pub(super) fn may_issue_keyed_passwords(view: &NodeView) -> bool {
     if view.runs(|engine| !engine.reads_zkctl_settings) {
         return false;
     }
-    let Some(zoo_cfg) = &facts.zoo_cfg else { return view.is_running() };
-    let Ok(settings) = Properties::parse("", zoo_cfg) else { return true };
+    let settings = match &facts.decoded().zoo_cfg {
+        Fact::Known(settings) => settings,
+        Fact::Absent => return view.is_running(),
+        Fact::Unreadable(_) | Fact::Corrupt(_) => return true,
+    };
     let has_key = settings.get(KEY).is_some() || settings.get(KEY_FILE).is_some();
     let is_disabled = settings.get(KEY_FROM).is_some_and(|entry| entry.value == NEVER);
     (has_key && !is_disabled) || !uses_its_zoo_cfg(facts)

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::protocol::{NodeFacts, NodeSpec};
 use super::storage_facts::Storage;
-use super::{Charset, Mntr, Stranger, static_settings};
+use super::{Charset, Mntr, Stranger, UnreadableFiles, static_settings};
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
 use crate::base::support::names_in;
@@ -34,6 +34,8 @@ pub(crate) struct ExtraFacts {
     pub(crate) storage: Option<Storage>,
     /// The operator's side adds this fact too. With it, no other fact of the node is known.
     pub(crate) stranger: Option<Stranger>,
+    /// The operator's side adds this fact too.
+    pub(crate) unreadable_files: UnreadableFiles,
 }
 
 /// A tree that takes 80 % of its limit or more.

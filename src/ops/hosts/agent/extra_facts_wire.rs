@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::extra_facts::{ExtraFacts, FullTree, OldUnit};
 use super::storage_facts::Storage;
-use super::{Charset, Stranger};
+use super::{Charset, Stranger, UnreadableFiles};
 use crate::hosts::agent::protocol::NodeFacts;
 use zkctl_proto::vitals::Vitals;
 
@@ -28,6 +28,8 @@ struct Record {
     charset: Option<Charset>,
     #[serde(skip_serializing_if = "Option::is_none")]
     stranger: Option<Stranger>,
+    #[serde(skip_serializing_if = "UnreadableFiles::is_empty")]
+    unreadable_files: UnreadableFiles,
 }
 
 impl ExtraFacts {
@@ -44,6 +46,7 @@ impl ExtraFacts {
             vitals: Some(self.vitals).filter(|vitals| *vitals != Vitals::default()),
             charset: self.charset,
             stranger: self.stranger,
+            unreadable_files: self.unreadable_files,
         };
         // Serializing strings, numbers and lists cannot fail.
         facts.apache_files.insert(ENTRY.to_owned(), serde_json::to_string(&record).unwrap_or_default());
@@ -52,9 +55,18 @@ impl ExtraFacts {
     /// Decodes and removes the entry. Fails with the reason why the facts are unknown.
     pub(crate) fn take_from(facts: &mut NodeFacts) -> Result<ExtraFacts, String> {
         let Some(json) = facts.apache_files.remove(ENTRY) else { return Ok(ExtraFacts::default()) };
-        let Record { truncated, full_tree, is_unlimited, old_unit, storage, vitals, charset, stranger } =
-            serde_json::from_str(&json)
-                .map_err(|error| format!("the host's status report cannot be parsed: {error}"))?;
+        let Record {
+            truncated,
+            full_tree,
+            is_unlimited,
+            old_unit,
+            storage,
+            vitals,
+            charset,
+            stranger,
+            unreadable_files,
+        } = serde_json::from_str(&json)
+            .map_err(|error| format!("the host's status report cannot be parsed: {error}"))?;
         let full_tree = full_tree.map(|[bytes, limit]| FullTree { bytes, limit, is_enforced: !is_unlimited });
         Ok(ExtraFacts {
             truncated,
@@ -63,6 +75,7 @@ impl ExtraFacts {
             storage,
             charset,
             stranger,
+            unreadable_files,
             vitals: vitals.unwrap_or_default(),
         })
     }

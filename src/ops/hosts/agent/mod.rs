@@ -39,6 +39,7 @@ mod state;
 mod storage_facts;
 mod stranger;
 mod units;
+mod unreadable_files;
 mod vitals;
 
 pub use crate::engine::ARCHIVE;
@@ -77,6 +78,7 @@ pub(crate) use state::{settings_sha256, sha256};
 pub(crate) use storage_facts::{Directory, DirectoryUser, Owner, Storage};
 pub(crate) use stranger::Stranger;
 pub(crate) use units::FUNCTIONS as UNIT_FUNCTIONS;
+pub(crate) use unreadable_files::{NodeFile, UnreadableFiles, unreadable_files};
 pub(crate) use vitals::{ask_vitals, is_apache};
 
 /// Answers one request of the operator's side.

@@ -4,9 +4,13 @@
 
 mod client_ports;
 mod cluster_file;
+mod decoded;
+mod fact;
+mod faulty_records;
 pub(crate) mod host_report;
 mod lack;
 pub(crate) mod launcher;
+mod member_history;
 pub(crate) mod named_files;
 pub(crate) mod other_users;
 pub(crate) mod search;
@@ -19,20 +23,24 @@ use std::time::Duration;
 
 pub(crate) use client_ports::ClientPorts;
 pub use cluster_file::{ClusterFile, Contact, new_id};
+pub(crate) use decoded::{Decoded, Facts};
+pub(crate) use fact::Fact;
 pub(crate) use lack::Lack;
+pub(crate) use member_history::{DeployedList, MemberHistory, RecordedServer};
 pub(crate) use standing::{Judgement, Standing};
 
 use self::search::Whereabouts;
 use super::agent::earlier_wording::Silence;
 use super::agent::protocol::{Answer, HostFacts, NodeFacts, NodeSpec, ProcessFacts};
-use super::agent::{ExtraFacts, Mode, OldUnit, Srvr, Storage, configuration};
+use super::agent::{ExtraFacts, Mode, OldUnit, Srvr, Storage};
 use super::transport::{Found, NoFacts, Target};
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
 use crate::engine::Profile;
 use crate::inventory::{Engine, Ensemble, Manager, Node};
-use zkctl_proto::config::MemberList;
+use zkctl_proto::config::{MemberList, Properties, ServerConfig};
 use zkctl_proto::format::files::RESTORING;
+use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Zxid;
 
 /// Timeout of each query while facts are gathered.
@@ -78,7 +86,7 @@ pub struct NodeView {
     pub in_inventory: bool,
     /// The host's facts, without `nodes`.
     pub host: HostFacts,
-    pub facts: Result<NodeFacts, Unreachable>,
+    pub facts: Result<Facts, Unreachable>,
     /// If `facts` are unknown, it has at most `stranger`, which is then the reason.
     pub(crate) extra: ExtraFacts,
     pub(crate) whereabouts: Whereabouts,
@@ -118,6 +126,7 @@ impl NodeView {
                 Err(why) => facts = Err(Unreachable::without_answer(why)),
             }
         }
+        let facts = facts.map(|sent| Facts::new(sent, extra.unreadable_files.clone()));
         let (whereabouts, judgement) = Default::default();
         NodeView { node, in_inventory: true, host, facts, extra, whereabouts, judgement }
     }
@@ -130,13 +139,47 @@ impl NodeView {
         self.facts.as_ref().ok()?.zoo_cfg.as_deref()
     }
 
+    /// The state of each of the node's files. The accessors below return only those that are known.
+    pub(crate) fn decoded(&self) -> Option<&Decoded> {
+        Some(self.facts.as_ref().ok()?.decoded())
+    }
+
+    /// The lines of zoo.cfg.
+    pub(crate) fn properties(&self) -> Option<&Properties> {
+        self.decoded()?.zoo_cfg.known()
+    }
+
+    /// The value of a key in zoo.cfg.
+    pub(crate) fn setting(&self, key: &str) -> Option<&str> {
+        Some(&self.properties()?.get(key)?.value)
+    }
+
+    /// `None` also if zoo.cfg has its members in a dynamic file.
+    pub(crate) fn configuration(&self) -> Option<&ServerConfig> {
+        self.decoded()?.configuration.as_ref()
+    }
+
+    /// Like `configuration`, but without members if these are in a dynamic file.
+    pub(crate) fn static_settings(&self) -> Option<&ServerConfig> {
+        self.decoded()?.static_settings.as_ref()
+    }
+
+    pub(crate) fn my_id(&self) -> Option<Sid> {
+        self.decoded()?.my_id.known().copied()
+    }
+
     pub(crate) fn cluster_file(&self) -> Option<ClusterFile> {
-        ClusterFile::read(self.facts.as_ref().ok()?.cluster_file.as_deref()?)
+        self.decoded()?.cluster_file.known().cloned()
+    }
+
+    /// The record in the node's cluster file.
+    pub(crate) fn history(&self) -> Option<&MemberHistory> {
+        self.decoded()?.history.known()
     }
 
     /// How the node is deployed.
-    pub(crate) fn node_file(&self) -> Option<NodeSpec> {
-        NodeSpec::from_node_file(self.facts.as_ref().ok()?.node_file.as_deref()?)
+    pub(crate) fn node_file(&self) -> Option<&NodeSpec> {
+        self.decoded()?.node_file.known()
     }
 
     /// `None` if it is unknown what the node's directories hold.
@@ -304,19 +347,17 @@ impl NodeView {
     /// The member list that the server uses, or would start with. A list from a reconfig overrides zoo.cfg.
     pub fn members(&self) -> Option<MemberList> {
         let facts = self.facts.as_ref().ok()?;
-        let parse = |text: &String| MemberList::from_dynamic_text("members", text).ok();
-        let running = facts.process.as_ref().and_then(|p| parse(&p.members));
-        let last = || facts.last_members.as_ref().and_then(parse);
-        let decided = || last().filter(MemberList::is_from_reconfig);
-        let configured = || Some(configuration(facts.zoo_cfg.as_deref())?.members);
+        let (running, last) = (facts.decoded().running_members.known(), facts.decoded().last_members.known());
+        let decided = last.filter(|list| list.is_from_reconfig());
+        let configured = self.configuration().map(|config| &config.members);
         // A node without zoo.cfg has left. A zoo.cfg that names a dynamic file lists no members itself.
-        let at_start = || facts.zoo_cfg.as_ref().and_then(|_| decided().or_else(configured).or_else(last));
-        let list = running.or_else(at_start)?;
+        let at_start = decided.or(configured).or(last).filter(|_| facts.zoo_cfg.is_some());
+        let list = running.or(at_start)?;
         // A standalone server need not list itself.
         Some(if list.members.is_empty() {
             MemberList { members: vec![self.node.member()], version: 0, groups: None }
         } else {
-            list
+            list.clone()
         })
     }
 

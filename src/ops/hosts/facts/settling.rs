@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use super::{Lack, NodeView, acknowledges_writes};
-use crate::hosts::agent::static_settings;
 use zkctl_proto::ids::Sid;
 
 /// After this long, the operator is told which hosts have not responded.
@@ -53,8 +52,7 @@ fn leader_timeout(views: &[NodeView]) -> Duration {
     if acknowledges_writes(views) || views.iter().all(|view| view.facts.is_ok()) {
         return Duration::ZERO;
     }
-    let configs =
-        views.iter().filter(|view| view.is_running()).filter_map(|view| static_settings(view.zoo_cfg()));
+    let configs = views.iter().filter(|view| view.is_running()).filter_map(NodeView::static_settings);
     let silences = configs.map(|c| u64::from(c.tick_ms) * u64::from(c.sync_limit));
     Duration::from_millis(silences.max().unwrap_or(0)).min(SYNC_LIMIT_MAX)
 }

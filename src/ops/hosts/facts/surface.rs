@@ -10,7 +10,7 @@ use crate::hosts::agent::{configuration, socket_address};
 use crate::hosts::transport::{Command, Fleet};
 use crate::inventory::jvm_settings::WHITELIST;
 use crate::inventory::{Ensemble, Node, SETTINGS};
-use zkctl_proto::config::{HostPort, Properties, ServerConfig, escaped};
+use zkctl_proto::config::{HostPort, ServerConfig, escaped};
 
 /// The four-letter words that `surface.sh` tries.
 const WORDS: &str = "conf cons dirs dump envi gtmk isro mntr ruok srvr stat wchs";
@@ -59,9 +59,8 @@ pub(crate) struct Surface {
 
 /// A setting of the node's running server, from its zoo.cfg or its JVM.
 pub(crate) fn in_effect(view: &NodeView, key: &str) -> Option<String> {
-    let lines = Properties::parse("zoo.cfg", view.zoo_cfg().unwrap_or_default()).unwrap_or_default();
     let of_jvm = || view.process()?.jvm_settings.iter().find(|(own, _)| own == key).map(|(_, value)| value);
-    lines.get(key).map(|entry| &entry.value).or_else(of_jvm).map(|value| value.trim().to_owned())
+    view.setting(key).or_else(|| of_jvm().map(String::as_str)).map(|value| value.trim().to_owned())
 }
 
 fn port_in_effect(view: &NodeView, key: &str) -> Option<u16> {

@@ -165,6 +165,14 @@ print_stranger() {
     fi
   done
 }
+# Prints the words $1 and whether the file $2 may be read, unless that file is known to be absent.
+print_presence() {
+  if [ -r "$2" ]; then
+    echo "node_has $1 present"
+  elif [ -e "$2" ] || { [ -d "${2%/*}" ] && ! [ -x "${2%/*}" ]; }; then
+    echo "node_has $1 denied"
+  fi
+}
 # Takes nine values for each node, as survey.sh does.
 print_storage() {
   apache_servers=$(processes_with "$apache_main") of_apache=''
@@ -178,6 +186,10 @@ print_storage() {
     fi
     [ -z "$apache_servers" ] || of_apache=$(other_apache_databases "$server" "${7:-$2/conf/zoo.cfg}")
     print_stranger "$@"
+    print_presence "$1 cluster" "$2/conf/zkctl-cluster.json"
+    print_presence "$1 node" "$2/conf/zkctl-node.json"
+    print_presence "$1 zoo_cfg" "${7:-$2/conf/zoo.cfg}"
+    print_presence "$1 my_id" "$3/myid"
     subject="storage $1 data"
     is_record "$2/conf/zkctl-marked" && read -r marked <"$2/conf/zkctl-marked" && echo "$subject marked_as $marked"
     print_directory "$3" "$2" "$server"

@@ -71,7 +71,8 @@ impl Executor {
         joining: BTreeMap<i64, RecordedServer>,
     ) -> Result<(), String> {
         let ensemble = &*self.ensemble;
-        let file = view.cluster_file().ok_or("the node has no zkctl-cluster.json")?;
+        let why_not = || view.cluster_file_fault().unwrap_or("the node has no zkctl-cluster.json".into());
+        let file = view.cluster_file().ok_or_else(why_not)?;
         let mut history = MemberHistory::of(&ensemble.name, slice::from_ref(view));
         history.joining.extend(joining);
         let node = NodeSpec::of(ensemble, &view.node);

@@ -115,8 +115,7 @@ impl Executor {
     /// Renames the configuration and removes the unit. On a cloned host, they are those of the node from which it was cloned.
     async fn retire_configuration(&self, view: &NodeView) -> Result<(), String> {
         let mut node = NodeSpec::of(&self.ensemble, &view.node);
-        let node_file = view.facts.as_ref().ok().and_then(|facts| facts.node_file.as_deref());
-        if let Some(copied) = node_file.and_then(NodeSpec::from_node_file) {
+        if let Some(copied) = view.node_file().cloned() {
             node =
                 NodeSpec { unit: copied.unit, user_unit: copied.user_unit, systemd: copied.systemd, ..node };
         }

@@ -7,7 +7,6 @@ use crate::base::finding::Finding;
 use crate::hosts::facts::NodeView;
 use crate::hosts::transport::Command;
 use crate::inventory::{Inventory, Rereading};
-use zkctl_proto::config::Properties;
 
 /// A finding for each node that holds the earlier reading of a value.
 pub(crate) async fn findings(job: &Job<'_>, inventory: &Inventory, views: &[NodeView]) -> Vec<Finding> {
@@ -26,13 +25,11 @@ async fn holds(job: &Job<'_>, view: &NodeView, rereading: &Rereading) -> bool {
     let node = &view.node;
     match rereading {
         Rereading::Secret { key, now, earlier, .. } => {
-            let deployed = view.zoo_cfg().and_then(|text| Properties::parse("", text).ok());
-            let deployed = deployed.as_ref().and_then(|deployed| deployed.get(key));
             // The server ignores spaces around a value.
             let (earlier, is_meant) = (earlier.trim_ascii(), node.config.get(key) == Some(now));
             is_meant
                 && earlier != now.trim_ascii()
-                && deployed.is_some_and(|entry| entry.value.trim_ascii() == earlier)
+                && view.setting(key).is_some_and(|deployed| deployed.trim_ascii() == earlier)
         }
         Rereading::Name { of_cluster: true, earlier, .. } => {
             view.cluster_file().is_some_and(|file| file.name == *earlier)

@@ -150,6 +150,9 @@ pub fn confirm(context: &Context, question: &Question) -> Result<(), Failure> {
 /// One run of a command on an ensemble: its connections and audit entry.
 pub(crate) struct Job<'a> {
     pub(crate) context: &'a Context,
+    /// As it was parsed.
+    pub(crate) inventory: Arc<Inventory>,
+    /// The inventory's ensemble, with what the command has added or looked up.
     pub(crate) ensemble: Arc<Ensemble>,
     pub(crate) fleet: Arc<Fleet>,
     pub(crate) project: Arc<Project>,
@@ -157,22 +160,32 @@ pub(crate) struct Job<'a> {
 }
 
 impl Job<'_> {
-    pub(crate) fn new(context: &Context, ensemble: Ensemble) -> Job<'_> {
-        let fleet = Arc::new(Fleet::new(Arc::clone(&context.transport)));
-        let project = Arc::new(Project::open(&context.directory, &ensemble));
-        Job { context, ensemble: Arc::new(ensemble), fleet, project, noted: tokio::sync::Mutex::default() }
+    pub(crate) fn new<'a>(context: &'a Context, inventory: &Inventory) -> Job<'a> {
+        Job::for_ensemble(context, inventory, inventory.ensemble.clone())
     }
 
-    /// A job for another inventory of the same ensemble. It shares this job's connections.
+    /// A job for an ensemble that was derived from the inventory's.
+    pub(crate) fn for_ensemble<'a>(
+        context: &'a Context,
+        inventory: &Inventory,
+        ensemble: Ensemble,
+    ) -> Job<'a> {
+        let fleet = Arc::new(Fleet::new(Arc::clone(&context.transport)));
+        let project = Arc::new(Project::open(&context.directory, inventory));
+        let (inventory, ensemble) = (Arc::new(inventory.clone()), Arc::new(ensemble));
+        Job { context, inventory, ensemble, fleet, project, noted: tokio::sync::Mutex::default() }
+    }
+
+    /// A job for another state of the same ensemble. It shares this job's connections.
     pub(crate) fn with_ensemble(&self, ensemble: Ensemble) -> Job<'_> {
-        Job { fleet: Arc::clone(&self.fleet), ..Job::new(self.context, ensemble) }
+        Job { fleet: Arc::clone(&self.fleet), ..Job::for_ensemble(self.context, &self.inventory, ensemble) }
     }
 
     /// A job for the context's inventory, and the nodes with these names (all if none is named).
     pub(crate) fn open<'a>(context: &'a Context, names: &[String]) -> Result<(Job<'a>, Vec<Node>), Failure> {
-        let ensemble = context.inventory()?.1.ensemble;
-        let nodes = chosen(&ensemble, names)?;
-        Ok((Job::new(context, ensemble), nodes))
+        let (_, inventory) = context.inventory()?;
+        let nodes = chosen(&inventory.ensemble, names)?;
+        Ok((Job::new(context, &inventory), nodes))
     }
 
     pub(crate) fn inquiry(&self) -> Inquiry<'_> {

@@ -7,9 +7,7 @@ use crate::base::finding::Finding;
 use crate::hosts::facts::NodeView;
 use crate::inventory::jvm_settings::{DIRECTED_STORES, is_jvm_only};
 use crate::runner::job::Job;
-use zkctl_proto::config::{
-    Cause, Draft, MyId, Properties, ServerConfig, TlsUse, escaped, finish_with_causes,
-};
+use zkctl_proto::config::{Cause, Draft, MyId, ServerConfig, TlsUse, escaped, finish_with_causes};
 
 /// The newest minor release of Apache ZooKeeper whose settings zkctl knows.
 const NEWEST: [u32; 2] = [3, 10];
@@ -49,7 +47,7 @@ pub(super) fn in_effect(view: &NodeView) -> Settings {
         Some(process) => process.jvm_settings.iter().cloned().collect(),
         None => view.node.config.clone(),
     };
-    let lines = Properties::parse("zoo.cfg", view.zoo_cfg().unwrap_or_default()).unwrap_or_default().entries;
+    let lines = view.properties().cloned().unwrap_or_default().entries;
     settings
         .extend(lines.into_iter().filter(|line| !is_jvm_only(&line.key)).map(|line| (line.key, line.value)));
     settings
