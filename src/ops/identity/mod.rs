@@ -1,5 +1,5 @@
-//! Decides which nodes an inventory means, what each of them is, and what a command may do with it. docs/internals/planner.md
-//! explains the model.
+//! Decides which nodes an inventory means, what each of them is, and what is wrong with it. `rules` decides which of these
+//! findings refuse a command. docs/internals/planner.md explains the model.
 //!
 //! | files | own |
 //! |---|---|

@@ -11,7 +11,6 @@ use super::operation::{Facts, Operation};
 use super::{consent, final_check, restartable};
 use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
-use crate::base::finding::Refusal;
 use crate::base::operator::operator_here;
 use crate::hosts::facts::{self, Contact, NodeView};
 use crate::identity::{self, Inquiry, MemberHistory};

@@ -35,7 +35,7 @@ fn a_corrupt_record_is_named_and_written_anew() {
     for name in [CLUSTER_FILE, NODE_FILE] {
         let mut world = Start::Healthy.world();
         let fault = corrupt(&mut world, 2, name);
-        assert_says(&mut world, "status", 0, &fault);
+        assert_says(&mut world, "status", 10, &fault);
         assert_says(&mut world, "check", 0, &fault);
         world.clone().expect("stop zk2", 0);
         assert_says(&mut world, "deploy", 0, &fault);

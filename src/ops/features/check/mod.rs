@@ -30,7 +30,6 @@ use crate::base::advice::{Advice, advice, zkctl};
 pub use crate::base::finding::{Finding, Severity};
 use crate::hosts::facts::{NodeView, Service};
 use crate::inventory::{Become, Node};
-use crate::planner::converge::obstacles;
 use crate::planner::goal::Goal;
 
 /// Why a host could not be checked.
@@ -130,7 +129,7 @@ impl Findings<'_> {
 /// All findings, most severe first.
 pub fn findings(goal: &Goal, views: &[NodeView], hosts: &[CheckedHost]) -> Vec<Finding> {
     let mut out = Findings { goal, all: Vec::new(), blocked: Vec::new() };
-    for mut obstacle in obstacles(goal, views) {
+    for mut obstacle in crate::rules::plans::obstacles(goal, views) {
         let nodes = std::mem::take(&mut obstacle.nodes);
         out.merge(&nodes, obstacle);
     }

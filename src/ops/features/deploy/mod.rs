@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering;
 
 use self::old_server::OldServer;
 use self::secret_file::SecretFile;
-use crate::base::advice::{Arguments, advice, zkctl};
+use crate::base::advice::{Arguments, advice};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Verdict;
 use crate::features::certificates::{self, RetiredKeys};

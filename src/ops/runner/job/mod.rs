@@ -17,7 +17,7 @@ use crate::hosts::transport::{FactsTimeout, Fleet, Transport};
 use crate::identity::{self, Inquiry, Intent, MemberHistory, Project};
 use crate::inventory::{self, Ensemble, Inventory, InventoryProblem, Node, locate};
 use crate::planner::status::Status;
-use crate::planner::{Plan, refusals, view};
+use crate::planner::{Plan, view};
 use crate::rules::{self, Depth, Ruling, Situation, plans};
 use zkctl_proto::config::nearest;
 
