@@ -1,21 +1,58 @@
-//! Reads the committed versions of a file. Without git, or outside a repository, a file has none.
+//! Reads the committed versions of a file, or says why git cannot give all of them.
+//!
+//! Only plumbing commands are run, because settings such as `log.follow` and `log.showRoot` change what `git log` prints.
 
-use std::io::Write as _;
-use std::path::Path;
-use std::process::{Command, Stdio};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
 
 use super::planted;
 
-/// The most versions that are read.
-const VERSIONS_MAX: usize = 200;
+/// The most commits of a file that are read. A longer history is incomplete.
+pub(crate) const VERSIONS_MAX: usize = 1000;
 
-/// The texts that a file has had on the branch that is checked out.
+/// Variables with which git would read another repository than the file's, as in a hook, or read a path in another way.
+const MISLEADING_VARIABLES: [&str; 7] = [
+    "GIT_DIR",
+    "GIT_WORK_TREE",
+    "GIT_INDEX_FILE",
+    "GIT_LITERAL_PATHSPECS",
+    "GIT_GLOB_PATHSPECS",
+    "GIT_NOGLOB_PATHSPECS",
+    "GIT_ICASE_PATHSPECS",
+];
+
+/// A file as one commit has it.
+#[derive(Clone)]
+pub(crate) struct Version {
+    pub(crate) commit: String,
+    /// The committer's date, in seconds since 1970. A rebase or a squash merge renews it.
+    pub(crate) date: u64,
+    pub(crate) bytes: Vec<u8>,
+}
+
+/// Why versions of a file may be missing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Gap {
+    NoRepository,
+    NotInstalled,
+    /// The repository is another user's, and zkctl or git does not trust it.
+    OtherOwner,
+    NeverCommitted,
+    Shallow,
+    /// As in a partial clone.
+    MissingObjects,
+    TooLong,
+    GitFailed,
+}
+
+/// The versions that a file has had on the branch that is checked out, also under earlier names.
 #[derive(Clone, Default)]
-pub(crate) struct Versions {
+pub(crate) struct History {
     /// The newest first.
-    pub(crate) texts: Vec<String>,
-    /// False if older versions may be missing, as in a shallow clone, and for a file without commits.
-    pub(crate) is_complete: bool,
+    pub(crate) versions: Vec<Version>,
+    /// `None` if the history is complete.
+    pub(crate) gap: Option<Gap>,
 }
 
 /// The command that runs git in `dir`, which must be canonical. `None` if git would find a planted repository: its configuration can
@@ -35,124 +72,197 @@ pub(super) fn command_in(dir: &Path) -> Option<Command> {
     Some(git)
 }
 
-/// Runs git in the file's directory. `arguments` get the file's name there.
-fn git(file: &Path, arguments: impl Fn(&str) -> Vec<String>, input: &str) -> Option<Vec<u8>> {
-    let file = file.canonicalize().ok()?;
-    let mut git = command_in(file.parent()?)?;
-    git.arg("--literal-pathspecs").args(arguments(file.file_name()?.to_str()?));
-    // A partial clone would otherwise fetch old versions, and might prompt for a password.
-    git.env("GIT_NO_LAZY_FETCH", "1").env("GIT_TERMINAL_PROMPT", "0");
-    let mut child = git.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().ok()?;
-    // The input is shorter than a pipe's buffer.
-    let _ = child.stdin.take()?.write_all(input.as_bytes());
-    child.wait_with_output().ok().filter(|output| output.status.success()).map(|output| output.stdout)
-}
-
-fn words(line: &str) -> Vec<String> {
-    line.split(' ').map(str::to_owned).collect()
-}
-
 /// The file's text in the last commit.
 pub(crate) fn committed(file: &Path) -> Option<String> {
     #[cfg(test)]
-    if let Some(versions) = SIMULATED.with_borrow(Clone::clone) {
-        return versions.texts.into_iter().next();
+    if let Some(history) = SIMULATED.with_borrow(Clone::clone) {
+        return Some(String::from_utf8_lossy(&history.versions.first()?.bytes).into_owned());
     }
-    let text = git(file, |name| vec!["cat-file".into(), "blob".into(), format!("HEAD:./{name}")], "")?;
-    Some(String::from_utf8_lossy(&text).into_owned())
+    let (repository, name) = Repository::of(file).ok()?;
+    repository.text(&["cat-file", "blob", &format!("HEAD:./{name}")], "").ok()
 }
 
-pub(crate) fn versions(file: &Path) -> Versions {
+/// The branch of the file's checkout, or the commit if HEAD is detached.
+pub(crate) fn branch(file: &Path) -> Option<String> {
+    let (repository, _) = Repository::of(file).ok()?;
+    let answer = repository.text(&["rev-parse", "HEAD", "--symbolic-full-name", "HEAD"], "").ok()?;
+    let (commit, name) = answer.trim_end().split_once('\n')?;
+    Some(if name == "HEAD" { commit } else { name }.to_owned())
+}
+
+pub(crate) fn history(file: &Path) -> History {
     #[cfg(test)]
-    if let Some(versions) = SIMULATED.with_borrow(Clone::clone) {
-        return versions;
+    if let Some(history) = SIMULATED.with_borrow(Clone::clone) {
+        return history;
     }
-    let log = format!("log --follow -m --format= --raw --no-abbrev --no-color -n {VERSIONS_MAX} --");
-    let changes = git(file, |name| [words(&log), vec![name.to_owned()]].concat(), "").unwrap_or_default();
-    // A line is `:MODE MODE OLD NEW STATUS`.
-    let changes = String::from_utf8_lossy(&changes);
-    let is_deletion = |id: &str| id.bytes().all(|digit| digit == b'0');
-    let blobs: String = changes
-        .lines()
-        .filter_map(|line| line.split(' ').nth(3))
-        .filter(|id| !is_deletion(id))
-        .map(|id| format!("{id}\n"))
-        .collect();
-    let texts = read_batch(&git(file, |_| words("cat-file --batch"), &blobs).unwrap_or_default());
-    let is_shallow = git(file, |_| words("rev-parse --is-shallow-repository"), "");
-    // A partial clone lacks old versions.
-    let has_all = texts.len() == blobs.lines().count() && (1..VERSIONS_MAX).contains(&texts.len());
-    Versions { is_complete: has_all && is_shallow.is_some_and(|answer| answer == b"false\n"), texts }
+    let mut versions = Vec::new();
+    let read = Repository::of(file).and_then(|(repository, name)| repository.read(&name, &mut versions));
+    History { versions, gap: read.err() }
 }
 
-/// Each object is a line `ID blob BYTES`, its content and a line break. One that git lacks is a line `ID missing`.
-fn read_batch(mut rest: &[u8]) -> Vec<String> {
-    let mut texts = Vec::new();
-    while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
-        let bytes =
-            String::from_utf8_lossy(&rest[..end]).split(' ').nth(2).and_then(|it| it.parse::<usize>().ok());
-        rest = &rest[end + 1..];
-        if let Some(content) = bytes.and_then(|bytes| rest.get(..bytes)) {
-            texts.push(String::from_utf8_lossy(content).into_owned());
-            rest = rest.get(content.len() + 1..).unwrap_or_default();
+/// A commit that has changed a file.
+struct Change {
+    commit: String,
+    date: u64,
+    blob: String,
+}
+
+struct Repository {
+    /// The directory in which git runs.
+    dir: PathBuf,
+}
+
+impl Repository {
+    /// The repository of a file, and the file's name in its directory.
+    fn of(file: &Path) -> Result<(Repository, String), Gap> {
+        let file = file.canonicalize().map_err(|_| Gap::NoRepository)?;
+        let (dir, name) = file.parent().zip(file.file_name()).ok_or(Gap::NoRepository)?;
+        if !dir.ancestors().any(|above| above.join(".git").exists()) {
+            return Err(Gap::NoRepository);
         }
+        Ok((Repository { dir: dir.to_owned() }, name.to_string_lossy().into_owned()))
     }
-    texts
+
+    /// Appends the versions of the file. Those that were read before a gap stay in `versions`.
+    fn read(&self, name: &str, versions: &mut Vec<Version>) -> Result<(), Gap> {
+        let answer = self.text(&["rev-parse", "--is-shallow-repository", "--show-prefix", "HEAD"], "")?;
+        let [is_shallow, prefix, head] = answer.lines().collect::<Vec<_>>()[..] else {
+            return Err(Gap::GitFailed);
+        };
+
+        let mut source = Some((head.to_owned(), format!("{prefix}{name}")));
+        while let Some((start, path)) = source {
+            let changes = self.changes(&start, &path)?;
+            self.read_blobs(&changes, versions)?;
+            if versions.len() >= VERSIONS_MAX {
+                return Err(Gap::TooLong);
+            }
+            let Some(creation) = changes.last() else { break };
+            let earlier_path = self.source_of(&creation.commit, &path)?;
+            source = earlier_path.map(|path| (format!("{}^", creation.commit), path));
+        }
+
+        if versions.is_empty() {
+            return Err(Gap::NeverCommitted);
+        }
+        if is_shallow == "false" { Ok(()) } else { Err(Gap::Shallow) }
+    }
+
+    /// The commits up to `start` that have written a path, on all sides of each merge, the newest first.
+    fn changes(&self, start: &str, path: &str) -> Result<Vec<Change>, Gap> {
+        let (limit, path) = (format!("--max-count={VERSIONS_MAX}"), pathspec(path));
+        let options = ["--full-history", "--date-order", "--timestamp", &limit];
+        let log = self.text(&[&["rev-list"], &options[..], &[start, "--", &path]].concat(), "")?;
+        // A line is `DATE COMMIT`.
+        let commits: Vec<(&str, &str)> = log.lines().filter_map(|line| line.split_once(' ')).collect();
+
+        let input: String = commits.iter().map(|(_, commit)| format!("{commit}\n")).collect();
+        let diffs =
+            self.text(&["diff-tree", "--stdin", "-r", "-m", "--root", "--raw", "--", &path], &input)?;
+        // Each commit has a line with its id, and then a line `:MODE MODE OLD NEW STATUS`. A merge has both for each parent.
+        let blob_in = |commit: &str| {
+            let diff = diffs.lines().skip_while(|line| *line != commit).nth(1)?;
+            let is_deletion = |id: &&str| id.bytes().all(|digit| digit == b'0');
+            diff.split(' ').nth(3).filter(|id| !is_deletion(id)).map(str::to_owned)
+        };
+        let change = |(date, commit): &(&str, &str)| {
+            Some(Change { commit: (*commit).to_owned(), date: date.parse().ok()?, blob: blob_in(commit)? })
+        };
+        Ok(commits.iter().filter_map(change).collect())
+    }
+
+    fn read_blobs(&self, changes: &[Change], versions: &mut Vec<Version>) -> Result<(), Gap> {
+        let input: String = changes.iter().map(|change| format!("{}\n", change.blob)).collect();
+        // In a partial clone, git may fail at the first blob that it lacks, after it has printed the others.
+        let output = self.run(&["cat-file", "--batch"], &input)?.stdout;
+        let mut rest = output.as_slice();
+        for Change { commit, date, .. } in changes {
+            let (bytes, after) = split_object(rest).ok_or(Gap::MissingObjects)?;
+            versions.push(Version { commit: commit.clone(), date: *date, bytes: bytes.to_vec() });
+            rest = after;
+        }
+        Ok(())
+    }
+
+    /// The path from which a commit has renamed or copied the file that it creates.
+    fn source_of(&self, commit: &str, path: &str) -> Result<Option<String>, Gap> {
+        let options = ["diff-tree", "--follow", "-r", "-z", "--name-status", "--no-commit-id"];
+        let diff = self.text(&[&options[..], &[commit, "--", &pathspec(path)]].concat(), "")?;
+        Ok(match diff.split('\0').collect::<Vec<_>>()[..] {
+            [status, source, ..] if status.starts_with(['R', 'C']) => Some(source.to_owned()),
+            _ => None,
+        })
+    }
+
+    /// The output of a command that must succeed.
+    fn text(&self, arguments: &[&str], input: &str) -> Result<String, Gap> {
+        let output = self.run(arguments, input)?;
+        if !output.status.success() {
+            return Err(gap_of(&String::from_utf8_lossy(&output.stderr)));
+        }
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
+    fn run(&self, arguments: &[&str], input: &str) -> Result<Output, Gap> {
+        let mut git = command_in(&self.dir).ok_or(Gap::OtherOwner)?;
+        git.args(arguments).env("LC_ALL", "C");
+        for name in MISLEADING_VARIABLES {
+            git.env_remove(name);
+        }
+        // A partial clone would otherwise fetch old versions, and might prompt for a password. Older releases of git know only the second.
+        git.env("GIT_NO_LAZY_FETCH", "1").env("GIT_ALLOW_PROTOCOL", "");
+
+        let child = git.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+        let mut child = child.map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => Gap::NotInstalled,
+            _ => Gap::GitFailed,
+        })?;
+        let stdin = child.stdin.take();
+        // Git answers while it reads, so input and output may both fill their pipes.
+        std::thread::scope(|scope| {
+            scope.spawn(move || stdin.map(|mut stdin| stdin.write_all(input.as_bytes())));
+            child.wait_with_output().map_err(|_| Gap::GitFailed)
+        })
+    }
+}
+
+/// Names exactly this path below the top of the repository.
+fn pathspec(path: &str) -> String {
+    format!(":(top,literal){path}")
+}
+
+/// The cause that an error message of git names.
+fn gap_of(error: &str) -> Gap {
+    const CAUSES: [(&str, Gap); 6] = [
+        ("safe.directory", Gap::OtherOwner),
+        ("not a git repository", Gap::NoRepository),
+        ("ambiguous argument 'HEAD'", Gap::NeverCommitted),
+        ("promisor", Gap::MissingObjects),
+        ("lazy fetching", Gap::MissingObjects),
+        ("unable to read", Gap::MissingObjects),
+    ];
+    CAUSES.iter().find(|(phrase, _)| error.contains(phrase)).map_or(Gap::GitFailed, |(_, gap)| *gap)
+}
+
+/// Splits the first object off the output of `cat-file --batch`: a line `ID blob BYTES`, the content and a line break. `None` for a line
+/// `ID missing`.
+fn split_object(output: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (header, rest) = output.split_at(output.iter().position(|byte| *byte == b'\n')? + 1);
+    let length = String::from_utf8_lossy(header).trim_end().split(' ').nth(2)?.parse().ok()?;
+    let (content, rest) = rest.split_at_checked(length)?;
+    Some((content, rest.get(1..)?))
 }
 
 #[cfg(test)]
 thread_local! {
-    static SIMULATED: std::cell::RefCell<Option<Versions>> = const { std::cell::RefCell::new(None) };
+    static SIMULATED: std::cell::RefCell<Option<History>> = const { std::cell::RefCell::new(None) };
 }
 
-/// From now on every file has these versions for this thread.
+/// From now on every file has this history for this thread.
 #[cfg(test)]
-pub(crate) fn simulate(versions: Versions) {
-    SIMULATED.set(Some(versions));
+pub(crate) fn simulate(history: History) {
+    SIMULATED.set(Some(history));
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_versions_of_a_file_are_those_of_its_branch() {
-        let dir = crate::base::scratch::dir("git-versions");
-        let run = |line: &str| {
-            let mut git = Command::new("git");
-            git.arg("-C").arg(&*dir).args(words("-c user.name=test -c user.email=test@example.test"));
-            assert!(git.args(words(line)).output().unwrap().status.success(), "{line}");
-        };
-        let commit = |name: &str, text: &str| {
-            std::fs::write(dir.join(name), text).unwrap();
-            run("add -A");
-            run("commit -q --no-gpg-sign -m change");
-        };
-        let file = dir.join("my [prod].yaml");
-        std::fs::write(&file, "").unwrap();
-        assert_eq!(
-            (committed(&file), versions(&file).texts, versions(&file).is_complete),
-            (None, vec![], false)
-        );
-        std::fs::remove_file(&file).unwrap();
-
-        run("init -q");
-        commit("old.yaml", "one\n");
-        std::fs::rename(dir.join("old.yaml"), &file).unwrap();
-        commit("other", "");
-        commit("my [prod].yaml", "two\n");
-        run("clone -q --depth 1 --no-local . .git/shallow");
-        assert_eq!(versions(&file).texts, ["two\n", "one\n", "one\n"]);
-        assert!(versions(&file).is_complete);
-        let shallow = versions(&dir.join(".git/shallow/my [prod].yaml"));
-        assert_eq!((shallow.texts, shallow.is_complete), (vec!["two\n".to_owned()], false));
-
-        run("config uploadpack.allowFilter true");
-        run("clone -q --filter=blob:none --no-local . .git/partial");
-        let partial = versions(&dir.join(".git/partial/my [prod].yaml"));
-        assert!(!partial.is_complete || partial.texts.len() == 3);
-
-        run("checkout -q HEAD~1");
-        assert_eq!((committed(&file).unwrap(), versions(&file).texts.len()), ("one\n".to_owned(), 2));
-    }
-}
+pub(crate) mod tests;

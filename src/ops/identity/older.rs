@@ -1,166 +1,235 @@
 //! Recognises an inventory that lacks changes which were deployed since it was written. Deploying it would undo them.
 //!
-//! The hosts record each member list that was deployed. If the file's history has the current list, any difference from that list is
-//! an edit. If it has only an earlier list, the file is older. That history is git's, or the project's record of its last deploy.
+//! | file | owns |
+//! |---|---|
+//! | `content`, `record` | what the hosts record of a deployed inventory |
+//! | `undone` | which recorded changes an inventory undoes |
+//! | `versions`, `descent` | whether the inventory descends from the deployed one, so that an undoing is the operator's edit |
+//! | `outdated` | the messages |
+//!
+//! This file decides between a refusal and a warning.
+
+mod content;
+mod descent;
+mod outdated;
+mod record;
+mod undone;
+mod versions;
+
+pub(crate) use outdated::Outdated;
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::{fs, io};
 
+use self::content::titles;
+use self::descent::{Descent, Doubt, OwnDeploy};
+use self::outdated::Reason;
+use self::record::Deployed;
+use self::undone::{Aspect, Change};
+use self::versions::Versions;
 use super::Inquiry;
 use super::records::{DeployedList, MemberHistory};
-use crate::base::finding::{Finding, Severity};
-use crate::base::git::{self, Versions};
-use crate::hosts::agent::sha256;
 use crate::hosts::facts::NodeView;
-use crate::inventory;
+use crate::hosts::facts::content_record::{Content, Protections};
+use crate::inventory::Ensemble;
 use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
 
 const EDIT_RECORD: &str = "edit";
 
-/// An inventory that is, or may be, older than the ensemble.
-pub(crate) struct Outdated {
-    /// The lists that were deployed since, oldest first.
-    changes: Vec<DeployedList>,
-    /// Whether the file's whole history was read.
-    is_certain: bool,
-    /// False if nothing shows from which list the file stems, and it only lacks members that were added later.
-    pub(crate) is_refused: bool,
+/// The lines of a plan that name the recorded changes which it undoes.
+pub(crate) fn notes(ensemble: &Ensemble, views: &[NodeView]) -> Vec<String> {
+    let Some(state) = DeployedState::of(&ensemble.name, views) else { return Vec::new() };
+    let wanted = Content::of(ensemble);
+    let members = wanted.members();
+    let changes = state.undone(&members, &Aspect::differing(&state.members, &members), &wanted.protections);
+    changes.iter().map(|change| format!("this undoes the change of {change}")).collect()
 }
 
-impl Outdated {
-    fn statement(&self) -> String {
-        format!("this inventory {} older than the ensemble", if self.is_certain { "is" } else { "may be" })
+/// The deployed content, with the changes that have led to it.
+struct DeployedState {
+    history: MemberHistory,
+    /// The last member list that was deployed.
+    members: MemberList,
+    deployed: Deployed,
+}
+
+impl DeployedState {
+    /// `None` if no reachable host has recorded a member list.
+    fn of(cluster: &str, views: &[NodeView]) -> Option<DeployedState> {
+        let history = MemberHistory::of(cluster, views);
+        let current = history.current()?;
+        let (members, deployed) = (current.members()?, Deployed::of(cluster, views, current.number));
+        Some(DeployedState { history, members, deployed })
     }
 
-    /// The statement, with the last change.
-    pub(crate) fn cause(&self) -> String {
-        let last =
-            self.changes.last().map(|DeployedList { at, by, change, .. }| format!(" ({at}, {by}: {change})"));
-        self.statement() + &last.unwrap_or_default()
-    }
-
-    pub(crate) fn finding(&self) -> Finding {
-        let line = |list: &DeployedList| format!("\n  {}, {}: {}", list.at, list.by, list.change);
-        let lines: String = self.changes.iter().map(line).collect();
-        let what = format!(
-            "{}. It lacks these changes of the members:{lines}\nA deploy would undo those changes",
-            self.statement()
+    /// The recorded changes that these aspects of a member list, and these protections, would undo. Oldest first.
+    fn undone(
+        &self,
+        members: &MemberList,
+        aspects: &BTreeSet<Aspect>,
+        protections: &Protections,
+    ) -> Vec<Change> {
+        let mut changes = undone::of_members(self.history.lists(), members, aspects);
+        changes.extend(
+            self.deployed.record().into_iter().flat_map(|it| undone::of_protections(it, protections)),
         );
-        match self.is_refused {
-            true => Finding::error(
-                what,
-                "get the current inventory; to return to these members on purpose, pass --allow-older",
-            ),
-            false => {
-                Finding::new(Severity::Warning, what, "unless that is intended, get the current inventory")
-            }
-        }
+        changes.sort_by(|one, other| one.at.cmp(&other.at));
+        changes
+    }
+
+    /// The deployed protections that a file lacks, and that no recorded change has enabled.
+    fn unrecorded_protections(&self, file: &Protections) -> Protections {
+        let is_recorded = |name: &&String| {
+            self.deployed.record().is_some_and(|it| undone::last_change_of(it, name).is_some())
+        };
+        self.deployed.protections().difference(file).filter(|name| !is_recorded(name)).cloned().collect()
+    }
+
+    /// Whether the server has been a member since the record began.
+    fn is_original(&self, sid: Sid) -> bool {
+        self.history.lists().iter().filter_map(DeployedList::members).all(|list| list.get(sid).is_some())
+    }
+
+    /// Whether a version of the file has had this member. A file of another ensemble may have had its id at another address.
+    fn has_had(&self, versions: &Versions, sid: Sid) -> bool {
+        let lists: Vec<MemberList> = self.history.lists().iter().filter_map(DeployedList::members).collect();
+        versions.any(|content| {
+            let members = content.members();
+            members.get(sid).is_some()
+                && lists.iter().any(|list| Aspect::Place(sid).is_equal_in(list, &members))
+        })
     }
 }
 
 impl Inquiry<'_> {
-    /// `origin` is the member list of the inventory that the command started from: a command may return to an earlier list on
-    /// purpose, as `promote` does after `add-observer`. `gone` are the members that the operator has declared lost.
+    /// `origin` is the member list of the inventory that the command started from: a command may undo a change on purpose, as
+    /// `remove` does after `add`. `gone` are the members that the operator has declared lost. Git is asked only if the inventory
+    /// would undo or remove something.
     pub(crate) fn outdated(
         self,
         views: &[NodeView],
         origin: &MemberList,
         gone: &BTreeSet<Sid>,
     ) -> Option<Outdated> {
-        let (history, wanted) = (MemberHistory::of(&self.ensemble.name, views), self.ensemble.members());
-        let current = history.current().filter(|current| !current.is(&wanted) && !current.is(origin))?;
-        let members = current.members()?;
-        let is_resumed =
-            self.project.file(EDIT_RECORD, self.ensemble).and_then(|file| fs::read_to_string(file).ok());
-        if loses_only(&members, &wanted, gone) || is_resumed == Some(edit(current, origin)) {
+        let state = DeployedState::of(&self.ensemble.name, views)?;
+        let wanted = Content::of(self.ensemble);
+        let origin = &as_recorded(origin);
+        let aspects = self.unexplained_aspects(&state, origin, gone);
+        let changes = state.undone(origin, &aspects, &wanted.protections);
+        let is_removed = |sid: &Sid| {
+            aspects.contains(&Aspect::Place(*sid))
+                && origin.get(*sid).is_none()
+                && self.ensemble.node_of(*sid).is_none()
+        };
+        let removed: Vec<Sid> =
+            state.members.members.iter().map(|member| member.sid).filter(is_removed).collect();
+        let mut unprotected = state.unrecorded_protections(&wanted.protections);
+        if changes.is_empty() && removed.is_empty() && unprotected.is_empty() {
             return None;
         }
-        let is_removed =
-            |sid: &Sid| origin.get(*sid).is_none() && wanted.get(*sid).is_none() && !gone.contains(sid);
-        let removed: Vec<Sid> = members.members.iter().map(|member| member.sid).filter(is_removed).collect();
-        let lacks_one = |list: &DeployedList| {
-            list.members().is_some_and(|list| removed.iter().any(|sid| list.get(*sid).is_none()))
+
+        let is_move = !self.ensemble.leaving.is_empty();
+        let versions = if is_move { Versions::default() } else { Versions::of(self.ensemble) };
+        let own = OwnDeploy::of(self.project, self.ensemble, &versions, &state.members, origin);
+        let descent = match state.deployed.record() {
+            _ if is_move => Descent::Unknown(Doubt::Move),
+            Some(record) => Descent::of(self.project, self.ensemble, record, &versions, own),
+            None => Descent::Unknown(versions.gap().map_or(Doubt::NoRecord, Doubt::Git)),
         };
-        let (since_origin, since_added) = (history.since(origin), history.after_last(lacks_one));
-        if since_origin.is_empty() && removed.is_empty() {
-            return None;
-        }
-        // The file of a `move` describes the new nodes, so its history says nothing about `origin`.
-        let versions = if self.ensemble.leaving.is_empty() {
-            git::versions(&self.ensemble.file)
-        } else {
-            Versions::default()
+        let reason = match descent {
+            Descent::Yes => return None,
+            Descent::No(commit) => Reason::Lacks(commit),
+            Descent::Unknown(doubt) => Reason::Doubt(doubt),
         };
-        let lists = self.lists_of_file(&versions, &members, origin);
-        let is_in_file = |deployed: &DeployedList| lists.iter().any(|list| deployed.is(list));
-        if is_in_file(current) {
-            // The same members may have been added again on another branch.
-            let has_it: Vec<bool> = lists.iter().map(|list| current.is(list)).collect();
-            let times_in_file = has_it.chunk_by(PartialEq::eq).filter(|run| run[0]).count();
-            let is_missed = !removed.is_empty()
-                && !versions.texts.is_empty()
-                && history.times_deployed(&members) > times_in_file;
-            return is_missed.then(|| Outdated {
-                changes: vec![current.clone()],
-                is_certain: false,
-                is_refused: false,
-            });
-        }
-        let is_certain = versions.is_complete;
-        if !since_origin.is_empty() {
-            return Some(Outdated { changes: since_origin.to_vec(), is_certain, is_refused: true });
-        }
-        let never_had = |sid: &Sid| lists.iter().all(|list| list.get(*sid).is_none());
-        let is_refused = is_certain && removed.iter().any(never_had);
-        // The hosts' record may have begun with the current list.
-        let changes =
-            if since_added.is_empty() && is_refused { vec![current.clone()] } else { since_added.to_vec() };
-        (removed.iter().any(never_had) && !changes.is_empty()).then_some(Outdated {
+
+        // The member lists alone refuse a file that is not known to have had the current members, if it equals an earlier list or its
+        // whole history lacks a member that it removes. This protects ensembles without a record, and files outside git.
+        let is_complete = versions.gap().is_none();
+        let has_had_members = own == OwnDeploy::CurrentMembers
+            || versions.any(|content| content.members().is_same_but_for_clients(&state.members));
+        let never_had: Vec<Sid> = removed
+            .into_iter()
+            .filter(|sid| is_complete && !has_had_members && !state.has_had(&versions, *sid))
+            .collect();
+        let is_earlier_list = !aspects.is_empty()
+            && state.history.has_had(origin)
+            && !loses_only(&state.members, &self.ensemble.members(), gone);
+        let has_older_members = !never_had.is_empty() || (is_earlier_list && !has_had_members);
+
+        // Without a recorded change, only what the file never had can be another operator's.
+        unprotected.retain(|name| !versions.any(|content| content.protections.contains(name)));
+        let originals = never_had.into_iter().filter(|sid| state.is_original(*sid));
+        let mut lacking: Vec<String> = originals.map(|sid| name_of(sid, views)).collect();
+        lacking.extend((!unprotected.is_empty()).then(|| titles(&unprotected)));
+
+        let is_no_descendant = matches!(reason, Reason::Lacks(_));
+        (!changes.is_empty() || !lacking.is_empty()).then_some(Outdated {
             changes,
-            is_certain,
-            is_refused,
+            lacking,
+            reason,
+            is_certain: is_no_descendant || (has_older_members && is_complete),
+            is_refused: is_no_descendant || has_older_members,
+            has_other_members: !aspects.is_empty(),
         })
     }
 
-    /// The member lists that the inventory's file is known to have had.
-    fn lists_of_file(
+    /// The aspects of the members in which the file differs from the deployed list, and which neither the command's own edit nor a loss
+    /// of servers explains.
+    fn unexplained_aspects(
         self,
-        versions: &Versions,
-        current: &MemberList,
+        state: &DeployedState,
         origin: &MemberList,
-    ) -> Vec<MemberList> {
-        let base = self.ensemble.file.parent().unwrap_or(Path::new("."));
-        let parsed = versions.texts.iter().filter_map(|text| inventory::parse("", text, base).ok());
-        let mut lists: Vec<MemberList> = parsed.map(|(ensemble, _)| ensemble.members()).collect();
-        if let Some(last) = self.project.last_deploy(self.ensemble) {
-            // `.zkctl` stays as it is when the operator checks out another branch.
-            let is_committed =
-                |sum: &String| versions.texts.iter().any(|text| sha256(text.as_bytes()) == *sum);
-            let is_this_branch = last.committed.as_ref().is_none_or(is_committed);
-            let is_kept = |member: &Member| {
-                current
-                    .get(member.sid)
-                    .is_some_and(|now| now.votes() == member.votes() && now.address() == member.address())
-            };
-            let only_lacks_observers = origin.members.iter().all(is_kept)
-                && current.voters().all(|voter| origin.get(voter.sid).is_some());
-            if is_this_branch && (!last.is_edited_by_command || only_lacks_observers) {
-                lists.extend(MemberList::from_dynamic_text("members", &last.members));
-            }
+        gone: &BTreeSet<Sid>,
+    ) -> BTreeSet<Aspect> {
+        let wanted = as_recorded(&self.ensemble.members());
+        let mut aspects = Aspect::differing(&state.members, origin);
+        if aspects.is_empty() {
+            return aspects;
         }
-        lists
+        let noted =
+            self.project.file(EDIT_RECORD, self.ensemble).and_then(|file| fs::read_to_string(file).ok());
+        if noted.is_some() && noted == state.history.current().map(|current| edit(current, origin)) {
+            return BTreeSet::new();
+        }
+        let is_loss = loses_only(&state.members, &wanted, gone);
+        aspects.retain(|aspect| match aspect {
+            _ if aspect.is_equal_in(&state.members, &wanted) => false,
+            Aspect::Place(sid) => !gone.contains(sid),
+            Aspect::Role(_) | Aspect::Groups => !is_loss,
+        });
+        aspects
     }
 
     /// Records in the project that a command gives the inventory this ensemble's member list. If the command ends before a host has
     /// recorded that list, a later one must not take the inventory for an older one.
     pub(crate) fn note_edit(self, views: &[NodeView]) -> io::Result<()> {
-        let (history, wanted) = (MemberHistory::of(&self.ensemble.name, views), self.ensemble.members());
+        let (history, wanted) =
+            (MemberHistory::of(&self.ensemble.name, views), as_recorded(&self.ensemble.members()));
         history
             .current()
             .map_or(Ok(()), |current| self.project.write(EDIT_RECORD, self.ensemble, &edit(current, &wanted)))
     }
+
+    /// Records in the project that this checkout has deployed the content which these facts show. If that fails, a later undoing gets a
+    /// warning.
+    pub(crate) fn note_content(self, views: &[NodeView]) {
+        let state = DeployedState::of(&self.ensemble.name, views);
+        let record = state.as_ref().and_then(|state| state.deployed.record());
+        if let Some(record) = record.filter(|record| record.content.is(&Content::of(self.ensemble))) {
+            let _ = descent::note_deploy(self.project, self.ensemble, record);
+        }
+    }
+}
+
+/// The list as it is spelled after it was read from a record.
+fn as_recorded(list: &MemberList) -> MemberList {
+    MemberList::from_dynamic_text("members", &list.to_dynamic_text()).unwrap_or_else(|_| list.clone())
+}
+
+fn name_of(sid: Sid, views: &[NodeView]) -> String {
+    let view = views.iter().find(|view| view.node.sid == sid);
+    view.map_or_else(|| format!("server {sid}"), |view| view.node.name.clone())
 }
 
 /// Whether `wanted` keeps every current member as it is, except for some that are `gone`.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::hosts::agent::protocol::ProcessFacts;
 use crate::hosts::agent::static_settings;
+use crate::hosts::facts::content_record::ContentRecord;
 use crate::hosts::facts::{ClusterFile, Contact, NodeView, live_members};
 use crate::inventory::{Ensemble, Node};
 use zkctl_proto::config::{Member, MemberList};
@@ -146,6 +147,8 @@ pub(crate) struct MemberHistory {
     /// A random id for the last time that the cluster began with an empty database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) founding: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) content: Option<ContentRecord>,
 }
 
 impl MemberHistory {
@@ -238,18 +241,9 @@ impl MemberHistory {
         self.joining.values().filter(|server| !is_seen(server)).cloned().collect()
     }
 
-    /// The lists that were deployed since `list` was last current. Empty if it is current, or never was.
-    pub(crate) fn since(&self, list: &MemberList) -> &[DeployedList] {
-        self.after_last(|known| known.is(list))
-    }
-
-    /// The lists after the last one that matches. Empty if none does.
-    pub(super) fn after_last(&self, matches: impl Fn(&DeployedList) -> bool) -> &[DeployedList] {
-        self.deployed.iter().rposition(matches).map_or(&[], |last| &self.deployed[last + 1..])
-    }
-
-    pub(super) fn times_deployed(&self, list: &MemberList) -> usize {
-        self.deployed.iter().filter(|known| known.is(list)).count()
+    /// Oldest first.
+    pub(super) fn lists(&self) -> &[DeployedList] {
+        &self.deployed
     }
 
     /// Whether these members were deployed before the current list too.
@@ -270,6 +264,11 @@ impl MemberHistory {
         history.push(&ensemble.members(), &name, by, at);
         history.forget_joining(ensemble, views);
         history
+    }
+
+    /// Records the content of the inventory whose member list `after` has recorded.
+    pub(crate) fn note_content(&mut self, ensemble: &Ensemble, views: &[NodeView], by: String, at: String) {
+        self.content = self.current().map(|list| ContentRecord::after(ensemble, views, list.number, by, at));
     }
 
     /// Forgets the joining servers that the file's list of nodes has from now on, and those whose id goes to another new server.

@@ -479,6 +479,7 @@ impl<'a> Draft<'a> {
     }
 
     fn add_notes(&mut self) {
+        self.plan.notes.extend(identity::older::notes(&self.goal.ensemble, self.views));
         if let Some(live) = &self.seen.live {
             self.plan.notes.extend(notes::changed_by_clients(self.goal, self.views, live));
         }

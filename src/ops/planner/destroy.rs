@@ -8,11 +8,12 @@ use crate::base::failure::exit;
 use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::facts::{NodeView, live_members};
+use crate::identity::older::Outdated;
 use crate::identity::{MemberHistory, unreadable};
 use zkctl_proto::config::MemberList;
 
 /// With `data`, the databases are removed too. `older` says why the inventory is older than the ensemble, if it is.
-pub(crate) fn destroy(cluster: &str, data: bool, older: Option<&str>, views: &[NodeView]) -> Plan {
+pub(crate) fn destroy(cluster: &str, data: bool, older: Option<&Outdated>, views: &[NodeView]) -> Plan {
     let named = || views.iter().filter(|view| view.in_inventory);
     let mut refused = refusals(named().filter(|_| data).filter_map(unreadable), exit::PREFLIGHT);
     if refused.is_empty() {
@@ -81,7 +82,7 @@ fn what_is_removed(view: &NodeView, data: bool) -> String {
 }
 
 /// The finding if the inventory names voters of an ensemble that it does not describe, which would go on without them.
-fn voters_of_another_list(cluster: &str, older: Option<&str>, views: &[NodeView]) -> Option<Finding> {
+fn voters_of_another_list(cluster: &str, older: Option<&Outdated>, views: &[NodeView]) -> Option<Finding> {
     let list = live_members(views).or_else(|| MemberHistory::of(cluster, views).current()?.members())?;
     let votes =
         |view: &&NodeView| list.voters().any(|voter| voter.sid == view.node.sid) && view.is_deployed();
@@ -93,11 +94,9 @@ fn voters_of_another_list(cluster: &str, older: Option<&str>, views: &[NodeView]
     if named.is_empty() {
         return None;
     }
-    if let Some(why) = older {
-        return Some(Finding::error(
-            format!("{why}, and it names current voters: {named}"),
-            "get the current inventory",
-        ));
+    if let Some(older) = older {
+        let what = format!("{}, and it names current voters: {named}", older.cause());
+        return Some(Finding::error(what, older.remedy()));
     }
     if let Some(finding) = unrecorded_change(&list, &named, views) {
         return Some(finding);

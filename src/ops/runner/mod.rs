@@ -94,6 +94,9 @@ async fn stages<O: Operation>(
         run_locked(executor, &mut operation, &plan, question.as_ref()).await?
     };
     job.remember_recovery(&completion.views);
+    if operation.intent() == Intent::Deploy {
+        job.inquiry().note_content(&completion.views);
+    }
     let mut status = status(&job.ensemble, &completion.views);
     add_danger(&mut status, job.inquiry().second_ensemble(&completion.views).await);
     Ok(Outcome {

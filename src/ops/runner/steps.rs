@@ -126,6 +126,7 @@ impl<'a> Run<'a> {
         let views = &without_discarded(agreed, views);
         let mut history = MemberHistory::after(&executor.ensemble, views, operator_here(), utc_now());
         if let Some(goal) = &executor.goal {
+            history.note_content(&executor.ensemble, views, operator_here(), utc_now());
             if agreed.may_lose_writes {
                 history.recoveries.push(facts::new_id());
                 history.recovered_without = goal.allowed.gone.iter().map(|sid| sid.0).collect();

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use serde_yaml::Value;
 
+use crate::base::git::{self, Gap};
 use crate::base::support::names_in;
 use crate::inventory::{self, Ensemble};
 
@@ -64,6 +65,20 @@ impl Checkout {
         if self.commits.last().is_some_and(|last| *last != self.files[MAIN]) {
             self.commits.push(Arc::clone(&self.files[MAIN]));
         }
+    }
+
+    /// What git says of a file. A commit's date is its place in the history, so a colleague's later commit is the newer one.
+    pub(super) fn history(&self, file: &str) -> git::History {
+        if self.commits.is_empty() || file != MAIN {
+            let gap = if self.commits.is_empty() { Gap::NoRepository } else { Gap::NeverCommitted };
+            return git::History { versions: Vec::new(), gap: Some(gap) };
+        }
+        let version = |(at, text): (usize, &Arc<str>)| git::Version {
+            commit: format!("c{at}"),
+            date: at as u64,
+            bytes: text.as_bytes().to_vec(),
+        };
+        git::History { versions: self.commits.iter().enumerate().rev().map(version).collect(), gap: None }
     }
 
     /// What `git clone` gives: nothing that git ignores.

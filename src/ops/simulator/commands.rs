@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use super::checkout::{Checkout, MAIN};
+use super::checkout::Checkout;
 use super::machine::{Txn, Writes, writes_in};
 use super::network::Network;
 use super::scripts::{decode, encode};
@@ -195,9 +195,7 @@ pub(super) fn run(
     }
     let directory = PROJECT.with(|dir| dir.to_path_buf());
     checkout.write_to(&directory);
-    let commits = checkout.commits.iter().rev().filter(|_| line.inventory(checkout) == MAIN);
-    let texts: Vec<String> = commits.map(ToString::to_string).collect();
-    git::simulate(git::Versions { is_complete: !texts.is_empty(), texts });
+    git::simulate(checkout.history(&line.inventory(checkout)));
     let session = Session::new(network.clone(), changes);
     let terminal = Arc::new(Terminal { allows_older: line.has("--allow-older"), ..Terminal::default() });
     let context = Context {

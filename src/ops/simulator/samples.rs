@@ -220,13 +220,13 @@ fn the_last_backup_from_before_a_restore_stays() {
 }
 
 #[test]
-fn a_branch_is_warned_of_members_that_were_added_again_elsewhere() {
+fn a_branch_does_not_remove_members_that_were_added_again_elsewhere() {
     let removal = [Edits(Edit::RemoveLast), Deploys(Edit::RemoveLast)];
     let mut world = after(
         Start::Healthy,
         &[&[Deploys(Edit::AddTwoVoters)], &removal[..], &[Colleague(Edit::AddTwoVoters)]].concat(),
     );
-    assert_says(&mut world, "deploy", 0, "warning: this inventory may be older than the ensemble");
+    assert_says(&mut world, "deploy", 1, "this inventory is older than the ensemble");
 }
 
 #[test]

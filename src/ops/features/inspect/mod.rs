@@ -100,8 +100,7 @@ async fn survey(context: &Context, fleet: &Arc<Fleet>, names: &[String]) -> Resu
     client_ports.add_to(&mut views);
     let older =
         || inquiry.outdated(&views, &ensemble.members(), &BTreeSet::new()).filter(|older| older.is_refused);
-    let older =
-        || Some(format!("{}; get the current inventory, and do not deploy this one", older()?.cause()));
+    let older = || Some(older()?.for_status());
     let mut status = match unfinished_move::finding(project, ensemble).map(|it| it.to_string()).or_else(older)
     {
         Some(reason) => status_without_deploy(ensemble, &views, &reason),

@@ -65,8 +65,8 @@ impl Operation for Destroy<'_> {
     fn plan(&self, views: &Vec<NodeView>) -> Plan {
         let ensemble = &self.job.ensemble;
         let older = self.job.inquiry().outdated(views, &ensemble.members(), &BTreeSet::new());
-        let older = older.filter(|older| older.is_refused).map(|older| older.cause());
-        plan_for(&ensemble.name, self.data, older.as_deref(), views)
+        let older = older.filter(|older| older.is_refused && older.has_other_members);
+        plan_for(&ensemble.name, self.data, older.as_ref(), views)
     }
 
     fn question(&self, plan: &Plan, views: &Vec<NodeView>) -> Option<Question> {

@@ -9,6 +9,7 @@ mod earlier_readings;
 pub(crate) mod hosts;
 mod lost;
 mod older;
+mod older_in_git;
 mod one_run;
 mod pipeline;
 mod reconfig;

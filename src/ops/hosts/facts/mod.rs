@@ -4,6 +4,7 @@
 
 mod client_ports;
 mod cluster_file;
+pub(crate) mod content_record;
 pub(crate) mod host_report;
 mod lack;
 pub(crate) mod launcher;
