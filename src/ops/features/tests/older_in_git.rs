@@ -180,7 +180,7 @@ fn a_branch_from_before_tls_does_not_turn_it_off() {
     checkout.git("branch old");
     checkout.commit_and_deploy(THREE, TLS);
     checkout.git("checkout -q old");
-    checkout.is_refused(&[IS_OLDER, "enabled TLS for clients, TLS between servers"]);
+    checkout.is_refused(&[IS_OLDER, "enabled TLS for clients, mandatory TLS between servers"]);
     // Its members are the ensemble's, so it still says what to destroy.
     world.run_in(&checkout.context(), &Invocation::Destroy).unwrap();
 }

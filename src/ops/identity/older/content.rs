@@ -115,7 +115,8 @@ pub(super) fn titles(protections: &Protections) -> String {
             KINDS.iter().find(|kind| kind.name == name).map_or(name.as_str(), |kind| kind.title).to_owned()
         }
     };
-    protections.iter().map(title).collect::<Vec<_>>().join(", ")
+    let is_implied = |name: &&String| protections.contains(&format!("{name}-required"));
+    protections.iter().filter(|name| !is_implied(name)).map(title).collect::<Vec<_>>().join(", ")
 }
 
 impl Content {

@@ -73,7 +73,7 @@ impl Outdated {
     pub(crate) fn finding(&self) -> Finding {
         let changes = self.changes.iter().map(|change| format!("\n  {change}"));
         let lacking =
-            self.lacking.iter().map(|what| format!("\n  before the hosts' record began: added {what}"));
+            self.lacking.iter().map(|what| format!("\n  time and operator not recorded: added {what}"));
         let lines: String = lacking.chain(changes).collect();
         let what = format!(
             "{}. A deploy would undo these changes:{lines}\n{}",
