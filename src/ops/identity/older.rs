@@ -174,6 +174,16 @@ impl Inquiry<'_> {
         })
     }
 
+    /// The reason why `deploy` would refuse this inventory as older. Git is not asked if its answer could only lead to a warning.
+    pub(crate) fn refused_as_older(self, views: &[NodeView]) -> Option<Outdated> {
+        let (state, members) = (DeployedState::of(&self.ensemble.name, views)?, self.ensemble.members());
+        let has_commit = state.deployed.record().is_some_and(|record| record.commit.is_some());
+        if !has_commit && state.history.current()?.is(&members) {
+            return None;
+        }
+        self.outdated(views, &members, &BTreeSet::new()).filter(|older| older.is_refused)
+    }
+
     /// The aspects of the members in which the file differs from the deployed list, and which neither the command's own edit nor a loss
     /// of servers explains.
     fn unexplained_aspects(

@@ -5,7 +5,7 @@ mod causes;
 pub(crate) mod fan_out;
 mod monitoring;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -98,9 +98,7 @@ async fn survey(context: &Context, fleet: &Arc<Fleet>, names: &[String]) -> Resu
         views = inquiry.gather(true, FactsTimeout::ForAnswers(BUSY)).await;
     }
     client_ports.add_to(&mut views);
-    let older =
-        || inquiry.outdated(&views, &ensemble.members(), &BTreeSet::new()).filter(|older| older.is_refused);
-    let older = || Some(older()?.for_status());
+    let older = || Some(inquiry.refused_as_older(&views)?.for_status());
     let mut status = match unfinished_move::finding(project, ensemble).map(|it| it.to_string()).or_else(older)
     {
         Some(reason) => status_without_deploy(ensemble, &views, &reason),

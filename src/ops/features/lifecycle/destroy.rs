@@ -64,8 +64,7 @@ impl Operation for Destroy<'_> {
 
     fn plan(&self, views: &Vec<NodeView>) -> Plan {
         let ensemble = &self.job.ensemble;
-        let older = self.job.inquiry().outdated(views, &ensemble.members(), &BTreeSet::new());
-        let older = older.filter(|older| older.is_refused && older.has_other_members);
+        let older = self.job.inquiry().refused_as_older(views).filter(|older| older.has_other_members);
         plan_for(&ensemble.name, self.data, older.as_ref(), views)
     }
 
