@@ -75,7 +75,7 @@ pub(super) fn command_in(dir: &Path) -> Option<Command> {
 /// The file's text in the last commit.
 pub(crate) fn committed(file: &Path) -> Option<String> {
     #[cfg(test)]
-    if let Some(history) = SIMULATED.with_borrow(Clone::clone) {
+    if let Some((_, history)) = SIMULATED.with_borrow(Clone::clone) {
         return Some(String::from_utf8_lossy(&history.versions.first()?.bytes).into_owned());
     }
     let (repository, name) = Repository::of(file).ok()?;
@@ -84,6 +84,10 @@ pub(crate) fn committed(file: &Path) -> Option<String> {
 
 /// The branch of the file's checkout, or the commit if HEAD is detached.
 pub(crate) fn branch(file: &Path) -> Option<String> {
+    #[cfg(test)]
+    if let Some((branch, _)) = SIMULATED.with_borrow(Clone::clone) {
+        return Some(branch);
+    }
     let (repository, _) = Repository::of(file).ok()?;
     let answer = repository.text(&["rev-parse", "HEAD", "--symbolic-full-name", "HEAD"], "").ok()?;
     let (commit, name) = answer.trim_end().split_once('\n')?;
@@ -92,7 +96,7 @@ pub(crate) fn branch(file: &Path) -> Option<String> {
 
 pub(crate) fn history(file: &Path) -> History {
     #[cfg(test)]
-    if let Some(history) = SIMULATED.with_borrow(Clone::clone) {
+    if let Some((_, history)) = SIMULATED.with_borrow(Clone::clone) {
         return history;
     }
     let mut versions = Vec::new();
@@ -255,13 +259,13 @@ fn split_object(output: &[u8]) -> Option<(&[u8], &[u8])> {
 
 #[cfg(test)]
 thread_local! {
-    static SIMULATED: std::cell::RefCell<Option<History>> = const { std::cell::RefCell::new(None) };
+    static SIMULATED: std::cell::RefCell<Option<(String, History)>> = const { std::cell::RefCell::new(None) };
 }
 
-/// From now on every file has this history for this thread.
+/// From now on every file is on this branch, and has this history, for this thread.
 #[cfg(test)]
-pub(crate) fn simulate(history: History) {
-    SIMULATED.set(Some(history));
+pub(crate) fn simulate(branch: String, history: History) {
+    SIMULATED.set(Some((branch, history)));
 }
 
 #[cfg(test)]

@@ -25,12 +25,14 @@ pub(super) struct Checkout {
     pub(super) inventory: &'static str,
     /// The texts of the main inventory in the commits of this branch, oldest first. Empty if the project is not in git.
     pub(super) commits: Vec<Arc<str>>,
+    /// Names the branch. Each new branch gets the next number.
+    pub(super) branch: u32,
 }
 
 impl Checkout {
     pub(super) fn new(text: &str) -> Checkout {
         let files = BTreeMap::from([(MAIN.to_owned(), text.into())]);
-        Checkout { files, inventory: MAIN, commits: vec![text.into()] }
+        Checkout { files, inventory: MAIN, commits: vec![text.into()], branch: 0 }
     }
 
     pub(super) fn text(&self) -> &str {

@@ -195,7 +195,7 @@ pub(super) fn run(
     }
     let directory = PROJECT.with(|dir| dir.to_path_buf());
     checkout.write_to(&directory);
-    git::simulate(checkout.history(&line.inventory(checkout)));
+    git::simulate(checkout.branch.to_string(), checkout.history(&line.inventory(checkout)));
     let session = Session::new(network.clone(), changes);
     let terminal = Arc::new(Terminal { allows_older: line.has("--allow-older"), ..Terminal::default() });
     let context = Context {

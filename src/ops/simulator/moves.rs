@@ -285,6 +285,7 @@ impl World {
         if *self.checkout.text() != *morning && self.relation != Relation::Copy {
             self.checkout.files.insert(MAIN.to_owned(), Arc::clone(&morning));
             (self.checkout.inventory, self.checkout.commits) = (MAIN, vec![morning]);
+            self.checkout.branch += 1;
             self.fall_behind();
         }
     }

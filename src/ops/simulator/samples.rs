@@ -230,6 +230,14 @@ fn a_branch_does_not_remove_members_that_were_added_again_elsewhere() {
 }
 
 #[test]
+fn a_stale_branch_does_not_descend_through_its_own_later_commits() {
+    let edits = [Edits(Edit::Reorder), Edits(Edit::Pin)];
+    let mut world =
+        after(Start::Healthy, &[&[Deploys(Edit::AddTwoVoters), StaleBranch], &edits[..]].concat());
+    assert_says(&mut world, "deploy", 1, "this inventory is older than the ensemble");
+}
+
+#[test]
 fn old_nodes_that_cannot_start_as_they_are_deployed_are_no_dead_end() {
     let moving = Interrupts(MOVE_AND_KEEP, 5);
     for (start, story) in [

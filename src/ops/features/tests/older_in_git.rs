@@ -295,6 +295,20 @@ fn uncommitted_edits_descend_on_the_branch_that_deployed_them() {
 }
 
 #[test]
+fn an_amended_commit_descends_but_a_reset_to_an_older_one_does_not() {
+    let world = World::new("amended", THREE);
+    let checkout = Checkout::deployed(&world);
+    checkout.commit_and_deploy(THREE, AUTHENTICATION);
+    checkout.git("reset -q --hard HEAD~1");
+    checkout.is_refused(&[IS_OLDER, "enabled mandatory authentication of clients"]);
+
+    checkout.git("reset -q --hard ORIG_HEAD");
+    checkout.edit(THREE, "config: { syncLimit: 7 }\n");
+    checkout.git("commit -q --all --amend --no-edit");
+    checkout.deploys_without_doubt();
+}
+
+#[test]
 fn the_edit_of_a_command_counts_once_it_is_committed() {
     let world = World::new("command", THREE);
     let checkout = Checkout::deployed(&world);

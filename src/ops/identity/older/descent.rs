@@ -36,7 +36,7 @@ pub(super) enum Doubt {
 /// What the project knows of its last deploy of this inventory.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum OwnDeploy {
-    /// It had other members than the ensemble has, or was made on another branch, or there was none.
+    /// It had other members than the ensemble has, or its commit is not in the file's history, or there was none.
     Other,
     /// The file has had the current members only through a command's edit, which the operator may never have seen.
     EditOfCommand,
@@ -88,13 +88,18 @@ impl Descent {
             return Descent::Yes;
         }
 
-        let noted = || project.file(PROJECT_RECORD, ensemble).and_then(|file| fs::read_to_string(file).ok());
-        if own != OwnDeploy::Other && noted() == Some(note(ensemble, record)) {
-            return if own == OwnDeploy::EditOfCommand {
-                Descent::Unknown(Doubt::EditOfCommand)
-            } else {
-                Descent::Yes
-            };
+        // An amended commit is newer than the one that it replaces. After a reset to an older commit, the branch is another one.
+        let is_newer = |commit: &Commit| versions.of_cluster.first().is_some_and(|it| it.date > commit.date);
+        let has_moved_on =
+            project.last_deploy(ensemble).is_some() && record.commit.as_ref().is_some_and(is_newer);
+        let noted = project.file(PROJECT_RECORD, ensemble).and_then(|file| fs::read_to_string(file).ok());
+        if noted.is_some_and(|noted| noted == note(ensemble, record)) {
+            match own {
+                OwnDeploy::EditOfCommand => return Descent::Unknown(Doubt::EditOfCommand),
+                OwnDeploy::CurrentMembers => return Descent::Yes,
+                OwnDeploy::Other if has_moved_on => return Descent::Yes,
+                OwnDeploy::Other => {}
+            }
         }
 
         match (versions.gap(), &record.commit) {
