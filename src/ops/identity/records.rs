@@ -186,18 +186,9 @@ impl MemberHistory {
         self.joining.values().filter(|server| !is_seen(server)).cloned().collect()
     }
 
-    /// The lists that were deployed since `list` was last current. Empty if it is current, or never was.
-    pub(crate) fn since(&self, list: &MemberList) -> &[DeployedList] {
-        self.after_last(|known| known.is(list))
-    }
-
-    /// The lists after the last one that matches. Empty if none does.
-    pub(super) fn after_last(&self, matches: impl Fn(&DeployedList) -> bool) -> &[DeployedList] {
-        self.deployed.iter().rposition(matches).map_or(&[], |last| &self.deployed[last + 1..])
-    }
-
-    pub(super) fn times_deployed(&self, list: &MemberList) -> usize {
-        self.deployed.iter().filter(|known| known.is(list)).count()
+    /// Oldest first.
+    pub(super) fn lists(&self) -> &[DeployedList] {
+        &self.deployed
     }
 
     /// Whether these members were deployed before the current list too.
@@ -218,6 +209,11 @@ impl MemberHistory {
         history.push(&ensemble.members(), &name, by, at);
         history.forget_joining(ensemble, views);
         history
+    }
+
+    /// Records the content of the inventory whose member list `after` has recorded.
+    pub(crate) fn note_content(&mut self, ensemble: &Ensemble, views: &[NodeView], by: String, at: String) {
+        self.content = self.current().map(|list| ContentRecord::after(ensemble, views, list.number, by, at));
     }
 
     /// Forgets the joining servers that the file's list of nodes has from now on, and those whose id goes to another new server.

@@ -1,12 +1,11 @@
 //! The rules for commands that stop, replace or destroy servers.
 
-use std::collections::BTreeSet;
-
 use super::Situation;
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::Failure;
 use crate::base::finding::Finding;
 use crate::hosts::facts::{NodeView, acknowledges_writes, live_members};
+use crate::identity::older::Outdated;
 use crate::identity::{Intent, MemberHistory};
 use crate::planner::preparation::is_given_up;
 use zkctl_proto::config::MemberList;
@@ -29,18 +28,16 @@ pub(super) async fn replaced_server_lives(situation: &Situation<'_>) -> Result<V
 }
 
 pub(super) fn destroys_voters_of_another_list(situation: &Situation<'_>) -> Vec<Finding> {
-    let older = situation.inquiry.and_then(|inquiry| {
-        inquiry.outdated(&situation.views, &inquiry.ensemble.members(), &BTreeSet::new())
-    });
-    let older = older.filter(|older| older.is_refused).map(|older| older.cause());
+    let older = situation.inquiry.and_then(|inquiry| inquiry.refused_as_older(&situation.views));
+    let older = older.filter(|older| older.has_other_members);
     let is_of_this_ensemble = |view: &&NodeView| view.in_inventory || !is_given_up(view);
     let own: Vec<NodeView> = situation.views.iter().filter(is_of_this_ensemble).cloned().collect();
-    Vec::from_iter(voters_of_another_list(situation.cluster, older.as_deref(), &own))
+    Vec::from_iter(voters_of_another_list(situation.cluster, older.as_ref(), &own))
 }
 
 /// The finding if the inventory names voters of an ensemble that it does not describe, which would go on without them. `older` says
 /// why the inventory is older than the ensemble, if it is.
-fn voters_of_another_list(cluster: &str, older: Option<&str>, views: &[NodeView]) -> Option<Finding> {
+fn voters_of_another_list(cluster: &str, older: Option<&Outdated>, views: &[NodeView]) -> Option<Finding> {
     let list = live_members(views).or_else(|| MemberHistory::of(cluster, views).current()?.members())?;
     let votes =
         |view: &&NodeView| list.voters().any(|voter| voter.sid == view.node.sid) && view.is_deployed();
@@ -52,11 +49,9 @@ fn voters_of_another_list(cluster: &str, older: Option<&str>, views: &[NodeView]
     if named.is_empty() {
         return None;
     }
-    if let Some(why) = older {
-        return Some(Finding::error(
-            format!("{why}, and it names current voters: {named}"),
-            "get the current inventory",
-        ));
+    if let Some(older) = older {
+        let what = format!("{}, and it names current voters: {named}", older.cause());
+        return Some(Finding::error(what, older.remedy()));
     }
     if let Some(finding) = unrecorded_change(&list, &named, views) {
         return Some(finding);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::Contact;
+use super::content_record::ContentRecord;
 
 /// A server that may run although it is not a member: it has yet to join, or it was declared lost and could not be stopped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,4 +56,6 @@ pub(crate) struct MemberHistory {
     /// A random id for the last time that the cluster began with an empty database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) founding: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) content: Option<ContentRecord>,
 }

@@ -7,6 +7,7 @@ mod cluster_file;
 mod decoded;
 mod fact;
 mod faulty_records;
+pub(crate) mod content_record;
 pub(crate) mod host_report;
 mod lack;
 pub(crate) mod launcher;
