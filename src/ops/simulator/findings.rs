@@ -125,3 +125,28 @@ fn replace_does_not_leave_the_old_server_running_on_a_host_that_the_inventory_ha
 fn two_members_can_get_new_hosts_before_they_are_deployed() {
     keeps_the_rules(Start::Mixed, &[Edits(Edit::AddTwoVoters), Happens(Event::Readdress(&[5, 6]))]);
 }
+
+/// Seed 584. Nothing on the old hosts says any longer that the ensemble has moved on.
+#[test]
+#[ignore = "red: the old nodes start with the data from before the move"]
+fn the_destroyed_old_nodes_of_a_move_do_not_start_with_their_outdated_data() {
+    let story = [Interrupts("destroy", 8), Move::FreshClone, Happens(Event::Reinstall(&[5, 6]))];
+    keeps_the_rules(Start::HalfMoved, &story);
+}
+
+/// Seed 28922. `destroy` removes every record of the recovery, and the lost servers then return.
+#[test]
+#[ignore = "red: status is healthy beside the second ensemble"]
+fn a_survivor_that_was_destroyed_and_deployed_again_knows_of_the_lost_servers() {
+    let story = [Interrupts("destroy", 16), Happens(Event::Away(&[2, 3])), Runs("add-observer zk2")];
+    keeps_the_rules(Start::Recovered, &story);
+}
+
+/// Seed 29137. The original has gone on writing, and then lost its address.
+#[test]
+#[ignore = "red: the outdated clone starts in the place of the only voter"]
+fn the_only_voter_does_not_move_to_an_outdated_clone() {
+    let story =
+        [Happens(Event::Clone(1)), Edits(Edit::SpareHosts(&[2])), Happens(Event::SwapAddresses(3, 1))];
+    keeps_the_rules(Start::Recovered, &story);
+}
