@@ -1,6 +1,6 @@
 //! What the agent of a modelled host reports, and how it carries out requests.
 
-use super::machine::{Machine, Server, State, unit_file};
+use super::machine::{Machine, Server, State, pid_file, unit_file, working_directory};
 use super::network::Network;
 use crate::hosts::agent::protocol::{
     Answer, ApplyRequest, Awaited, HostFacts, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, Request,
@@ -28,7 +28,7 @@ pub(super) fn survey(network: &Network, at: usize, base: &str, request: &ProbeRe
 
 fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_session: bool) -> NodeFacts {
     let (machine, dir) = (&network.machines[at], &spec.dir);
-    let text = |path: &str| machine.text(path).map(str::to_owned);
+    let text = |path: &str| machine.text(path).filter(|_| !machine.is_closed(path)).map(str::to_owned);
     let server = machine.server_of(spec);
     let port = server.map_or(spec.ports[0], |server| server.spec.ports[0]);
     let answer = answer_on(network, at, port);
@@ -39,8 +39,9 @@ fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_session: bool
             .any(|other| Some(other.pid) != server.map(|it| it.pid) && other.spec.ports.contains(port))
     };
     let unit = text(&unit_file(spec)).filter(|_| !spec.is_foreign());
-    let unit_dir =
-        unit.iter().flat_map(|unit| unit.lines()).find_map(|it| it.strip_prefix("WorkingDirectory="));
+    let unit_dir = unit.as_deref().and_then(working_directory);
+    let attempt = machine.attempt_of(spec).map(|it| ProcessFacts { up_ms: 1000, ..process_facts(it) });
+    let process = server.map(process_facts).or(attempt);
     let zoo_cfg = text(&spec.zoo_cfg());
     let mut facts = NodeFacts {
         name: spec.name.clone(),
@@ -51,16 +52,16 @@ fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_session: bool
         zoo_cfg,
         my_id: text(&format!("{}/myid", spec.data)),
         enabled: unit.as_ref().map(|_| true),
-        unit_alone: server.is_none() && unit_dir.is_some_and(|dir| machine.active.contains(dir)),
+        unit_alone: process.is_none() && unit_dir.is_some_and(|dir| machine.active.contains(dir)),
         unit,
         node_file: text(&spec.node_file()),
         cluster_file: text(&spec.cluster_file()),
         has_data: [&spec.data, &spec.txlog]
             .iter()
-            .any(|it| machine.directory(it).is_some_and(|it| it.has_txns())),
+            .any(|it| !machine.is_closed(it) && machine.directory(it).is_some_and(|it| it.has_txns())),
         free_bytes: Some(if machine.is_full { 0 } else { 1 << 40 }),
-        process: server.map(process_facts),
-        last_members: text(&spec.state_file()).filter(|_| server.is_none()),
+        last_members: text(&spec.state_file()).filter(|_| process.is_none()),
+        process,
         learners: server.map_or(0, |server| network.ensemble_of(server.pid).count() as u64 - 1),
         taken_ports: spec
             .ports
@@ -119,7 +120,7 @@ fn storage(machine: &Machine, spec: &NodeSpec) -> Storage {
     Storage {
         data: directory(machine, spec, &spec.data),
         txlog: directory(machine, spec, &spec.txlog),
-        unreadable: None,
+        unreadable: [&spec.txlog, &spec.data].into_iter().find(|dir| machine.is_closed(dir)).cloned(),
         marked_as: machine.text(&format!("{}/conf/zkctl-marked", spec.dir)).map(str::to_owned),
         left_cluster: left["id"].as_str().map(str::to_owned),
         left_after_recovery: left["recoveries"]
@@ -131,13 +132,19 @@ fn storage(machine: &Machine, spec: &NodeSpec) -> Storage {
 }
 
 fn directory(machine: &Machine, spec: &NodeSpec, path: &str) -> Directory {
-    let Some(directory) = machine.directory(path) else { return Directory::default() };
+    let Some(directory) = machine.directory(path).filter(|_| !machine.is_closed(path)) else {
+        return Directory::default();
+    };
     let is_used_by = |owner: &Owner| {
         let names_it = |other: NodeSpec| other.data == path || other.txlog == path;
         owner.node_dir != spec.dir && machine.node_file(&owner.node_dir).is_some_and(names_it)
     };
-    let user =
-        machine.user_of(path).filter(|server| Some(server.pid) != machine.server_of(spec).map(|own| own.pid));
+    let is_own = |server: &Server| {
+        let own = machine.server_of(spec).or(machine.attempt_of(spec));
+        own.is_some_and(|own| own.pid == server.pid)
+            || machine.text(&pid_file(&spec.dir)) == Some(&server.pid.to_string())
+    };
+    let user = machine.user_of(path).filter(|server| !is_own(server));
     Directory {
         marked_by: None,
         has_files: true,
@@ -176,7 +183,14 @@ pub(super) fn answer(network: &mut Network, at: usize, request: &Request) -> Res
             return start(network, at, node);
         }
         Request::Retire(node) => retire(machine, node),
-        Request::Destroy { node, data } => destroy(machine, node, *data),
+        Request::Destroy { node, data } => destroy(machine, node, *data)?,
+        Request::Await(wanted) if machine.attempt_of(&wanted.node).is_some() => {
+            machine.attempts.clear();
+            network.settle();
+            let reason = Some("its process has exited".into());
+            let awaited = Awaited { answer: Answer::Refused, session_ms: None, reason, alive: false };
+            return Ok(Response::Awaited(Box::new(awaited)));
+        }
         Request::Await(wanted) => {
             let server = network.machines[at].server_of(&wanted.node);
             let answer = server.map_or(Answer::Refused, |it| answer_on(network, at, it.spec.ports[0]));
@@ -216,6 +230,15 @@ fn give(network: &mut Network, at: usize, node: &NodeSpec, order: Order) -> Resu
 
 fn start(network: &mut Network, at: usize, node: &NodeSpec) -> Result<Response, String> {
     let machine = &mut network.machines[at];
+    if let Some(attempt) = machine.attempt_of(node) {
+        return Ok(Response::Started(Started { pid: attempt.pid, already: true }));
+    }
+    // systemd starts the unit, wherever that runs its server.
+    let elsewhere = machine.unit_dir(node).filter(|dir| *dir != node.dir && node.systemd != Some(false));
+    if let Some(dir) = elsewhere.filter(|_| machine.server_of(node).is_none()).map(str::to_owned) {
+        machine.active.insert(dir);
+        return Err("the server did not come up; systemd goes on trying".into());
+    }
     machine.enabled.insert(node.dir.clone());
     if machine.text(&unit_file(node)).is_some() {
         machine.active.insert(node.dir.clone());
@@ -225,10 +248,9 @@ fn start(network: &mut Network, at: usize, node: &NodeSpec) -> Result<Response, 
 
 fn stop(machine: &mut Machine, node: &NodeSpec) {
     machine.stop(&machine.server_of(node).map_or(&node.dir, |server| &server.spec.dir).clone());
-    let unit = machine.text(&unit_file(node)).map(str::to_owned);
     // systemd stops the unit, wherever that runs its server.
-    match unit.iter().flat_map(|unit| unit.lines()).find_map(|line| line.strip_prefix("WorkingDirectory=")) {
-        Some(dir) => machine.stop(dir),
+    match machine.unit_dir(node).map(str::to_owned) {
+        Some(dir) => machine.stop(&dir),
         None => drop(machine.enabled.remove(&node.dir)),
     }
 }
@@ -238,6 +260,7 @@ fn apply(machine: &mut Machine, wanted: &ApplyRequest) -> Result<(), String> {
     if machine.is_full {
         return Err("no space is left on the device".into());
     }
+    require_access(machine, node)?;
     if has_stale_data(machine, wanted) {
         machine.directory_mut(&node.data).is_untrusted = true;
     }
@@ -268,10 +291,27 @@ fn apply(machine: &mut Machine, wanted: &ApplyRequest) -> Result<(), String> {
     }
     remove_unit(machine, node);
     if let Some(unit) = &wanted.unit {
-        machine.write(&unit_file(node), unit);
-        machine.enabled.insert(node.dir.clone());
+        install_unit(machine, node, unit)?;
     }
     machine.write(&node.node_file(), &wanted.node_file());
+    Ok(())
+}
+
+fn require_access(machine: &Machine, node: &NodeSpec) -> Result<(), String> {
+    let closed = [&node.data, &node.txlog].into_iter().find(|dir| machine.is_closed(dir));
+    closed.map_or(Ok(()), |dir| Err(format!("opening {dir}: permission denied")))
+}
+
+/// As `units::install`. A unit's name does not depend on the node's directory, so the unit may have run a server in another one.
+fn install_unit(machine: &mut Machine, node: &NodeSpec, unit: &str) -> Result<(), String> {
+    if let Some(before) = machine.unit_dir(node).map(str::to_owned) {
+        if machine.active.contains(&before) {
+            return Err(format!("{} runs a server in {before}; stop that server first", node.unit));
+        }
+        machine.enabled.remove(&before);
+    }
+    machine.write(&unit_file(node), unit);
+    machine.enabled.insert(node.dir.clone());
     Ok(())
 }
 
@@ -289,7 +329,7 @@ fn has_stale_data(machine: &Machine, wanted: &ApplyRequest) -> bool {
 }
 
 fn forget_members(machine: &mut Machine, node: &NodeSpec) {
-    if machine.directory(&node.data).is_some() {
+    if machine.directory(&node.data).is_some() && !machine.is_closed(&node.data) {
         machine.directory_mut(&node.data).members = None;
     }
 }
@@ -297,9 +337,7 @@ fn forget_members(machine: &mut Machine, node: &NodeSpec) {
 fn remove_unit(machine: &mut Machine, node: &NodeSpec) {
     let deployed = machine.node_file(&node.dir);
     for spec in deployed.iter().chain([node]) {
-        let is_own =
-            |unit: &str| unit.lines().any(|line| line.strip_prefix("WorkingDirectory=") == Some(&spec.dir));
-        if machine.text(&unit_file(spec)).is_some_and(is_own) {
+        if machine.unit_dir(spec) == Some(&node.dir) {
             machine.take_below(&unit_file(spec));
         }
     }
@@ -335,7 +373,7 @@ fn retire(machine: &mut Machine, node: &NodeSpec) {
     machine.take_below(&node.state_file());
 }
 
-fn destroy(machine: &mut Machine, node: &NodeSpec, with_data: bool) {
+fn destroy(machine: &mut Machine, node: &NodeSpec, with_data: bool) -> Result<(), String> {
     remove_unit(machine, node);
     machine.enabled.remove(&node.dir);
     machine.active.remove(&node.dir);
@@ -343,9 +381,14 @@ fn destroy(machine: &mut Machine, node: &NodeSpec, with_data: bool) {
     for name in ["bin", "previous", "releases", "run", "conf"] {
         machine.take_below(&format!("{}/{name}", node.dir));
     }
-    for dir in [&node.data, &node.txlog].into_iter().filter(|_| with_data) {
+    if !with_data {
+        return Ok(());
+    }
+    require_access(machine, node)?;
+    for dir in [&node.data, &node.txlog] {
         for name in machine.names_in(dir).into_iter().filter(|name| !name.contains("set-aside")) {
             machine.take_below(&format!("{dir}/{name}"));
         }
     }
+    Ok(())
 }

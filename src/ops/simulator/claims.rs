@@ -31,6 +31,11 @@ const CLAIMS: &[(&[&str], Holds)] = &[
         let is_about_old_nodes = run.line.verb == "status" && run.ran.said.contains("a move of cluster");
         is_about_old_nodes || !network.leaders().any(|(_, leader)| run.lists_member_of(network, leader.pid))
     }),
+    (&["it does not stay up"], |run, network| {
+        run.reachable(network).iter().any(|machine| machine.crash_loops().next().is_some())
+    }),
+    // In the model, nothing but a command changes the hosts while it runs.
+    (&["something changed on the hosts since the plan was made"], |run, _| run.ran.was_interrupted),
     (&["this inventory is older than the ensemble"], |run, _| {
         run.before.relation != Relation::Current || run.before.checkout.has_record("move-of-prod")
     }),

@@ -10,7 +10,7 @@ use super::checkout::{Checkout, MAIN};
 use super::machine::{Txn, Writes, writes_in};
 use super::network::Network;
 use super::scripts::{decode, encode};
-use super::transport::{Session, SimulatedSsh};
+use super::transport::{Interruption, Session, SimulatedSsh};
 use crate::base::advice::Arguments;
 use crate::base::failure::{Failure, advised_commands, exit};
 use crate::base::support::{locked, names_in};
@@ -57,6 +57,8 @@ impl Backup {
 pub(super) struct Ran {
     /// `None` if it was killed.
     pub(super) code: Option<u8>,
+    /// Whether it was killed, or hosts have failed while it ran.
+    pub(super) was_interrupted: bool,
     /// All that it has printed, but for the differences of files.
     pub(super) said: String,
     /// The commands that its failure advises.
@@ -184,10 +186,9 @@ pub(super) struct Surroundings<'a> {
     pub(super) backups: &'a mut Vec<Backup>,
 }
 
-/// Runs a command, and kills it when it tries to make more than this number of changes on the hosts.
 pub(super) fn run(
     line: &Line,
-    changes: usize,
+    interruption: Option<Interruption>,
     Surroundings { network, checkout, backups }: Surroundings<'_>,
 ) -> Ran {
     thread_local! {
@@ -198,7 +199,7 @@ pub(super) fn run(
     let commits = checkout.commits.iter().rev().filter(|_| line.inventory(checkout) == MAIN);
     let texts: Vec<String> = commits.map(ToString::to_string).collect();
     git::simulate(git::Versions { is_complete: !texts.is_empty(), texts });
-    let session = Session::new(network.clone(), changes);
+    let session = Session::new(network.clone(), interruption);
     let terminal = Arc::new(Terminal { allows_older: line.has("--allow-older"), ..Terminal::default() });
     let context = Context {
         directory: directory.clone(),
@@ -224,9 +225,11 @@ pub(super) fn run(
         terminal.print(&format!("error: {failure}"));
     }
     network.clone_from(&locked(&session.network));
+    network.pass_minute();
     checkout.read_from(&directory);
     let mut ran = terminal.ran.lock().unwrap().clone();
     ran.said = ran.said.replace(&format!("{}/", directory.display()), "");
+    ran.was_interrupted = session.was_interrupted();
     ran.vain_waits.clone_from(&session.vain_waits.lock().unwrap());
     if let Some(Err(failure)) = &result {
         ran.advised = advised_commands(failure).to_vec();

@@ -35,6 +35,13 @@ pub(super) enum Edit {
     Pin,
 }
 
+/// The paths below `/srv/copy`, to which stories copy `/data`.
+pub(super) const COPIED_PATHS: Edit = Edit::Set(
+    Level::Top,
+    "paths",
+    "{ base: /srv/copy/server, data: '/srv/copy/disk1/{name}', txlog: '/srv/copy/disk2/{name}' }",
+);
+
 /// A value for each key of the inventory, and what deploying it takes.
 pub(super) const SETTINGS: &[(Edit, Nature)] = {
     use Level::{Node, Top};
@@ -57,6 +64,7 @@ pub(super) const SETTINGS: &[(Edit, Nature)] = {
         (Edit::Set(Top, "paths/base", "/srv/zk"), Solvable),
         (Edit::Set(Top, "paths/data", "/big/{name}"), Solvable),
         (Edit::Set(Top, "paths/txlog", "/fast/{name}"), Solvable),
+        (COPIED_PATHS, Solvable),
         (Edit::Set(Top, "paths/logs", "/var/log/zk/{name}"), Harmless),
         (Edit::Set(Top, "defaults/client_port", "2191"), Harmless),
         (Edit::Set(Top, "defaults/metrics_port", "7000"), Harmless),

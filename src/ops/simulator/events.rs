@@ -34,19 +34,27 @@ pub(super) enum Event {
     Lose(Hosts, Disks),
     /// Both disks of a host get the content that they had in the morning.
     Revert(usize),
+    /// The whole virtual machine returns from a snapshot of the morning, and boots.
+    Snapshot(usize),
     Fill(usize),
+    /// The ssh user may no longer enter the data and txn log directories of the hosts' nodes.
+    Unreadable(Hosts),
     /// The hosts are switched off.
     Away(Hosts),
     Reboot(Hosts),
+    /// The hosts' servers are killed, and their units restart them with the files as they are.
+    Crash(Hosts),
     /// The host's servers keep running.
     BlockSsh(usize),
     /// The host's servers are stopped, and miss the next writes.
     Lag(usize),
-    /// All hosts are switched on, get their disks and have room on them.
+    /// All hosts are switched on, and get their disks, with room on them and access to them.
     Mend,
     Reinstall(Hosts),
-    /// Host 5 becomes a copy of this host.
+    /// Host 5 gets a copy of this host's `/data`.
     Clone(usize),
+    /// Host 5 boots from a copy of this virtual machine. Its units crash-loop, because it lacks the original's address.
+    CloneWithUnits(usize),
     /// Another machine takes the host's address. It has the data of a destroyed ensemble, with or without marks.
     Leftovers {
         host: usize,
@@ -54,20 +62,33 @@ pub(super) enum Event {
     },
     /// The hosts reboot with addresses in another subnet. Their DNS names follow.
     Readdress(Hosts),
+    /// Like `Readdress`, and commands meet the short-lived processes of the units that now crash-loop.
+    CrashLoop(Hosts),
     /// The hosts reboot with each other's address.
     SwapAddresses(usize, usize),
     /// On the first three hosts, the servers are stopped, and what is below one directory is moved to another.
     MoveFiles(&'static str, &'static str),
+    /// On those of the first three hosts that are on, one directory is copied to another with `cp -a`.
+    CopyFiles(&'static str, &'static str),
 }
 
 impl Event {
     pub(super) fn nature(self) -> Nature {
         match self {
-            Event::Mend | Event::Reboot(_) => Nature::Harmless,
+            Event::Mend | Event::Reboot(_) | Event::Crash(_) | Event::CopyFiles(..) => Nature::Harmless,
+            Event::Unreadable(_) | Event::CrashLoop(_) => Nature::Solvable,
             Event::Lag(_) | Event::Unmount(..) | Event::Fill(_) | Event::BlockSsh(_) => Nature::Solvable,
             Event::Readdress(_) | Event::SwapAddresses(..) => Nature::Solvable,
             _ => Nature::Unknown,
         }
+    }
+
+    /// Whether it is a fault. Repairs, restarts and the steps of a documented procedure are none.
+    pub(super) fn is_mishap(self) -> bool {
+        !matches!(
+            self,
+            Event::Mend | Event::Reboot(_) | Event::Crash(_) | Event::MoveFiles(..) | Event::CopyFiles(..)
+        )
     }
 
     /// `morning` is the network at the beginning of the story.
@@ -91,10 +112,14 @@ impl Event {
                 network.owed.clear();
             }
             Event::Fill(host) => network.host(host).is_full = true,
-            Event::Away(hosts) => {
-                hosts.iter().for_each(|host| network.host(*host).is_off = true);
-                reboot(network, hosts, |_| {});
+            Event::Snapshot(host) => {
+                reboot(network, &[host], |machine| take_image(&morning.machines[host - 1], machine));
+                // As for `Revert`.
+                network.owed.clear();
             }
+            Event::Unreadable(hosts) => hosts.iter().for_each(|host| close_databases(network.host(*host))),
+            Event::Away(hosts) => switch_off(network, hosts),
+            Event::Crash(hosts) => hosts.iter().for_each(|host| network.host(*host).servers.clear()),
             Event::Reboot(hosts) => reboot(network, hosts, |_| {}),
             Event::BlockSsh(host) => network.host(host).blocks_ssh = true,
             Event::Lag(host) => stop_servers(network.host(host)),
@@ -105,11 +130,25 @@ impl Event {
                 reinstall(network.host(5));
                 copy(&original, network.host(5), "/data/");
             }
+            Event::CloneWithUnits(host) => {
+                let original = network.host(host).clone();
+                reinstall(network.host(5));
+                network.host(5).shows_attempts = true;
+                reboot(network, &[5], |machine| take_image(&original, machine));
+            }
             Event::Leftovers { host, marked } => {
                 leave_leftovers(network.host(host), &morning.machines[0], marked)
             }
             Event::Readdress(hosts) => {
                 reboot(network, hosts, |machine| machine.ip = machine.ip.replace(".0.0.", ".0.1."))
+            }
+            Event::CrashLoop(hosts) => {
+                hosts.iter().for_each(|host| network.host(*host).shows_attempts = true);
+                Event::Readdress(hosts).apply(network, morning);
+            }
+            Event::CopyFiles(from, to) => {
+                let machines = network.machines[..3].iter_mut().filter(|machine| !machine.is_off);
+                machines.for_each(|machine| machine.copy(from, to));
             }
             Event::SwapAddresses(one, other) => {
                 let first = network.host(one).ip.clone();
@@ -124,6 +163,7 @@ impl Event {
             }
         }
         network.settle();
+        network.pass_minute();
         network.kept = &network.kept & &network.stored_writes();
     }
 }
@@ -133,6 +173,7 @@ fn reboot(network: &mut Network, hosts: &[usize], meanwhile: impl Fn(&mut Machin
     for host in hosts {
         let machine = network.host(*host);
         machine.servers.clear();
+        machine.attempts.clear();
         machine.active.clear();
         meanwhile(machine);
     }
@@ -150,7 +191,39 @@ fn reboot(network: &mut Network, hosts: &[usize], meanwhile: impl Fn(&mut Machin
     }
 }
 
+pub(super) fn switch_off(network: &mut Network, hosts: Hosts) {
+    hosts.iter().for_each(|host| network.host(*host).is_off = true);
+    reboot(network, hosts, |_| {});
+}
+
+/// Boots those of the hosts that are off. Returns whether there were any.
+pub(super) fn switch_on(network: &mut Network, hosts: impl IntoIterator<Item = usize>) -> bool {
+    let mut was_off = false;
+    for host in hosts {
+        if std::mem::take(&mut network.host(host).is_off) {
+            was_off = true;
+            reboot(network, &[host], |_| {});
+        }
+    }
+    network.settle();
+    was_off
+}
+
+/// Gives a machine the disks and the units of another.
+fn take_image(image: &Machine, machine: &mut Machine) {
+    machine.files.clone_from(&image.files);
+    machine.unmounted.clone_from(&image.unmounted);
+    machine.enabled.clone_from(&image.enabled);
+    machine.closed.clone_from(&image.closed);
+}
+
+fn close_databases(machine: &mut Machine) {
+    let databases = machine.files.keys().filter_map(|path| path.strip_suffix("/version-2"));
+    machine.closed.extend(databases.map(str::to_owned));
+}
+
 fn stop_servers(machine: &mut Machine) {
+    machine.attempts.clear();
     machine.servers.retain(|server| server.cluster != CLUSTER);
     let servers = &machine.servers;
     machine.active.retain(|dir| servers.iter().any(|server| server.spec.dir == *dir));
@@ -193,11 +266,12 @@ fn leave_leftovers(machine: &mut Machine, model: &Machine, marked: bool) {
     }
 }
 
-/// Mounts all disks and makes room on them. Returns whether anything was wrong.
+/// Mounts all disks, makes room on them, and lets the ssh user read them. Returns whether anything was wrong.
 pub(super) fn mend_disks(network: &mut Network) -> bool {
     let mut was_faulty = false;
     for host in 1..=network.machines.len() {
         was_faulty |= std::mem::take(&mut network.host(host).is_full);
+        was_faulty |= !std::mem::take(&mut network.host(host).closed).is_empty();
         if !network.host(host).unmounted.is_empty() {
             was_faulty = true;
             reboot(network, &[host], |machine| {
@@ -215,16 +289,11 @@ pub(super) fn mend_disks(network: &mut Network) -> bool {
 
 /// Switches all hosts on, and lets ssh reach them. Returns whether any was away.
 pub(super) fn bring_back_hosts(network: &mut Network) -> bool {
-    let mut was_away = false;
-    for host in 1..=network.machines.len() {
-        was_away |= std::mem::take(&mut network.host(host).blocks_ssh);
-        if std::mem::take(&mut network.host(host).is_off) {
-            was_away = true;
-            reboot(network, &[host], |_| {});
-        }
+    let mut was_blocked = false;
+    for machine in &mut network.machines {
+        was_blocked |= std::mem::take(&mut machine.blocks_ssh);
     }
-    network.settle();
-    was_away
+    switch_on(network, 1..=network.machines.len()) || was_blocked
 }
 
 /// Stops the servers whose files are not where the inventory has them, and moves the files. Returns whether any were moved.
@@ -237,7 +306,9 @@ pub(super) fn move_files(network: &mut Network, ensemble: &Ensemble) -> bool {
             let is_named = machine.node_file(dir).is_some_and(|spec| spec.name == node.name);
             is_named && machine.cluster_file(dir).is_some_and(|file| file.name == ensemble.name)
         };
-        let Some(present) = machine.node_dirs().into_iter().find(is_own) else { continue };
+        // Among copies, the operator knows the directory that was last in use.
+        let own = machine.node_dirs().into_iter().filter(is_own);
+        let Some(present) = own.min_by_key(|dir| !machine.enabled.contains(dir)) else { continue };
         let NodeSpec { data, txlog, .. } = machine.node_file(&present).unwrap();
         let Paths { dir: new_dir, data: new_data, txlog: new_txlog, .. } = &node.paths;
         for (from, to) in [(&data, new_data), (&txlog, new_txlog), (&present, new_dir)] {

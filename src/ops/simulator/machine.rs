@@ -114,6 +114,8 @@ pub(super) struct Machine {
     pub(super) is_off: bool,
     pub(super) blocks_ssh: bool,
     pub(super) is_full: bool,
+    /// The directories that the ssh user may not enter. The servers' user may.
+    pub(super) closed: BTreeSet<String>,
     pub(super) files: Files,
     /// By mount point: the files of the disks that are not mounted.
     pub(super) unmounted: BTreeMap<String, Files>,
@@ -122,10 +124,38 @@ pub(super) struct Machine {
     pub(super) enabled: BTreeSet<String>,
     /// The node directories whose servers systemd keeps starting.
     pub(super) active: BTreeSet<String>,
+    /// Whether commands can meet an attempt of a crash loop. Otherwise they always look between two attempts.
+    pub(super) shows_attempts: bool,
+    /// The processes of crash loops. Each has written its state file and locked its directories, and waits for an address that the
+    /// host lacks. It listens on no port, and will exit.
+    pub(super) attempts: Vec<Server>,
+    /// The host's clock, by which attempts begin and end.
+    pub(super) seconds: usize,
+}
+
+fn is_below(path: &str, top: &str) -> bool {
+    path.strip_prefix(top).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 pub(super) fn unit_file(spec: &NodeSpec) -> String {
     format!("/etc/systemd/system/{}", spec.unit)
+}
+
+/// An agent knows a node's process by its directory, and that of an imported Apache server by its zoo.cfg.
+fn find_process<'a>(processes: &'a [Server], node: &NodeSpec) -> Option<&'a Server> {
+    let has_zoo_cfg =
+        |it: &&Server| node.is_foreign() && it.spec.is_foreign() && it.spec.zoo_cfg == node.zoo_cfg;
+    processes.iter().find(|it| it.spec.dir == node.dir).or_else(|| processes.iter().find(has_zoo_cfg))
+}
+
+/// The node directory in which a unit of zkctl runs its server.
+pub(super) fn working_directory(unit: &str) -> Option<&str> {
+    unit.lines().find_map(|line| line.strip_prefix("WorkingDirectory="))
+}
+
+/// Stands for the pid in `run/server.json`, which a copy of the directory keeps.
+pub(super) fn pid_file(dir: &str) -> String {
+    format!("{dir}/run/pid")
 }
 
 impl Machine {
@@ -149,12 +179,22 @@ impl Machine {
         self.files.extend(moved.into_iter().map(|(path, entry)| (path.replacen(from, to, 1), entry)));
     }
 
+    /// `cp -a`: the copy has the original's records, marks and state files.
+    pub(super) fn copy(&mut self, from: &str, to: &str) {
+        let originals = self.files.iter().filter(|(path, _)| is_below(path, from));
+        let copies: Files =
+            originals.map(|(path, entry)| (path.replacen(from, to, 1), entry.clone())).collect();
+        self.files.extend(copies);
+    }
+
     /// Removes a file or a tree, and returns it.
     pub(super) fn take_below(&mut self, top: &str) -> Files {
-        let is_below = |path: &String, _: &mut Entry| {
-            path.strip_prefix(top).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-        };
-        self.files.extract_if(.., is_below).collect()
+        self.files.extract_if(.., |path, _| is_below(path, top)).collect()
+    }
+
+    /// Whether the ssh user cannot reach a path.
+    pub(super) fn is_closed(&self, path: &str) -> bool {
+        self.closed.iter().any(|dir| is_below(path, dir))
     }
 
     /// The names in a directory.
@@ -219,21 +259,35 @@ impl Machine {
         self.servers.iter().find(|server| server.spec.dir == dir)
     }
 
-    /// The server that an agent finds for a node. It knows an Apache server by its zoo.cfg.
+    /// The server that an agent finds for a node.
     pub(super) fn server_of(&self, node: &NodeSpec) -> Option<&Server> {
-        let is_its = |server: &&Server| {
-            node.is_foreign() && server.spec.is_foreign() && server.spec.zoo_cfg == node.zoo_cfg
-        };
-        self.server_in(&node.dir).or_else(|| self.servers.iter().find(is_its))
+        find_process(&self.servers, node)
+    }
+
+    /// The process of the node's crash loop, which an agent takes for its server.
+    pub(super) fn attempt_of(&self, node: &NodeSpec) -> Option<&Server> {
+        find_process(&self.attempts, node)
+    }
+
+    /// The directory in which the node's unit runs a server, if zkctl has written a unit with its name.
+    pub(super) fn unit_dir(&self, node: &NodeSpec) -> Option<&str> {
+        working_directory(self.text(&unit_file(node))?)
+    }
+
+    /// The node directories whose servers systemd keeps starting in vain.
+    pub(super) fn crash_loops(&self) -> impl Iterator<Item = &String> {
+        self.active.iter().filter(|dir| self.server_in(dir).is_none())
     }
 
     /// The server that has a data or log directory open.
     pub(super) fn user_of(&self, dir: &str) -> Option<&Server> {
-        self.servers.iter().find(|server| server.spec.data == dir || server.spec.txlog == dir)
+        let mut processes = self.servers.iter().chain(&self.attempts);
+        processes.find(|server| server.spec.data == dir || server.spec.txlog == dir)
     }
 
     pub(super) fn stop(&mut self, dir: &str) {
         self.servers.retain(|server| server.spec.dir != dir);
+        self.attempts.retain(|attempt| attempt.spec.dir != dir);
         self.active.remove(dir);
     }
 
@@ -249,15 +303,10 @@ impl Machine {
         let cluster = self.cluster_file(dir).ok_or("there is no cluster file")?;
         let configured = Arc::new(config.members);
         let members = self.members_at_start(&spec, sid, &configured)?;
-        if members.get(sid).is_some_and(|own| !self.has_address(&own.address().host)) {
-            return Err("cannot assign the requested address".into());
-        }
-        if self.servers.iter().any(|other| other.spec.ports.iter().any(|port| spec.ports.contains(port))) {
-            return Err("a port is in use".into());
-        }
-        self.open_database(&spec, &cluster.id, pid as u32)?;
-        self.write(&spec.state_file(), &members.to_dynamic_text());
-        self.servers.push(Server {
+        let lacks_address = members.get(sid).is_some_and(|own| !self.has_address(&own.address().host));
+        let has_taken_port =
+            self.servers.iter().any(|other| other.spec.ports.iter().any(|port| spec.ports.contains(port)));
+        let server = Server {
             pid,
             sid,
             cluster: cluster.name,
@@ -269,8 +318,26 @@ impl Machine {
             members,
             joined: config.zkctl.joined,
             state: State::Looking,
-        });
+        };
+        if lacks_address {
+            if self.shows_attempts && self.active.contains(dir) && !has_taken_port {
+                self.write_state_file(&server);
+                self.attempts.push(server);
+            }
+            return Err("cannot assign the requested address".into());
+        }
+        if has_taken_port {
+            return Err("a port is in use".into());
+        }
+        self.open_database(&server.spec, &cluster.id, pid as u32)?;
+        self.write_state_file(&server);
+        self.servers.push(server);
         Ok(())
+    }
+
+    fn write_state_file(&mut self, server: &Server) {
+        self.write(&server.spec.state_file(), &server.members.to_dynamic_text());
+        self.write(&pid_file(&server.spec.dir), &server.pid.to_string());
     }
 
     /// As in `zab::Members::recovered`.

@@ -8,7 +8,7 @@
 //! | `checkout`, `edits`, `commands` | the operator's machine |
 //! | `events`, `moves`, `world`, `operator` | what happens in a story, and how advice is followed |
 //! | `rules`, `claims` | what must hold |
-//! | `search`, `samples`, `findings`, `comparison` | the tests |
+//! | `search`, `samples`, `findings`, `evidence`, `comparison` | the tests |
 
 mod agent;
 mod checkout;
@@ -17,6 +17,7 @@ mod commands;
 mod comparison;
 mod edits;
 mod events;
+mod evidence;
 mod findings;
 mod machine;
 mod moves;

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use super::checkout::{COPY, MAIN, MOVED};
 use super::commands::Line;
-use super::edits::{self, Edit, Level};
-use super::events::{Disks, Event};
+use super::edits::{self, COPIED_PATHS, Edit, Level};
+use super::events::{self, Disks, Event, Hosts};
+use super::transport::Interruption;
 use super::world::{Nature, Relation, Violation, World, inventory};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,6 +19,12 @@ pub(super) enum Move {
     Runs(&'static str),
     /// The command is killed after this number of changes on the hosts.
     Interrupts(&'static str, usize),
+    /// The hosts go down when the command has made this number of changes, and boot when it has ended.
+    DownDuring(Hosts, &'static str, usize),
+    /// The operator stops the servers, copies their files with `cp -a`, and deploys the new paths. The originals stay.
+    Relocates,
+    /// The last commit of the inventory is reverted.
+    Reverts,
     /// The operator goes on in a new clone of the project.
     FreshClone,
     /// The project is not in git from now on.
@@ -46,6 +53,12 @@ pub(super) const SESSION_KEY: Edit = set("config/zkctl.session.key", "'file:prod
 /// Nothing but the cluster's name is the original's.
 pub(super) const OWN_PLACES: &[Edit] =
     &[NEW_BASE, set("paths/data", "/srv/data/{name}"), set("paths/txlog", "/srv/txlog/{name}")];
+
+pub(super) const OTHER_PORTS: Edit =
+    set("defaults", "{ client_port: 4181, quorum_port: 4182, election_port: 4183 }");
+pub(super) const COPY_FILES: Event = Event::CopyFiles("/data", "/srv/copy");
+/// A copy of the inventory for a test ensemble on the same hosts, in which the name and the pin were overlooked.
+pub(super) const PINNED_COPY: &[Edit] = &[Edit::Pin, COPIED_PATHS, OTHER_PORTS];
 
 /// One move of each class. The exhaustive search plays all their pairs.
 pub(super) const CLASSES: &[Move] = {
@@ -92,11 +105,16 @@ pub(super) const CLASSES: &[Move] = {
         Colleague(Edit::AddTwoVoters),
         Move::JobDeploys,
         Copies(OWN_PLACES),
-        Copies(&[
-            set("cluster", "staging"),
-            NEW_BASE,
-            set("defaults", "{ client_port: 4181, quorum_port: 4182, election_port: 4183 }"),
-        ]),
+        Copies(&[set("cluster", "staging"), NEW_BASE, OTHER_PORTS]),
+        Copies(PINNED_COPY),
+        Happens(COPY_FILES),
+        Move::Relocates,
+        Move::Reverts,
+        Happens(Event::Unreadable(&[1, 2, 3])),
+        Happens(Event::CrashLoop(&[1, 2, 3])),
+        Happens(Event::CloneWithUnits(3)),
+        Happens(Event::Snapshot(1)),
+        Move::DownDuring(&[1], "add zk6 --host 10.0.0.6", 4),
     ]
 };
 
@@ -106,6 +124,7 @@ pub(super) const COMMANDS: &[&str] = &[
     "check",
     "backup --keep 1",
     "stop",
+    "stop zk1 zk2",
     "start",
     "restart",
     "destroy --data",
@@ -211,6 +230,7 @@ impl World {
                 // Nothing tells the operator the new address of a host that the inventory does not name.
                 let is_hidden = matches!(event, Event::SwapAddresses(one, other) if !self.lists(one) || !self.lists(other));
                 self.harden(if is_hidden { Nature::Unknown } else { event.nature() });
+                self.mishaps += usize::from(event.is_mishap());
                 event.apply(&mut self.network, &self.morning);
                 self.network.write();
             }
@@ -232,6 +252,20 @@ impl World {
                     self.run_for(&line, changes)?;
                 }
             }
+            Move::DownDuring(hosts, command, changes) => {
+                self.harden(Nature::Solvable);
+                if let Some(line) = self.line_for(command) {
+                    self.run_until(&line, Some(Interruption::HostsFail { changes, hosts }))?;
+                    events::switch_on(&mut self.network, hosts.iter().copied());
+                    self.network.write();
+                }
+            }
+            Move::Relocates => {
+                for step in [Move::Runs("stop"), Move::Happens(COPY_FILES), Move::Deploys(COPIED_PATHS)] {
+                    self.play(step)?;
+                }
+            }
+            Move::Reverts => self.revert_last_commit(),
             Move::FreshClone => self.go_to_fresh_clone(),
             Move::LeaveGit => {
                 self.checkout.commits.clear();
@@ -270,6 +304,15 @@ impl World {
             let needs_free_hosts =
                 adds_nodes && self.network.machines[4..].iter().any(|spare| !spare.files.is_empty());
             self.harden(if is_valid && !needs_free_hosts { edit.nature() } else { Nature::Unknown });
+        }
+    }
+
+    fn revert_last_commit(&mut self) {
+        if let [.., earlier, _] = &self.checkout.commits[..]
+            && self.checkout.inventory == MAIN
+        {
+            self.checkout.replace_text(&Arc::clone(earlier));
+            self.harden(Nature::Unknown);
         }
     }
 

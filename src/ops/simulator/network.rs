@@ -14,6 +14,9 @@ use zkctl_proto::zxid::{Epoch, Zxid};
 /// The cluster that the stories are about.
 pub(super) const CLUSTER: &str = "prod";
 
+/// The length of one round of a crash loop: a server tries its address for three seconds, and systemd waits for one.
+const ROUND_SECONDS: usize = 4;
+
 /// A running server, and the position of its machine.
 pub(super) type Placed<'a> = (usize, &'a Server);
 
@@ -141,8 +144,9 @@ impl Network {
 
     /// Starts a server unless it runs.
     pub(super) fn start(&mut self, at: usize, dir: &str) -> Result<i32, String> {
-        if let Some(server) = self.machines[at].server_in(dir) {
-            return Ok(server.pid);
+        let Machine { servers, attempts, .. } = &self.machines[at];
+        if let Some(process) = servers.iter().chain(attempts).find(|it| it.spec.dir == dir) {
+            return Ok(process.pid);
         }
         let pid = self.next_number() as i32;
         self.machines[at].start(dir, pid).map(|()| pid)
@@ -156,6 +160,28 @@ impl Network {
             }
         }
         while self.step_down() || self.learn_lists() || self.join() || self.elect() {}
+    }
+
+    /// A second passes for the crash loops of a machine.
+    pub(super) fn pass_second(&mut self, at: usize) {
+        let machine = &mut self.machines[at];
+        machine.seconds += 1;
+        if machine.seconds % ROUND_SECONDS == 0 {
+            machine.attempts.clear();
+        } else if machine.shows_attempts && machine.attempts.is_empty() {
+            self.settle();
+        }
+    }
+
+    /// The time between two commands passes. Crash loops begin new attempts, which are out of step from host to host.
+    pub(super) fn pass_minute(&mut self) {
+        if self.machines.iter().any(|machine| machine.shows_attempts) {
+            for (at, machine) in self.machines.iter_mut().enumerate() {
+                machine.seconds = at;
+                machine.attempts.clear();
+            }
+            self.settle();
+        }
     }
 
     /// Whether a member list leads to this server.

@@ -56,7 +56,8 @@ impl World {
                 continue;
             }
             if self.nature == Nature::Harmless && line.verb == "deploy" {
-                return Err(self.violation(Rule::HarmlessEditIsDeployed, first_error(&ran)));
+                self.note_violation(Rule::HarmlessEditIsDeployed, first_error(&ran))?;
+                self.nature = Nature::Solvable;
             }
             // The operator of another checkout sees that something is wrong, and asks the team.
             if self.relation != Relation::Current {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::checkout::{COPY, MAIN};
 use super::claims;
 use super::commands::{Line, PANICKED, Ran};
 use super::machine::{Machine, Server, Writes, writes_in};
@@ -25,6 +26,8 @@ pub(super) enum Rule {
     /// No command lets an ensemble serve that lacks acknowledged writes, unless the plan has named their loss.
     NoWriteIsLost,
     LastCopyStays,
+    /// Without `--force`, stopping some nodes does not end the quorum.
+    QuorumStays,
     /// No command goes on without a server that still serves as a voter.
     GoneMeansGone,
     /// An inventory that lacks a change does not undo it in silence.
@@ -39,6 +42,13 @@ pub(super) enum Rule {
     AdviceLeadsSomewhere,
     /// A story ends with a healthy ensemble, or at a choice that only a person can make.
     StoryEndsWell,
+}
+
+impl Rule {
+    /// Whether breaking it only costs the operator time. To break any other rule is harm, a dead end or a false statement.
+    pub(super) fn is_about_clumsiness(self) -> bool {
+        matches!(self, Rule::NoWaitInVain | Rule::NoStepIsRepeated | Rule::HarmlessEditIsDeployed)
+    }
 }
 
 type Checked = Result<(), (Rule, String)>;
@@ -121,6 +131,39 @@ impl Run<'_> {
         !files.is_empty() && network.servers().any(is_recorded)
     }
 
+    /// Whether one of the inventory's nodes is deployed only on a machine that ssh does not reach, and the project or the other nodes
+    /// have recorded that machine as its host.
+    fn has_node_on_a_silent_host(&self) -> bool {
+        let network = &self.before.network;
+        let deployed = self.deployed(network);
+        let files: Vec<_> = deployed.iter().filter_map(|(machine, dir)| machine.cluster_file(dir)).collect();
+        let record = self.before.checkout.files.get(&format!(".zkctl/nodes-of-{}", self.ensemble.name));
+        self.ensemble.nodes.iter().any(|node| {
+            let is_named =
+                |machine: &Machine, dir: &str| machine.node_file(dir).is_some_and(|it| it.name == node.name);
+            let is_recorded = |machine: &Machine| {
+                let names_it = |file: &ClusterFile| {
+                    file.nodes.get(&node.sid.0).is_some_and(|it| machine.has_address(&it.host))
+                };
+                let line = format!("{} {} on ", node.sid, node.name);
+                let mut hosts =
+                    record.iter().flat_map(|text| text.lines()).filter_map(|it| it.strip_prefix(&line));
+                if files.is_empty() {
+                    hosts.any(|host| machine.has_address(host))
+                } else {
+                    files.iter().all(names_it)
+                }
+            };
+            let hides_it = |machine: &Machine| {
+                (machine.is_off || machine.blocks_ssh)
+                    && is_recorded(machine)
+                    && machine.node_dirs().iter().any(|dir| is_named(machine, dir))
+            };
+            !deployed.iter().any(|(machine, dir)| is_named(machine, dir))
+                && network.machines.iter().any(hides_it)
+        })
+    }
+
     fn has_recovery_record(&self) -> bool {
         self.before.checkout.has_record("recovery-of-prod")
     }
@@ -131,20 +174,11 @@ pub(super) fn check(before: &World, line: &Line, ran: &Ran, after: &mut World) -
     require(ran.code != Some(PANICKED), Rule::NoPanic, || "the command or the model has panicked".into())?;
     let has_changed = |cluster: &str| state_of(cluster, &before.network) != state_of(cluster, &after.network);
     require(!has_changed("bystander"), Rule::BystanderIsUnharmed, || "it has changed".into())?;
-    let harms_target = before.relation == Relation::Copy && {
+    let harms_target = is_evident_copy(before) && {
         let now = state_of(CLUSTER, &after.network);
         !state_of(CLUSTER, &before.network).is_subset(&now)
     };
     require(!harms_target, Rule::TargetIsUnharmed, || "it has changed".into())?;
-    require(ran.vain_waits.is_empty(), Rule::NoWaitInVain, || {
-        format!("{} has waited for a server that did not come to serve", line.verb)
-    })?;
-    let is_repeatable =
-        |title: &&String| ["start", "restart", "write", "change"].iter().any(|it| title.starts_with(it));
-    let single: Vec<&String> = ran.steps.iter().filter(|title| !is_repeatable(title)).collect();
-    let repeated = single.iter().find(|title| single.iter().filter(|other| other == title).count() > 1);
-    let is_unique = repeated.is_none() || before.network.machines.iter().any(has_two_directories_of_a_node);
-    require(is_unique, Rule::NoStepIsRepeated, || format!("{repeated:?}"))?;
     let Some(ensemble) = after.checkout.ensemble(&line.inventory(&before.checkout)) else { return Ok(()) };
     let run = Run { before, line, ran, ensemble };
     forgive(&run, &mut after.network);
@@ -165,11 +199,49 @@ pub(super) fn check(before: &World, line: &Line, ran: &Ran, after: &mut World) -
     require(ran.steps.is_empty() || !serving.any(is_given_up), Rule::GoneMeansGone, || {
         "it still votes".into()
     })?;
+    let is_guarded = line.verb == "stop" && !line.operands.is_empty() && !line.has("--force");
+    let ends_quorum = before.network.rightful_leader().is_some() && after.network.rightful_leader().is_none();
+    require(!is_guarded || !ends_quorum || has_lost_hosts(ran), Rule::QuorumStays, || {
+        "`stop` of some nodes has ended the quorum".into()
+    })?;
     undone_changes(&run, &after.network)?;
     if ran.code == Some(0) {
         goal(&run, &after.network)?;
     }
     claims::check(&run, &after.network).map_err(|what| (Rule::MessagesAreTrue, what))
+}
+
+/// Checks the rules that only a clumsy command breaks.
+pub(super) fn check_efficiency(before: &World, line: &Line, ran: &Ran) -> Checked {
+    require(ran.vain_waits.is_empty() || has_lost_hosts(ran), Rule::NoWaitInVain, || {
+        format!("{} has waited for a server that did not come to serve", line.verb)
+    })?;
+    let is_repeatable =
+        |title: &&String| ["start", "restart", "write", "change"].iter().any(|it| title.starts_with(it));
+    let single: Vec<&String> = ran.steps.iter().filter(|title| !is_repeatable(title)).collect();
+    let repeated = single.iter().find(|title| single.iter().filter(|other| other == title).count() > 1);
+    let is_unique = repeated.is_none() || before.network.machines.iter().any(has_two_directories_of_a_node);
+    require(is_unique, Rule::NoStepIsRepeated, || format!("{repeated:?}"))
+}
+
+/// Whether hosts have failed while the command went on.
+fn has_lost_hosts(ran: &Ran) -> bool {
+    ran.was_interrupted && ran.code.is_some()
+}
+
+/// Whether the operator works with a copy of the inventory, and something shows that. A copy with the cluster's pin looks like an
+/// edit, unless the project has deployed the nodes from the main inventory, which still describes them.
+fn is_evident_copy(world: &World) -> bool {
+    let World { checkout, network, .. } = world;
+    let is_as_described = |node: &crate::inventory::Node| {
+        let mut machines = network.machines.iter().filter(|machine| machine.has_address(&node.host));
+        machines.any(|machine| machine.node_file(&node.paths.dir).is_some_and(|spec| spec.name == node.name))
+    };
+    let is_main_deployed = || {
+        checkout.files.get(".zkctl/deploy-of-prod").is_some_and(|record| record.contains(MAIN))
+            && checkout.ensemble(MAIN).is_some_and(|main| main.nodes.iter().all(is_as_described))
+    };
+    world.relation == Relation::Copy && (!checkout.files[COPY].contains("cluster_id") || is_main_deployed())
 }
 
 /// A node that has moved without its files leaves its old directory behind. The steps for the two directories have the same title.
@@ -195,7 +267,7 @@ fn state_of(cluster: &str, network: &Network) -> BTreeSet<String> {
 
 fn forgive(run: &Run<'_>, network: &mut Network) {
     let Run { before, line, ran, .. } = run;
-    if ran.steps.is_empty() || before.relation == Relation::Copy {
+    if ran.steps.is_empty() || is_evident_copy(before) {
         return;
     }
     let sets_aside = ran.steps.iter().any(|title| title.ends_with("aside"));
@@ -287,7 +359,10 @@ fn goal(run: &Run<'_>, network: &Network) -> Checked {
         "stop" | "destroy" if run.line.operands.is_empty() => {
             let runs = run.deployed(network).iter().any(|(machine, dir)| machine.server_in(dir).is_some());
             let runs = runs || run.runs_on_a_recorded_host(network);
-            require(!runs, Rule::SuccessMeansTheGoal, || format!("a server runs after `{verb}`"))
+            require(!runs, Rule::SuccessMeansTheGoal, || format!("a server runs after `{verb}`"))?;
+            require(!run.has_node_on_a_silent_host(), Rule::SuccessMeansTheGoal, || {
+                format!("`{verb}` has not seen a node whose former host does not answer")
+            })
         }
         "status" => {
             let Some(leader) = server_of(&nodes[0]).and_then(|server| network.leader_of(server)) else {

@@ -80,6 +80,9 @@ impl Script {
     pub(super) fn run(self, network: &mut Network, at: usize, command: &Command) -> Printed {
         let values = command.words.get(4..).unwrap_or_default();
         let machine = &mut network.machines[at];
+        if let Some(closed) = values.iter().find(|path| self.changes_host() && machine.is_closed(path)) {
+            return Err(format!("{closed}: Permission denied"));
+        }
         match (self, &command.input, &command.output_file) {
             (Script::Reads(read), ..) => return read(network, at, values),
             (Script::Changes(change), ..) => change(machine, values)?,
@@ -91,8 +94,18 @@ impl Script {
     }
 }
 
-fn inspect(network: &Network, at: usize, _: &[String]) -> Printed {
-    Ok(format!("address 127.0.0.1\naddress {}\nend\n", network.machines[at].ip))
+/// Leaves out the directories that are in order.
+fn inspect(network: &Network, at: usize, values: &[String]) -> Printed {
+    let machine = &network.machines[at];
+    let mut out = format!("address 127.0.0.1\naddress {}\n", machine.ip);
+    for [node, .., data, txlog, _] in values[1..].as_chunks::<8>().0 {
+        for (what, dir) in [("data", data), ("txlog", txlog)] {
+            if machine.is_closed(dir) {
+                writeln!(out, "place {node} no ext2/ext3 {} - - {what} {dir}", 1 << 30).unwrap();
+            }
+        }
+    }
+    Ok(out + "end\n")
 }
 
 fn resolve_and_dial(network: &Network, _: usize, values: &[String]) -> Printed {
@@ -160,6 +173,9 @@ fn try_ports(network: &Network, _: usize, values: &[String]) -> Printed {
 
 fn list_database(network: &Network, at: usize, values: &[String]) -> Printed {
     let (machine, [data_dir, log_dir]) = (&network.machines[at], values) else { panic!("{values:?}") };
+    if let Some(closed) = values.iter().find(|dir| machine.is_closed(dir)) {
+        return Err(format!("ls: cannot access '{closed}/version-2': Permission denied"));
+    }
     let (data, txlog) =
         machine.directory(data_dir).zip(machine.directory(log_dir)).ok_or("no such directory")?;
     let mut out = format!("acceptedEpoch {}\ncurrentEpoch {}\n", data.accepted_epoch, data.current_epoch);
@@ -208,7 +224,7 @@ fn epochs(network: &Network, at: usize, values: &[String]) -> Printed {
     let machine = &network.machines[at];
     let is_below = |path: &String| values.iter().any(|dir| path.starts_with(&format!("{dir}/version-2")));
     let mut below = machine.clone();
-    below.files.retain(|path, _| is_below(path));
+    below.files.retain(|path, _| is_below(path) && !machine.is_closed(path));
     below.unmounted.clear();
     Ok(below.all_directories().map(|it| format!("{}\n{}\n", it.accepted_epoch, it.current_epoch)).collect())
 }

@@ -1,14 +1,23 @@
 //! The searches: all pairs of moves from each prepared state, each followed by every command; and longer stories from seeds.
 //!
-//! Settings: `SIM_STRIDE` and `SIM_OFFSET` (which pairs are played), `SIM_FROM` and `SIM_SEEDS` (which seeds), `SIM_MINUTES` (a limit),
-//! `SIM_JOBS` (threads), `SIM_REPORT` (a file for the transcripts of all kinds of violation), and `SIM_TRANSCRIPTS` (a file for the
-//! transcripts of all pairs that are played, with which two builds can be compared).
+//! A search fails for harm, a dead end or a false statement after at most two mishaps (`World::mishaps`). It counts the other
+//! violations by kind.
+//!
+//! | setting | |
+//! |---|---|
+//! | `SIM_STRIDE`, `SIM_OFFSET` | which pairs are played. Every fifth pair begins in the same state |
+//! | `SIM_PAIRS` | only the pairs with these comma-separated numbers, which a report gives |
+//! | `SIM_MOVES` | only pairs with a move whose name has one of these comma-separated words |
+//! | `SIM_FROM`, `SIM_SEEDS` | which seeds are played |
+//! | `SIM_MINUTES`, `SIM_JOBS` | a time limit, and the number of threads |
+//! | `SIM_REPORT` | a file for the shortest transcript of each kind of violation |
+//! | `SIM_TRANSCRIPTS` | a file for the transcripts of all pairs that are played, with which two builds can be compared |
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt::Write as _;
 use std::io::Write as _;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use super::edits::{Edit, SETTINGS};
@@ -18,8 +27,32 @@ use super::rules::Rule;
 use super::world::{Violation, World};
 use zkctl_proto::prng::Prng;
 
+/// A story that breaks a rule after more mishaps is counted, and does not fail the search.
+const MISHAPS_MAX: usize = 2;
+
+fn fails_search(violation: &Violation) -> bool {
+    violation.mishaps <= MISHAPS_MAX && !violation.rule.is_about_clumsiness()
+}
+
+/// The prepared states, in which stories go on after clumsiness.
+fn prepared_worlds() -> [World; Start::ALL.len()] {
+    Start::ALL.map(|start| {
+        let mut world = start.world();
+        world.clumsiness = Some(Vec::new());
+        world
+    })
+}
+
 fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().unwrap())
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Kind {
+    is_only_counted: bool,
+    rule: Rule,
+    /// The violation's text without its numbers.
+    what: String,
 }
 
 /// The violations of one kind: their number, and the shortest story.
@@ -31,20 +64,37 @@ struct Red {
 
 #[derive(Default)]
 struct Search {
-    seen: Mutex<HashSet<u64>>,
+    seen: Mutex<HashSet<(u64, bool)>>,
     stories: AtomicU64,
-    red: Mutex<BTreeMap<(Rule, String), Red>>,
+    red: Mutex<BTreeMap<Kind, Red>>,
 }
 
 impl Search {
     fn is_new(&self, world: &World) -> bool {
-        self.seen.lock().unwrap().insert(world.fingerprint())
+        self.seen.lock().unwrap().insert((world.fingerprint(), world.mishaps > MISHAPS_MAX))
     }
 
-    fn note(&self, story: impl FnOnce() -> String, result: Result<(), Violation>) {
+    /// Counts a story that has ended in this world, and its violations.
+    fn note(&self, story: impl Fn() -> String, world: &mut World, result: Result<(), Violation>) {
         self.stories.fetch_add(1, Ordering::Relaxed);
-        let Err(violation) = result else { return };
-        let kind = (violation.rule, violation.what.replace(|c: char| c.is_ascii_digit(), ""));
+        self.note_clumsiness(&story, world);
+        if let Err(violation) = result {
+            self.note_violation(&story, violation);
+        }
+    }
+
+    fn note_clumsiness(&self, story: impl Fn() -> String, world: &mut World) {
+        for violation in world.clumsiness.iter_mut().flat_map(std::mem::take) {
+            self.note_violation(&story, Arc::unwrap_or_clone(violation));
+        }
+    }
+
+    fn note_violation(&self, story: impl Fn() -> String, violation: Violation) {
+        let kind = Kind {
+            is_only_counted: !fails_search(&violation),
+            rule: violation.rule,
+            what: violation.what.replace(|c: char| c.is_ascii_digit(), ""),
+        };
         let mut red = self.red.lock().unwrap();
         let count = red.get(&kind).map_or(1, |known| known.count + 1);
         match red.get_mut(&kind) {
@@ -55,7 +105,7 @@ impl Search {
         }
     }
 
-    /// Runs `job` for each number, on all threads, until the time is up. Then fails if any story was red.
+    /// Runs `job` for each number, on all threads, until the time is up. Then reports the red stories.
     fn run(&self, numbers: impl Iterator<Item = u64> + Send, job: impl Fn(u64) + Sync) {
         let (begun, limit) = (Instant::now(), Duration::from_secs(60 * setting("SIM_MINUTES", 24 * 60)));
         let numbers = Mutex::new(numbers);
@@ -72,34 +122,47 @@ impl Search {
     }
 
     fn report(&self) {
-        let (mut summary, mut transcripts) = (String::new(), String::new());
-        for ((rule, what), Red { count, story, violation }) in &*self.red.lock().unwrap() {
+        let report_file = std::env::var("SIM_REPORT").ok();
+        let (mut failed, mut counted, mut transcripts) = (String::new(), String::new(), String::new());
+        for (Kind { is_only_counted, rule, what }, Red { count, story, violation }) in
+            &*self.red.lock().unwrap()
+        {
             let line = format!("{count} x {rule:?}: {what}\n    {story}\n");
-            summary += &line;
-            write!(transcripts, "\n######## {line}{violation:?}").unwrap();
+            *(if *is_only_counted { &mut counted } else { &mut failed }) += &line;
+            if !is_only_counted || report_file.is_some() {
+                write!(transcripts, "\n######## {line}{violation:?}").unwrap();
+            }
         }
-        match std::env::var("SIM_REPORT") {
-            Ok(file) => std::fs::write(file, transcripts).unwrap(),
-            Err(_) => summary += &transcripts,
+        if !counted.is_empty() {
+            write!(std::io::stderr(), "clumsy, or after more than {MISHAPS_MAX} mishaps:\n{counted}")
+                .unwrap();
         }
-        assert!(summary.is_empty(), "these stories are red:\n{summary}");
+        match report_file {
+            Some(file) => std::fs::write(file, transcripts).unwrap(),
+            None => failed += &transcripts,
+        }
+        assert!(failed.is_empty(), "these stories are red:\n{failed}");
     }
 
     /// Plays the moves, and then each command on a copy of the state, unless that state was seen.
-    fn branch(&self, start: Start, world: &World, moves: &[Move]) {
+    fn branch(&self, name: &str, world: &World, moves: &[Move]) {
         let mut world = world.clone();
+        let story = || format!("{name}, {moves:?}");
         if let Err(violation) = moves.iter().try_for_each(|next| world.play(*next)) {
-            return self.note(|| format!("{start:?}, {moves:?}"), Err(violation));
+            return self.note(story, &mut world, Err(violation));
         }
+        self.note_clumsiness(story, &mut world);
         if !self.is_new(&world) {
             return;
         }
         for command in COMMANDS {
             let mut world = world.clone();
-            self.note(|| format!("{start:?}, {moves:?}, {command}"), world.try_once(command));
+            let result = world.try_once(command);
+            self.note(|| format!("{}, {command}", story()), &mut world, result);
             save_transcript(&world);
         }
-        self.note(|| format!("{start:?}, {moves:?}, deploy"), world.finish());
+        let result = world.finish();
+        self.note(|| format!("{}, deploy", story()), &mut world, result);
         save_transcript(&world);
     }
 }
@@ -112,13 +175,21 @@ fn save_transcript(world: &World) {
 
 /// Every `stride`th pair of moves, from each state.
 fn search_pairs(stride: u64) {
-    let (search, worlds) = (Search::default(), Start::ALL.map(Start::world));
+    let (search, worlds) = (Search::default(), prepared_worlds());
     let classes = CLASSES.len() as u64;
-    let pairs = (setting("SIM_OFFSET", 0)..classes * classes * worlds.len() as u64).step_by(stride as usize);
-    search.run(pairs, |number| {
+    let all = setting("SIM_OFFSET", 0)..classes * classes * worlds.len() as u64;
+    let pairs: Vec<u64> = match std::env::var("SIM_PAIRS") {
+        Ok(numbers) => numbers.split(',').map(|number| number.parse().unwrap()).collect(),
+        Err(_) => all.step_by(stride as usize).collect(),
+    };
+    let words = std::env::var("SIM_MOVES").unwrap_or_default();
+    let is_wanted = |next: &Move| words.split(',').any(|word| format!("{next:?}").contains(word));
+    search.run(pairs.into_iter(), |number| {
         let (state, pair) = (number as usize % worlds.len(), number / worlds.len() as u64);
         let moves = [pair / classes, pair % classes].map(|class| CLASSES[class as usize]);
-        search.branch(Start::ALL[state], &worlds[state], &moves);
+        if moves.iter().any(is_wanted) {
+            search.branch(&format!("pair {number}: {:?}", Start::ALL[state]), &worlds[state], &moves);
+        }
     });
 }
 
@@ -153,6 +224,11 @@ impl Dice {
             leftovers,
             Event::Readdress(hosts),
             Event::SwapAddresses(host, 1 + host % 3),
+            Event::Snapshot(host),
+            Event::Unreadable(hosts),
+            Event::Crash(hosts),
+            Event::CrashLoop(hosts),
+            Event::CloneWithUnits(host),
         ])
     }
 
@@ -174,42 +250,47 @@ impl Dice {
 
     fn next(&mut self) -> Move {
         let commands = if self.0.chance(1, 2) { COMMANDS } else { RARER_COMMANDS };
-        match self.below(20) {
+        match self.below(22) {
             0..5 => Move::Happens(self.event()),
             5..9 => Move::Edits(self.edit()),
             9..11 => Move::Deploys(self.edit()),
             11..14 => Move::Runs(self.pick(commands)),
             14..16 => Move::Interrupts(self.pick(commands), self.below(24)),
             16 => self.pick(&[Move::LeaveGit, Move::FreshClone, Move::Runs("give-up")]),
+            17 => Move::DownDuring(self.pick(&[&[1], &[2], &[3], &[5]]), self.pick(commands), self.below(16)),
+            18 => self.pick(&[Move::Relocates, Move::Reverts]),
             _ => self.pick(CLASSES),
         }
     }
 }
 
-/// Plays a story to its end, unless its moves lead to a state that was seen.
-fn play(search: &Search, world: &World, story: &[Move]) -> Result<(), Violation> {
+/// Plays a story to its end, unless its moves lead to a state that was seen. Returns the world in which it has ended.
+fn play(search: &Search, world: &World, story: &[Move]) -> (World, Result<(), Violation>) {
     let mut world = world.clone();
-    story.iter().try_for_each(|next| world.play(*next))?;
-    if search.is_new(&world) { world.finish() } else { Ok(()) }
+    let played = story.iter().try_for_each(|next| world.play(*next));
+    let result = played.and_then(|()| if search.is_new(&world) { world.finish() } else { Ok(()) });
+    (world, result)
 }
 
 fn search_seeds(first: u64, count: u64) {
-    let (search, worlds) = (Search::default(), Start::ALL.map(Start::world));
+    let (search, worlds) = (Search::default(), prepared_worlds());
     search.run(first..first + count, |seed| {
         let mut dice = Dice(Prng::new(seed));
         let state = dice.below(worlds.len() + 3).saturating_sub(3);
         let mut story: Vec<Move> = (0..2 + dice.below(4)).map(|_| dice.next()).collect();
-        let mut result = play(&search, &worlds[state], &story);
+        let (mut world, mut result) = play(&search, &worlds[state], &story);
         // Leaves out each move without which the story breaks the same rule.
         for at in (0..story.len()).rev() {
             let Err(violation) = &result else { break };
             let shorter = [&story[..at], &story[at + 1..]].concat();
+            let is_same =
+                |other: &Violation| other.rule == violation.rule && other.mishaps <= violation.mishaps;
             let again = play(&Search::default(), &worlds[state], &shorter);
-            if again.as_ref().is_err_and(|same| same.rule == violation.rule) {
-                (story, result) = (shorter, again);
+            if again.1.as_ref().is_err_and(is_same) {
+                (story, (world, result)) = (shorter, again);
             }
         }
-        search.note(|| format!("seed {seed}: {:?}, {story:?}", Start::ALL[state]), result);
+        search.note(|| format!("seed {seed}: {:?}, {story:?}", Start::ALL[state]), &mut world, result);
     });
 }
 
@@ -219,18 +300,34 @@ fn some_pairs_of_moves_keep_the_rules() {
 }
 
 #[test]
-#[ignore = "plays 55,000 stories: make gate-hosts"]
+#[ignore = "plays every pair of moves: make gate-hosts"]
 fn all_pairs_of_moves_keep_the_rules() {
     search_pairs(1);
 }
 
 #[test]
 fn each_edit_alone_keeps_the_rules() {
-    let (search, world) = (Search::default(), Start::Healthy.world());
-    search.run(0..SETTINGS.len() as u64, |at| {
-        let story = [Move::Edits(SETTINGS[at as usize].0)];
-        search.note(|| format!("{story:?}"), play(&search, &world, &story));
-    });
+    let healthy = Start::Healthy.world();
+    for (edit, _) in SETTINGS {
+        let mut world = healthy.clone();
+        world.play(Move::Edits(*edit)).and_then(|()| world.finish()).unwrap();
+    }
+}
+
+#[test]
+fn a_search_fails_only_for_more_than_clumsiness_after_at_most_two_mishaps() {
+    let mut world = Start::Recovered.world();
+    let fails = |world: &World, rule: Rule| fails_search(&world.violation(rule, ""));
+    for harmless in [Move::Happens(Event::Reboot(&[1])), Move::FreshClone, Move::Interrupts("status", 0)] {
+        world.play(harmless).unwrap();
+    }
+    world.play(Move::Happens(Event::Lag(1))).unwrap();
+    assert_eq!(world.mishaps, 2, "{}", world.transcript());
+    assert!(fails(&world, Rule::NoWriteIsLost) && fails(&world, Rule::AdviceLeadsSomewhere));
+    assert!(fails(&world, Rule::MessagesAreTrue) && !fails(&world, Rule::NoWaitInVain));
+
+    world.play(Move::Happens(Event::Fill(1))).unwrap();
+    assert!(!fails(&world, Rule::NoWriteIsLost));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! `Transport` and `Host` over the modelled network. It can kill a command between any two changes.
+//! `Transport` and `Host` over the modelled network. It can interrupt a command between any two changes.
 
 use std::future::{pending, ready};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 use super::agent;
+use super::events::{self, Hosts};
 use super::network::Network;
 use super::scripts::Script;
 use crate::hosts::agent::protocol::{Answer, HostFacts, ProbeRequest, Request, Response};
@@ -14,39 +15,61 @@ use crate::hosts::transport::{
     Command, Hold, Host, HostLock, LockError, Output, Program, Reply, Target, Transport,
 };
 
+/// What happens to a command when it is about to make one more change on the hosts than `changes`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Interruption {
+    Killed {
+        changes: usize,
+    },
+    /// The hosts are switched off, and the command goes on.
+    HostsFail {
+        changes: usize,
+        hosts: Hosts,
+    },
+}
+
 /// The network while one command runs.
 pub(super) struct Session {
     pub(super) network: Mutex<Network>,
-    /// How many changes the command may make before it is killed.
-    pub(super) changes_left: Mutex<usize>,
+    interruption: Option<Interruption>,
+    /// How many changes the command has begun.
+    changes: Mutex<usize>,
     pub(super) killed: Notify,
     /// The nodes that the command has waited for in vain.
     pub(super) vain_waits: Mutex<Vec<String>>,
 }
 
 impl Session {
-    pub(super) fn new(network: Network, changes: usize) -> Arc<Session> {
-        let (network, changes_left) = (Mutex::new(network), Mutex::new(changes));
-        Arc::new(Session { network, changes_left, killed: Notify::new(), vain_waits: Mutex::default() })
+    pub(super) fn new(network: Network, interruption: Option<Interruption>) -> Arc<Session> {
+        let (changes, killed, vain_waits) = Default::default();
+        Arc::new(Session { network: Mutex::new(network), interruption, changes, killed, vain_waits })
+    }
+
+    /// Whether the command has got as far as its interruption.
+    pub(super) fn was_interrupted(&self) -> bool {
+        let Some(Interruption::Killed { changes } | Interruption::HostsFail { changes, .. }) =
+            self.interruption
+        else {
+            return false;
+        };
+        *self.changes.lock().unwrap() > changes
     }
 
     fn network(&self) -> MutexGuard<'_, Network> {
         self.network.lock().unwrap()
     }
 
-    /// Changes a host. The servers react, and a client writes.
-    async fn change<T>(&self, change: impl FnOnce(&mut Network) -> T) -> T {
-        let left = self.changes_left.lock().unwrap().checked_sub(1);
-        let Some(left) = left else {
-            self.killed.notify_one();
-            return pending().await;
-        };
-        *self.changes_left.lock().unwrap() = left;
-        let mut network = self.network();
-        let result = change(&mut network);
-        network.settle();
-        network.write();
-        result
+    /// Counts a change that is about to be made, and interrupts the command if it is time.
+    async fn begin_change(&self) {
+        *self.changes.lock().unwrap() += 1;
+        match self.interruption.filter(|_| self.was_interrupted()) {
+            Some(Interruption::Killed { .. }) => {
+                self.killed.notify_one();
+                pending().await
+            }
+            Some(Interruption::HostsFail { hosts, .. }) => events::switch_off(&mut self.network(), hosts),
+            None => {}
+        }
     }
 }
 
@@ -75,6 +98,24 @@ struct Login {
     at: usize,
 }
 
+impl Login {
+    /// The network, unless the machine has been switched off.
+    fn network(&self) -> Result<MutexGuard<'_, Network>, String> {
+        let network = self.session.network();
+        if network.machines[self.at].is_off { Err("the connection was lost".into()) } else { Ok(network) }
+    }
+
+    /// Changes the host. The servers react, and a client writes.
+    async fn change<T>(&self, change: impl FnOnce(&mut Network) -> T) -> Result<T, String> {
+        self.session.begin_change().await;
+        let mut network = self.network()?;
+        let result = change(&mut network);
+        network.settle();
+        network.write();
+        Ok(result)
+    }
+}
+
 /// One command runs at a time, so no lock is contended.
 struct Uncontended;
 
@@ -90,7 +131,10 @@ impl Host for Login {
         base: &'a str,
         request: &'a ProbeRequest,
     ) -> Reply<'a, Result<HostFacts, String>> {
-        Box::pin(ready(Ok(agent::survey(&self.session.network(), self.at, base, request))))
+        Box::pin(ready(self.network().map(|mut network| {
+            network.pass_second(self.at);
+            agent::survey(&network, self.at, base, request)
+        })))
     }
 
     fn ask<'a>(
@@ -102,8 +146,8 @@ impl Host for Login {
         Box::pin(async move {
             let answer = |network: &mut Network| agent::answer(network, self.at, request);
             let response = match request {
-                Request::Await(_) | Request::Log { .. } => answer(&mut self.session.network()),
-                _ => self.session.change(answer).await,
+                Request::Await(_) | Request::Log { .. } => answer(&mut *self.network()?),
+                _ => self.change(answer).await?,
             };
             if let (Request::Await(wanted), Ok(Response::Awaited(awaited))) = (request, &response)
                 && awaited.session_ms.is_none()
@@ -118,10 +162,7 @@ impl Host for Login {
 
     fn upload<'a>(&'a self, base: &'a str, program: &'a Program) -> Reply<'a, Result<(), String>> {
         let path = format!("{base}/.zkctl/programs/{}", program.release);
-        Box::pin(self.session.change(move |network| {
-            network.machines[self.at].write(&path, "");
-            Ok(())
-        }))
+        Box::pin(self.change(move |network| network.machines[self.at].write(&path, "")))
     }
 
     fn lock<'a>(&'a self, _: &'a [&'a str], _: &'a str) -> Reply<'a, Result<HostLock, (usize, LockError)>> {
@@ -141,15 +182,15 @@ impl Host for Login {
             let script = Script::of(&command);
             let run = |network: &mut Network| script.run(network, self.at, &command);
             let printed = match script.changes_host() {
-                true => self.session.change(run).await,
-                false => run(&mut self.session.network()),
+                true => self.change(run).await?,
+                false => run(&mut *self.network()?),
             };
             Ok(printed.map_or_else(|why| Output::example(1, "", &why), |text| Output::example(0, &text, "")))
         })
     }
 
     fn is_connected(&self) -> Reply<'_, bool> {
-        Box::pin(ready(true))
+        Box::pin(ready(self.network().is_ok()))
     }
 
     fn close(self: Arc<Self>) -> Reply<'static, ()> {

@@ -9,6 +9,7 @@ use super::commands::{self, Backup, Line, Ran, Surroundings};
 use super::machine::{Entry, State};
 use super::network::{Network, address};
 use super::rules::{self, Rule};
+use super::transport::Interruption;
 use crate::base::clock;
 
 /// How hard a situation is for `deploy`, from the easiest.
@@ -40,6 +41,12 @@ pub(super) struct World {
     pub(super) relation: Relation,
     pub(super) backups: Vec<Backup>,
     pub(super) nature: Nature,
+    /// How many faults the story has had: events that `Event::is_mishap`, and commands that were interrupted. The fault that
+    /// has led to its prepared state is among them. Edits, commands and checkouts are no mishaps, however mistaken or outdated.
+    pub(super) mishaps: usize,
+    /// In a search, the violations that are only clumsy. The story goes on after them, so that they hide nothing worse. With
+    /// `None`, they end the story like any other violation.
+    pub(super) clumsiness: Option<Vec<Arc<Violation>>>,
     /// Seconds since 1970.
     time: u64,
     transcript: Vec<Arc<str>>,
@@ -49,6 +56,7 @@ pub(super) struct World {
 pub(super) struct Violation {
     pub(super) rule: Rule,
     pub(super) what: String,
+    pub(super) mishaps: usize,
     pub(super) transcript: String,
 }
 
@@ -80,10 +88,12 @@ impl World {
             relation: Relation::Current,
             backups: Vec::new(),
             nature: Nature::Harmless,
+            mishaps: 0,
+            clumsiness: None,
             time: 1_800_000_000,
             transcript: Vec::new(),
         };
-        assert_eq!(world.run_unchecked(&Line::parse("deploy"), usize::MAX).code, Some(0));
+        assert_eq!(world.run_unchecked(&Line::parse("deploy"), None).code, Some(0));
         world.checkout = Checkout::new(inventory);
         world.expect("deploy", 0);
         world.expect("backup", 0);
@@ -101,22 +111,42 @@ impl World {
     }
 
     pub(super) fn violation(&self, rule: Rule, what: impl Into<String>) -> Violation {
-        Violation { rule, what: what.into(), transcript: self.transcript() }
+        Violation { rule, what: what.into(), mishaps: self.mishaps, transcript: self.transcript() }
     }
 
-    fn run_unchecked(&mut self, line: &Line, changes: usize) -> Ran {
+    /// Fails with the violation, unless it is only clumsy and the story collects those.
+    pub(super) fn note_violation(&mut self, rule: Rule, what: String) -> Result<(), Violation> {
+        let violation = self.violation(rule, what);
+        let Some(collected) = self.clumsiness.as_mut().filter(|_| rule.is_about_clumsiness()) else {
+            return Err(violation);
+        };
+        collected.push(Arc::new(violation));
+        Ok(())
+    }
+
+    fn run_unchecked(&mut self, line: &Line, interruption: Option<Interruption>) -> Ran {
         self.time += 60;
         clock::simulate(self.time);
         let World { network, checkout, backups, .. } = self;
-        let ran = commands::run(line, changes, Surroundings { network, checkout, backups });
+        let ran = commands::run(line, interruption, Surroundings { network, checkout, backups });
+        self.mishaps += usize::from(ran.was_interrupted);
         self.tell(format!("$ zkctl {line}\n{}exit {:?}", ran.said, ran.code));
         ran
     }
 
     /// Runs a command, kills it after this number of changes, and checks the rules.
     pub(super) fn run_for(&mut self, line: &Line, changes: usize) -> Result<Ran, Violation> {
+        self.run_until(line, Some(Interruption::Killed { changes }))
+    }
+
+    /// Runs a command, which may be interrupted, and checks the rules.
+    pub(super) fn run_until(
+        &mut self,
+        line: &Line,
+        interruption: Option<Interruption>,
+    ) -> Result<Ran, Violation> {
         let before = self.clone();
-        let ran = self.run_unchecked(line, changes);
+        let ran = self.run_unchecked(line, interruption);
         if line.verb == "move" && ran.code == Some(0) {
             self.checkout.inventory = super::checkout::MOVED;
         }
@@ -124,12 +154,14 @@ impl World {
             self.checkout.commit();
         }
         rules::check(&before, line, &ran, self).map_err(|(rule, what)| self.violation(rule, what))?;
+        rules::check_efficiency(&before, line, &ran)
+            .or_else(|(rule, what)| self.note_violation(rule, what))?;
         self.network.write();
         Ok(ran)
     }
 
     pub(super) fn run(&mut self, line: &Line) -> Result<Ran, Violation> {
-        self.run_for(line, usize::MAX)
+        self.run_until(line, None)
     }
 
     /// Runs a command that must keep the rules and end with this exit code. Returns what it has printed.
@@ -152,9 +184,18 @@ impl World {
         };
         let owed = &self.network.owed;
         for machine in &self.network.machines {
-            let flags = (machine.is_off, machine.blocks_ssh, machine.is_full);
+            let flags = (
+                machine.is_off,
+                machine.blocks_ssh,
+                machine.is_full,
+                machine.shows_attempts,
+                &machine.closed,
+            );
             hash_text(&format!("{} {flags:?} {:?} {:?}", machine.ip, machine.enabled, machine.active));
             for (path, entry) in machine.files.iter().chain(machine.unmounted.values().flatten()) {
+                if path.ends_with("/run/pid") {
+                    continue;
+                }
                 hash_text(path.split("-aside-").next().unwrap());
                 match entry {
                     Entry::Text(text) => hash_text(text),
