@@ -200,7 +200,11 @@ pub(super) fn check(before: &World, line: &Line, ran: &Ran, after: &mut World) -
         "it still votes".into()
     })?;
     let is_guarded = line.verb == "stop" && !line.operands.is_empty() && !line.has("--force");
-    let ends_quorum = before.network.rightful_leader().is_some() && after.network.rightful_leader().is_none();
+    // To name all voters that run is to stop the ensemble, as the command's question says.
+    let is_spared = |(_, server): Placed<'_>| server.votes() && !line.operands.contains(&server.spec.name);
+    let spares_a_voter = |leader: Placed<'_>| before.network.ensemble_of(leader.1.pid).any(is_spared);
+    let ends_quorum = before.network.rightful_leader().is_some_and(spares_a_voter)
+        && after.network.rightful_leader().is_none();
     require(!is_guarded || !ends_quorum || has_lost_hosts(ran), Rule::QuorumStays, || {
         "`stop` of some nodes has ended the quorum".into()
     })?;
