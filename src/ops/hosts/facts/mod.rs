@@ -4,10 +4,10 @@
 
 mod client_ports;
 mod cluster_file;
+pub(crate) mod content_record;
 mod decoded;
 mod fact;
 mod faulty_records;
-pub(crate) mod content_record;
 pub(crate) mod host_report;
 mod lack;
 pub(crate) mod launcher;
