@@ -17,7 +17,7 @@ use crate::base::finding::{Finding, Verdict};
 use crate::hosts::facts::Standing;
 use crate::hosts::facts::{NodeView, live_members};
 use crate::identity::survivors::{self, Histories};
-use crate::identity::{attributes, behind, databases};
+use crate::identity::{attributes, behind, databases, older};
 use crate::planner::releases;
 use zkctl_proto::config::{Member, MemberList, Role};
 use zkctl_proto::ids::Sid;
@@ -408,7 +408,7 @@ impl<'a> Draft<'a> {
     }
 
     fn add_notes(&mut self) {
-        self.plan.notes.extend(identity::older::notes(&self.goal.ensemble, self.views));
+        self.plan.notes.extend(older::notes(&self.goal.ensemble, self.views));
         if let Some(live) = &self.seen.live {
             self.plan.notes.extend(notes::changed_by_clients(self.goal, self.views, live));
         }
