@@ -2,31 +2,42 @@
 
 use super::machine::{Machine, Server, State, pid_file, unit_file, working_directory};
 use super::network::Network;
+use crate::base::pem::certificates_in;
+use crate::engine::APACHE_RELEASE;
 use crate::hosts::agent::protocol::{
     Answer, ApplyRequest, Awaited, HostFacts, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, Request,
     Response, SCHEMA, Started, TakenPort,
 };
-use crate::hosts::agent::{Directory, DirectoryUser, ExtraFacts, Java, Owner, Srvr, Storage};
+use crate::hosts::agent::{Directory, DirectoryUser, ExtraFacts, Java, Mode, Owner, Srvr, Storage, sha256};
 use crate::hosts::transport::Program;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::wire::order::{self, Order};
+use zkctl_reports::certificates;
+
+/// The only user and password with which Apache ZooKeeper's servers accept a reconfig.
+const SUPERUSER: &str = "super:x";
 
 pub(super) fn survey(network: &Network, at: usize, base: &str, request: &ProbeRequest) -> HostFacts {
-    let programs = Vec::from_iter(network.machines[at].names_in(&format!("{base}/.zkctl/programs")));
+    let machine = &network.machines[at];
+    let programs = Vec::from_iter(machine.names_in(&format!("{base}/.zkctl/programs")));
     let own = Program::own().unwrap();
+    let agent = programs
+        .iter()
+        .filter(|release| !release.starts_with(APACHE_RELEASE))
+        .max_by_key(|it| **it == own.release);
     HostFacts {
         schema: SCHEMA,
-        agent: programs.contains(&own.release).then(|| own.path_below(base)),
+        agent: agent.map(|release| format!("{base}/.zkctl/programs/{release}/zkctl")),
         programs,
-        arch: std::env::consts::ARCH.into(),
-        systemd: true,
+        arch: machine.arch.unwrap_or(std::env::consts::ARCH).into(),
+        systemd: !machine.lacks_systemd,
         java: request.java.is_some().then(|| Java { home: "/usr".into(), version: 17 }),
         nodes: request.nodes.iter().map(|spec| node_facts(network, at, spec, request.session)).collect(),
         ..HostFacts::default()
     }
 }
 
-fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_session: bool) -> NodeFacts {
+pub(super) fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_session: bool) -> NodeFacts {
     let (machine, dir) = (&network.machines[at], &spec.dir);
     let text = |path: &str| machine.text(path).filter(|_| !machine.is_closed(path)).map(str::to_owned);
     let server = machine.server_of(spec);
@@ -43,6 +54,7 @@ fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_session: bool
     let attempt = machine.attempt_of(spec).map(|it| ProcessFacts { up_ms: 1000, ..process_facts(it) });
     let process = server.map(process_facts).or(attempt);
     let zoo_cfg = text(&spec.zoo_cfg());
+    let pem = text(&spec.certificate());
     let mut facts = NodeFacts {
         name: spec.name.clone(),
         release: text(&format!("{dir}/bin")).filter(|_| !spec.is_foreign()),
@@ -51,6 +63,9 @@ fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_session: bool
         retired: zoo_cfg.is_none() && text(&format!("{}.retired", spec.zoo_cfg())).is_some(),
         zoo_cfg,
         my_id: text(&format!("{}/myid", spec.data)),
+        certificate: pem.as_deref().map(certificates_in),
+        certificate_sha256: pem.map(|pem| sha256(pem.as_bytes())),
+        authority: text(&spec.authority()),
         enabled: unit.as_ref().map(|_| true),
         unit_alone: process.is_none() && unit_dir.is_some_and(|dir| machine.active.contains(dir)),
         unit,
@@ -87,10 +102,15 @@ fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_session: bool
 pub(super) fn answer_on(network: &Network, at: usize, port: u16) -> Answer {
     let server = network.machines[at].servers.iter().find(|server| server.spec.ports[0] == port);
     let Some(server) = server else { return Answer::Refused };
+    if network.machines[at].is_silent {
+        return Answer::Silent("the connection was closed".into());
+    }
     let Some(mode) = network.mode(server) else { return Answer::NotServing };
-    let version = if server.reconfigures() { "3.9.5-zkctl" } else { "3.9.5" }.into();
-    let zxid = network.last_zxid((at, server)).to_string();
-    Answer::Serving(Srvr { version, zxid, connections: 1, znodes: 100, ..Srvr::example(mode) })
+    let is_standalone = !server.is_apache() && !server.reconfigures && server.members.members.len() == 1;
+    let mode = if is_standalone { Mode::Standalone } else { mode };
+    let version = if server.is_apache() { "3.9.5" } else { "3.9.5-zkctl" }.into();
+    let (zxid, connections) = (network.last_zxid((at, server)).to_string(), server.clients + 1);
+    Answer::Serving(Srvr { version, zxid, connections, znodes: 100, ..Srvr::example(mode) })
 }
 
 fn process_facts(server: &Server) -> ProcessFacts {
@@ -100,7 +120,7 @@ fn process_facts(server: &Server) -> ProcessFacts {
         release: server.release.clone(),
         engine: server.spec.engine,
         config_sha256: server.config_sha256.clone(),
-        settings_sha256: server.reconfigures().then(|| server.settings_sha256.clone()),
+        settings_sha256: server.reconfigures.then(|| server.settings_sha256.clone()),
         client: Some((server.spec.bind.clone(), server.spec.ports[0])),
         members: server.members.to_dynamic_text(),
         ..ProcessFacts::default()
@@ -166,8 +186,20 @@ fn directory(machine: &Machine, spec: &NodeSpec, path: &str) -> Directory {
     }
 }
 
+pub(super) fn changes_host(request: &Request) -> bool {
+    match request {
+        Request::Await(_) | Request::Log { .. } => false,
+        Request::Order { order, .. } => order != certificates::COMMAND,
+        Request::ReconfigureAsClient { members, .. } => members.is_some(),
+        _ => true,
+    }
+}
+
 pub(super) fn answer(network: &mut Network, at: usize, request: &Request) -> Result<Response, String> {
     let (machine, done) = (&mut network.machines[at], Response::Applied(Vec::new()));
+    if !machine.files.keys().any(|path| path.contains("/.zkctl/programs/")) {
+        return Err("there is no agent".into());
+    }
     match request {
         Request::Apply(wanted) => apply(machine, wanted)?,
         Request::Note { node, cluster_file } => machine.write(&node.cluster_file(), cluster_file),
@@ -200,16 +232,31 @@ pub(super) fn answer(network: &mut Network, at: usize, request: &Request) -> Res
                 Awaited { answer, session_ms: serves.then_some(1), reason, alive: server.is_some() };
             return Ok(Response::Awaited(Box::new(awaited)));
         }
+        Request::Order { order, .. } if order == certificates::COMMAND => {
+            return Ok(Response::Ordered(serde_json::to_string(&certificates::Report::default()).unwrap()));
+        }
         Request::Order { node, order } => return give(network, at, node, Order::parse(order)?),
         Request::Reconfigure { node, members } => {
-            let list = MemberList::from_dynamic_text("members", members).unwrap();
-            let version = network.reconfigure(leader_in(network, at, node)?, list)?;
-            return Ok(Response::Ordered(order::members_changed(version)));
+            return reconfigure(network, leader_in(network, at, node)?, members);
+        }
+        Request::ReconfigureAsClient { node, auth, members, .. } => {
+            let leader = network.machines[at].server_of(node).and_then(|server| network.leader_of(server));
+            let leader = leader.ok_or("its server does not serve")?.1.pid;
+            return match members {
+                _ if auth.as_deref() != Some(SUPERUSER) => Err("NoAuth".into()),
+                Some(members) => reconfigure(network, leader, members),
+                None => Ok(Response::Ordered("it may".into())),
+            };
         }
         Request::Log { .. } => return Ok(Response::Log(Vec::new())),
         other => panic!("the simulator has no model of {other:?}"),
     }
     Ok(done)
+}
+
+fn reconfigure(network: &mut Network, leader: i32, members: &str) -> Result<Response, String> {
+    let list = MemberList::from_dynamic_text("members", members).unwrap();
+    Ok(Response::Ordered(order::members_changed(network.reconfigure(leader, list)?)))
 }
 
 fn leader_in(network: &Network, at: usize, node: &NodeSpec) -> Result<i32, String> {
@@ -222,7 +269,7 @@ fn give(network: &mut Network, at: usize, node: &NodeSpec, order: Order) -> Resu
     match order {
         Order::Lead(Some(to)) => network.transfer_leadership(leader_in(network, at, node)?, to)?,
         Order::Joined(times) => network.server_mut(pid).joined.extend(times),
-        Order::Expect(_) => {}
+        Order::Expect(_) | Order::LogLevel(_) => {}
         other => panic!("the simulator has no model of {other:?}"),
     }
     Ok(Response::Ordered("done".into()))

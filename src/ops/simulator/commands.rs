@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use super::checkout::{Checkout, MAIN};
+use super::formats::{decode, encode_snapshot};
 use super::machine::{Txn, Writes, writes_in};
 use super::network::Network;
-use super::scripts::{decode, encode};
 use super::transport::{Interruption, Session, SimulatedSsh};
 use crate::base::advice::Arguments;
 use crate::base::failure::{Failure, advised_commands, exit};
@@ -361,7 +361,7 @@ async fn back_up(line: &Line, context: &Context, backups: &mut Vec<Backup>) -> R
 
 async fn restore_newest(context: &Context, backups: &[Backup]) -> Result<Outcome, Failure> {
     let backup = backups.last().unwrap();
-    let (file, bytes) = (context.directory.join("snapshot.1"), encode(&backup.txns));
+    let (file, bytes) = (context.directory.join("snapshot.1"), encode_snapshot(&backup.txns));
     let write = Box::new(move |_| fs::write(&file, bytes).map(|()| file).map_err(|error| error.to_string()));
     restore(context, &backup.manifest, false, write).await
 }

@@ -68,7 +68,7 @@ pub(super) enum Event {
     SwapAddresses(usize, usize),
     /// On the first three hosts, the servers are stopped, and what is below one directory is moved to another.
     MoveFiles(&'static str, &'static str),
-    /// On those of the first three hosts that are on, one directory is copied to another with `cp -a`.
+    /// On those of the first three hosts that are on, one directory is copied with `cp -a` to another that no server uses.
     CopyFiles(&'static str, &'static str),
 }
 
@@ -124,15 +124,15 @@ impl Event {
             Event::BlockSsh(host) => network.host(host).blocks_ssh = true,
             Event::Lag(host) => stop_servers(network.host(host)),
             Event::Mend => drop((mend_disks(network), bring_back_hosts(network))),
-            Event::Reinstall(hosts) => hosts.iter().for_each(|host| reinstall(network.host(*host))),
+            Event::Reinstall(hosts) => hosts.iter().for_each(|host| network.host(*host).reinstall()),
             Event::Clone(host) => {
                 let original = network.host(host).clone();
-                reinstall(network.host(5));
+                network.host(5).reinstall();
                 copy(&original, network.host(5), "/data/");
             }
             Event::CloneWithUnits(host) => {
                 let original = network.host(host).clone();
-                reinstall(network.host(5));
+                network.host(5).reinstall();
                 network.host(5).shows_attempts = true;
                 reboot(network, &[5], |machine| take_image(&original, machine));
             }
@@ -147,7 +147,8 @@ impl Event {
                 Event::Readdress(hosts).apply(network, morning);
             }
             Event::CopyFiles(from, to) => {
-                let machines = network.machines[..3].iter_mut().filter(|machine| !machine.is_off);
+                let is_in_use = |machine: &Machine| machine.enabled.iter().any(|dir| dir.starts_with(to));
+                let machines = network.machines[..3].iter_mut().filter(|it| !it.is_off && !is_in_use(it));
                 machines.for_each(|machine| machine.copy(from, to));
             }
             Event::SwapAddresses(one, other) => {
@@ -229,10 +230,6 @@ fn stop_servers(machine: &mut Machine) {
     machine.active.retain(|dir| servers.iter().any(|server| server.spec.dir == *dir));
 }
 
-fn reinstall(machine: &mut Machine) {
-    *machine = Machine { ip: machine.ip.clone(), name: machine.name.clone(), ..Machine::default() };
-}
-
 /// Replaces the files whose paths begin like this.
 fn copy(from: &Machine, to: &mut Machine, start: &str) {
     to.unmounted.clear();
@@ -243,7 +240,7 @@ fn copy(from: &Machine, to: &mut Machine, start: &str) {
 
 /// Whichever node comes to this host finds a database with its own id and a high epoch.
 fn leave_leftovers(machine: &mut Machine, model: &Machine, marked: bool) {
-    reinstall(machine);
+    machine.reinstall();
     for id in 1..=7 {
         for disk in Disks::Both.mount_points() {
             let mut directory = model.directory(&format!("{disk}/zk1")).cloned().unwrap_or_default();

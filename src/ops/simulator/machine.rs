@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::hosts::agent::protocol::NodeSpec;
-use crate::hosts::agent::{Owner, configuration, settings_sha256, sha256};
+use crate::hosts::agent::{Owner, allows_reconfig, members_in, settings_sha256, sha256, static_settings};
 use crate::hosts::facts::ClusterFile;
 use crate::inventory::Engine;
-use zkctl_proto::config::{Member, MemberList};
+use zkctl_proto::config::{Member, MemberList, names_members, without};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Zxid;
 
@@ -93,6 +93,10 @@ pub(super) struct Server {
     pub(super) members: Arc<MemberList>,
     pub(super) joined: BTreeMap<Sid, i64>,
     pub(super) state: State,
+    /// Whether it takes part in reconfigs. Otherwise its members change only with a restart.
+    pub(super) reconfigures: bool,
+    /// How many clients stay connected to it.
+    pub(super) clients: u64,
 }
 
 impl Server {
@@ -100,9 +104,8 @@ impl Server {
         self.members.get(self.sid).is_some_and(Member::votes)
     }
 
-    /// The modelled Apache servers have static members.
-    pub(super) fn reconfigures(&self) -> bool {
-        self.spec.engine == Engine::Zkctl
+    pub(super) fn is_apache(&self) -> bool {
+        self.spec.engine == Engine::Apache
     }
 }
 
@@ -114,6 +117,17 @@ pub(super) struct Machine {
     pub(super) is_off: bool,
     pub(super) blocks_ssh: bool,
     pub(super) is_full: bool,
+    pub(super) lacks_systemd: bool,
+    /// Its architecture, if that is not the operator's.
+    pub(super) arch: Option<&'static str>,
+    /// zkctl's servers are of a release that cannot reconfig.
+    pub(super) has_earlier_release: bool,
+    /// A release whose servers exit at once.
+    pub(super) broken_release: Option<String>,
+    /// The binaries, scripts and units that start its servers are reported as missing.
+    pub(super) lacks_launchers: bool,
+    /// Its servers do not answer `srvr`.
+    pub(super) is_silent: bool,
     /// The directories that the ssh user may not enter. The servers' user may.
     pub(super) closed: BTreeSet<String>,
     pub(super) files: Files,
@@ -161,6 +175,11 @@ pub(super) fn pid_file(dir: &str) -> String {
 impl Machine {
     pub(super) fn has_address(&self, address: &str) -> bool {
         self.ip == address || self.name == address
+    }
+
+    pub(super) fn reinstall(&mut self) {
+        let Machine { ip, name, lacks_systemd, .. } = std::mem::take(self);
+        *self = Machine { ip, name, lacks_systemd, ..Machine::default() };
     }
 
     pub(super) fn text(&self, path: &str) -> Option<&str> {
@@ -291,34 +310,64 @@ impl Machine {
         self.active.remove(dir);
     }
 
-    /// Starts the server of a node directory as process `pid`, or says why it exits.
-    pub(super) fn start(&mut self, dir: &str, pid: i32) -> Result<(), String> {
+    /// The server of a node directory when it has read its configuration as process `pid`, or why it exits.
+    pub(super) fn load(&self, dir: &str, pid: i32) -> Result<Server, String> {
         let mut spec = self.node_file(dir).filter(|spec| spec.dir == dir).ok_or("it is not deployed")?;
         let zoo_cfg = self.text(&spec.zoo_cfg()).ok_or("there is no zoo.cfg")?;
-        let config = configuration(Some(zoo_cfg)).ok_or("zoo.cfg is invalid")?;
-        let (config_sha256, settings_sha256) = (sha256(zoo_cfg.as_bytes()), settings_sha256(zoo_cfg));
+        let config = static_settings(Some(zoo_cfg)).ok_or("zoo.cfg is invalid")?;
         (spec.data, spec.txlog) = (config.data_dir, config.data_log_dir);
         let my_id = self.text(&format!("{}/myid", spec.data)).and_then(|text| text.trim().parse().ok());
         let sid = Sid(my_id.ok_or("myid is missing or invalid")?);
-        let cluster = self.cluster_file(dir).ok_or("there is no cluster file")?;
-        let configured = Arc::new(config.members);
-        let members = self.members_at_start(&spec, sid, &configured)?;
-        let lacks_address = members.get(sid).is_some_and(|own| !self.has_address(&own.address().host));
-        let has_taken_port =
-            self.servers.iter().any(|other| other.spec.ports.iter().any(|port| spec.ports.contains(port)));
-        let server = Server {
+        let configured = Arc::new(self.dynamic_members(zoo_cfg).unwrap_or(config.members));
+        let reconfigures = match spec.engine {
+            Engine::Zkctl => !self.has_earlier_release,
+            Engine::Apache => allows_reconfig(zoo_cfg),
+        };
+        if spec.engine == Engine::Apache && reconfigures && configured.get(sid).is_none() {
+            return Err("its id is not in the member list".into());
+        }
+        Ok(Server {
             pid,
             sid,
-            cluster: cluster.name,
+            cluster: self.cluster_file(dir).ok_or("there is no cluster file")?.name,
             release: self.text(&format!("{dir}/bin")).filter(|_| !spec.is_foreign()).map(str::to_owned),
+            config_sha256: sha256(zoo_cfg.as_bytes()),
+            settings_sha256: settings_sha256(zoo_cfg),
+            members: self.members_at_start(&spec, sid, &configured)?,
             spec: Arc::new(spec),
-            config_sha256,
-            settings_sha256,
             configured,
-            members,
             joined: config.zkctl.joined,
             state: State::Looking,
-        };
+            reconfigures,
+            clients: 0,
+        })
+    }
+
+    /// The members in the dynamic file that a zoo.cfg names.
+    fn dynamic_members(&self, zoo_cfg: &str) -> Option<MemberList> {
+        let file = zoo_cfg.lines().find_map(|line| line.strip_prefix("dynamicConfigFile="))?;
+        MemberList::from_dynamic_text(file, &members_in(file, self.text(file)?)).ok()
+    }
+
+    /// With `reconfigEnabled`, Apache ZooKeeper moves the members from zoo.cfg to a dynamic file.
+    pub(super) fn write_dynamic_file(&mut self, spec: &NodeSpec, list: &MemberList) {
+        let file = format!("{}.dynamic.{:x}", spec.zoo_cfg(), list.version);
+        let is_replaced = |key: &str| names_members(key) || key == "dynamicConfigFile";
+        let settings = without(self.text(&spec.zoo_cfg()).unwrap_or_default(), is_replaced);
+        self.write(&spec.zoo_cfg(), &format!("{settings}dynamicConfigFile={file}\n"));
+        self.write(&file, &list.to_dynamic_text());
+    }
+
+    /// Starts the server of a node directory as process `pid`, or says why it exits.
+    pub(super) fn start(&mut self, dir: &str, pid: i32) -> Result<(), String> {
+        let server = self.load(dir, pid)?;
+        if server.release.is_some() && server.release == self.broken_release {
+            return Err("the server exited at once".into());
+        }
+        let own = server.members.get(server.sid);
+        let lacks_address = own.is_some_and(|own| !self.has_address(&own.address().host));
+        let is_own_port = |port: &u16| server.spec.ports.contains(port);
+        let has_taken_port = self.servers.iter().any(|other| other.spec.ports.iter().any(is_own_port));
         if lacks_address {
             if self.shows_attempts && self.active.contains(dir) && !has_taken_port {
                 self.write_state_file(&server);
@@ -329,7 +378,10 @@ impl Machine {
         if has_taken_port {
             return Err("a port is in use".into());
         }
-        self.open_database(&server.spec, &cluster.id, pid as u32)?;
+        self.open_database(&server.spec, &self.cluster_file(dir).unwrap().id, pid as u32)?;
+        if server.is_apache() && server.reconfigures {
+            self.write_dynamic_file(&server.spec, &server.members);
+        }
         self.write_state_file(&server);
         self.servers.push(server);
         Ok(())
@@ -378,7 +430,9 @@ impl Machine {
         }
         let txlog = self.directory_mut(&spec.txlog);
         let (log_number, has_log) = (txlog.database, !txlog.log.is_empty());
-        let may_found = !self.take_below(&format!("{}/initialize", spec.data)).is_empty();
+        let is_allowed = !self.take_below(&format!("{}/initialize", spec.data)).is_empty();
+        // With its default settings, Apache ZooKeeper creates an empty database.
+        let may_found = is_allowed || (spec.engine == Engine::Apache && !spec.is_foreign());
         let data = self.directory_mut(&spec.data);
         match (&data.snapshot, log_number) {
             (None, _) if has_log => return Err("there are txn logs without a snapshot".into()),

@@ -4,7 +4,9 @@
 //! | files | model |
 //! |---|---|
 //! | `machine`, `network` | files, databases, servers and their elections |
-//! | `agent`, `scripts`, `transport` | what a host answers |
+//! | `agent`, `scripts`, `formats`, `transport` | what a host answers |
+//! | `faults`, `locks` | lost calls, and the locks of commands |
+//! | `hosts` | the same hosts for `features::tests` |
 //! | `checkout`, `edits`, `commands` | the operator's machine |
 //! | `events`, `moves`, `world`, `operator` | what happens in a story, and how advice is followed |
 //! | `rules`, `claims` | what must hold |
@@ -18,7 +20,11 @@ mod comparison;
 mod edits;
 mod events;
 mod evidence;
+mod faults;
 mod findings;
+mod formats;
+mod hosts;
+mod locks;
 mod machine;
 mod moves;
 mod network;
@@ -29,3 +35,6 @@ mod scripts;
 mod search;
 mod transport;
 mod world;
+
+pub(crate) use faults::{Distortion, Fault};
+pub(crate) use hosts::{Hosts, NodeFiles};

@@ -1,6 +1,6 @@
 //! The moves of which a story consists, and the states in which it begins.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use super::checkout::{COPY, MAIN, MOVED};
 use super::commands::Line;
@@ -25,6 +25,8 @@ pub(super) enum Move {
     Relocates,
     /// The last commit of the inventory is reverted.
     Reverts,
+    /// Both of these, so that the inventory's paths lead to outdated copies.
+    RelocatesAndReverts,
     /// The operator goes on in a new clone of the project.
     FreshClone,
     /// The project is not in git from now on.
@@ -107,7 +109,7 @@ pub(super) const CLASSES: &[Move] = {
         Copies(OWN_PLACES),
         Copies(&[set("cluster", "staging"), NEW_BASE, OTHER_PORTS]),
         Copies(PINNED_COPY),
-        Happens(COPY_FILES),
+        Move::RelocatesAndReverts,
         Move::Relocates,
         Move::Reverts,
         Happens(Event::Unreadable(&[1, 2, 3])),
@@ -168,6 +170,11 @@ impl Start {
         [Start::Healthy, Start::HalfMoved, Start::HalfReplaced, Start::Recovered, Start::Mixed];
 
     pub(super) fn world(self) -> World {
+        static PREPARED: [OnceLock<World>; Start::ALL.len()] = [const { OnceLock::new() }; Start::ALL.len()];
+        PREPARED[self as usize].get_or_init(|| self.prepare()).clone()
+    }
+
+    fn prepare(self) -> World {
         let mut text = inventory(&[(1, 1), (2, 2), (3, 3)], "");
         if self == Start::Mixed {
             let apache = ", engine: apache, service: { unit: zookeeper }, paths: { zoo_cfg: /etc/zookeeper/zoo.cfg } }";
@@ -266,6 +273,10 @@ impl World {
                 }
             }
             Move::Reverts => self.revert_last_commit(),
+            Move::RelocatesAndReverts => {
+                self.play(Move::Relocates)?;
+                self.play(Move::Reverts)?;
+            }
             Move::FreshClone => self.go_to_fresh_clone(),
             Move::LeaveGit => {
                 self.checkout.commits.clear();

@@ -224,7 +224,9 @@ impl Network {
             let knows_more = |peer: &Placed<'_>| {
                 peer.1.members.version > server.members.version && self.leads_to(&server.members, *peer)
             };
-            let is_learning = server.state == State::Looking && server.reconfigures();
+            // The only voter of a list needs no vote of another server.
+            let is_alone = server.members.is_quorum(|sid| sid == server.sid);
+            let is_learning = server.state == State::Looking && server.reconfigures && !is_alone;
             let (_, peer) = self.servers().find(knows_more).filter(|_| is_learning)?;
             Some((server.pid, Arc::clone(&peer.members)))
         };
@@ -236,10 +238,14 @@ impl Network {
         let (at, server) = self.server(pid).map(|(at, server)| (at, server.clone())).unwrap();
         let machine = &mut self.machines[at];
         machine.write(&server.spec.state_file(), &list.to_dynamic_text());
-        let stored = &mut machine.directory_mut(&server.spec.data).members;
-        let mut replaced = stored.take().map(|stored| stored.replaced).unwrap_or_default();
-        replaced.extend([server.configured, server.members]);
-        *stored = Some(StoredMembers { decided: Arc::clone(&list), replaced });
+        if server.is_apache() {
+            machine.write_dynamic_file(&server.spec, &list);
+        } else {
+            let stored = &mut machine.directory_mut(&server.spec.data).members;
+            let mut replaced = stored.take().map(|stored| stored.replaced).unwrap_or_default();
+            replaced.extend([server.configured, server.members]);
+            *stored = Some(StoredMembers { decided: Arc::clone(&list), replaced });
+        }
         self.server_mut(pid).members = list;
     }
 
@@ -249,7 +255,7 @@ impl Network {
             |member: &Member| member.votes() && self.machines[leader.0].has_address(&member.address().host);
         let is_voter = server.members.get(leader.1.sid).is_some_and(is_its_voter);
         let is_replaced = leader.1.joined.get(&server.sid) > server.joined.get(&server.sid);
-        let is_checked = leader.1.reconfigures() && server.reconfigures();
+        let is_checked = [leader.1, server].iter().all(|it| it.reconfigures && !it.is_apache());
         is_voter && !(is_replaced && is_checked)
     }
 
@@ -277,7 +283,7 @@ impl Network {
         let (at, server) = self.server(pid).map(|(at, server)| (at, server.clone())).unwrap();
         let number = self.next_number();
         self.machines[at].synchronize(&server.spec, &history, epoch, number);
-        if list.version > server.members.version && server.reconfigures() {
+        if list.version > server.members.version && server.reconfigures {
             self.adopt(pid, list);
         }
         self.server_mut(pid).state = State::Following(leader);
@@ -318,6 +324,15 @@ impl Network {
         (data.current_epoch, data.accepted_epoch) = (epoch, epoch);
         self.server_mut(leader).state = State::Leading;
         followers.iter().for_each(|pid| self.follow(*pid, leader));
+        // The first leader among Apache ZooKeeper's servers gives their member list a version.
+        let server = self.server_mut(leader);
+        if server.is_apache() && server.reconfigures && server.members.version == 0 {
+            let list = Arc::new(MemberList {
+                version: u64::from(epoch) << 32,
+                ..MemberList::clone(&server.members)
+            });
+            followers.iter().chain([&leader]).for_each(|pid| self.adopt(*pid, Arc::clone(&list)));
+        }
         // A client opens a session.
         self.commit(leader, false);
     }
@@ -347,7 +362,12 @@ impl Network {
     /// Returns the version of the new list.
     pub(super) fn reconfigure(&mut self, leader: i32, list: MemberList) -> Result<u64, String> {
         let pids: Vec<i32> = self.ensemble_of(leader).map(|(_, server)| server.pid).collect();
-        if !list.is_quorum(|sid| self.ensemble_of(leader).any(|(_, server)| server.sid == sid)) {
+        // Apache ZooKeeper does not count an observer towards the new quorum.
+        let counts_observers = !self.server_mut(leader).is_apache();
+        let has_joined = |sid: Sid| {
+            self.ensemble_of(leader).any(|(_, it)| it.sid == sid && (counts_observers || it.votes()))
+        };
+        if !list.is_quorum(has_joined) {
             return Err("too few of the new voters have joined".into());
         }
         let version = self.commit(leader, false).zxid.0;

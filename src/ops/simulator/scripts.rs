@@ -7,15 +7,12 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
+use super::formats::{decode, encode_log, encode_snapshot};
 use super::machine::{Machine, Txn};
 use super::network::Network;
 use crate::hosts::agent::Owner;
 use crate::hosts::transport::{Command, Input};
 use zkctl_proto::format::snapshot::END_MARK;
-use zkctl_proto::format::txn_log;
-use zkctl_proto::ids::SessionId;
-use zkctl_proto::wire::opcode::OpCode;
-use zkctl_proto::wire::txn::{self, TxnHeader, TxnRecord};
 use zkctl_proto::zxid::Zxid;
 
 /// The script's output, or its complaint.
@@ -30,6 +27,7 @@ pub(super) enum Script {
     FindsNothing,
     SendsFile,
     ReceivesBackup,
+    ReceivesFile,
 }
 
 /// Each script by the end of its text.
@@ -50,13 +48,17 @@ const SCRIPTS: &[(&str, Script)] = &[
     (include_str!("../hosts/database/set_aside.sh"), Script::Changes(set_aside)),
     (include_str!("../hosts/database/adopt.sh"), Script::Changes(adopt)),
     (r#""$1/run/joined" "${#2}" 644"#, Script::Changes(note_joined)),
-    (include_str!("../runner/launcher.sh"), Script::FindsNothing),
+    (r#"replace_file "$1" "$2""#, Script::ReceivesFile),
+    (include_str!("../runner/launcher.sh"), Script::Reads(find_launcher)),
+    (include_str!("../features/check/other_engine/host_files.sh"), Script::Reads(read_file)),
+    (include_str!("../features/certificates/addresses.sh"), Script::FindsNothing),
+    (include_str!("../features/check/kerberos.sh"), Script::FindsNothing),
+    (include_str!("../features/check/readable_secrets.sh"), Script::FindsNothing),
     (include_str!("../hosts/facts/launcher.sh"), Script::FindsNothing),
     (include_str!("../hosts/facts/named_files.sh"), Script::FindsNothing),
     (include_str!("../hosts/facts/other_users.sh"), Script::FindsNothing),
     (include_str!("../hosts/facts/surface.sh"), Script::FindsNothing),
     (include_str!("../features/lifecycle/downgrade.sh"), Script::FindsNothing),
-    (include_str!("../features/check/other_engine/host_files.sh"), Script::FindsNothing),
     (include_str!("../features/check/other_engine/release.sh"), Script::FindsNothing),
     (include_str!("../features/check/other_engine/volatile.sh"), Script::FindsNothing),
 ];
@@ -74,7 +76,7 @@ impl Script {
     }
 
     pub(super) fn changes_host(self) -> bool {
-        matches!(self, Script::Changes(_) | Script::ReceivesBackup)
+        matches!(self, Script::Changes(_) | Script::ReceivesBackup | Script::ReceivesFile)
     }
 
     pub(super) fn run(self, network: &mut Network, at: usize, command: &Command) -> Printed {
@@ -88,6 +90,9 @@ impl Script {
             (Script::Changes(change), ..) => change(machine, values)?,
             (Script::SendsFile, _, Some(to)) => send_file(machine, &values[0], to),
             (Script::ReceivesBackup, Input::File(snapshot), _) => receive_backup(machine, values, snapshot),
+            (Script::ReceivesFile, Input::Bytes(text), _) => {
+                machine.write(&values[0], std::str::from_utf8(text).unwrap())
+            }
             _ => {}
         }
         Ok(String::new())
@@ -124,6 +129,22 @@ fn resolve_and_dial(network: &Network, _: usize, values: &[String]) -> Printed {
         }
     }
     Ok(out + "end\n")
+}
+
+fn find_launcher(network: &Network, at: usize, values: &[String]) -> Printed {
+    let is_asked_for = values.iter().any(|kind| kind == "program" || kind == "unit");
+    let is_missing = is_asked_for && network.machines[at].lacks_launchers;
+    Ok(if is_missing { "program there is no launcher" } else { "" }.into())
+}
+
+/// The one file that every host has besides those of its nodes, for authentication between servers.
+const JAAS_PATH: &str = "/jaas";
+const JAAS: &str = r#"QuorumServer { org.apache.zookeeper.server.auth.DigestLoginModule required user_zk="a"; };
+QuorumLearner { org.apache.zookeeper.server.auth.DigestLoginModule required username="zk" password="a"; };"#;
+
+fn read_file(_: &Network, _: usize, values: &[String]) -> Printed {
+    let is_jaas = matches!(values, [path, _] if path == JAAS_PATH);
+    Ok(if is_jaas { format!("zkctl-file ={}\n", STANDARD.encode(JAAS)) } else { String::new() })
 }
 
 const INDEX: &str = "/var/lib/zkctl/nodes";
@@ -190,34 +211,14 @@ fn list_database(network: &Network, at: usize, values: &[String]) -> Printed {
     Ok(out)
 }
 
-/// A real txn log. A modelled snapshot has this format too.
-pub(super) fn encode(txns: &[Txn]) -> Vec<u8> {
-    let mut out = Vec::new();
-    txn_log::write_header(&mut out, 0);
-    for Txn { zxid, number, is_write } in txns {
-        let (session, time) = (SessionId(1), i64::from(*number));
-        let header = TxnHeader { session, cxid: i32::from(*is_write), zxid: *zxid, time, op: OpCode::Delete };
-        let mut body = Vec::new();
-        TxnRecord { header, txn: txn::Txn::Delete { path: "/a" }, digest: None }.encode(&mut body);
-        txn_log::write_record(&mut out, &body);
-    }
-    out
-}
-
-pub(super) fn decode(file: &Path) -> Vec<Txn> {
-    let mut txns = Vec::new();
-    let add = |TxnRecord { header, .. }: TxnRecord<'_>| {
-        txns.push(Txn { zxid: header.zxid, number: header.time as u32, is_write: header.cxid == 1 });
-    };
-    crate::features::files::txn_log_file::read(&fs::read(file).unwrap(), add).unwrap();
-    txns
-}
-
 fn send_file(machine: &Machine, path: &str, to: &Path) {
     let (dir, name) = path.split_once("/version-2/").unwrap();
     let directory = machine.directory(dir).unwrap();
-    let txns = if name.starts_with("log.") { &directory.log } else { directory.snapshot.as_ref().unwrap() };
-    fs::write(to, [b"zkctl-file plain\n".as_slice(), &encode(txns)].concat()).unwrap();
+    let bytes = match name.starts_with("log.") {
+        true => encode_log(&directory.log),
+        false => encode_snapshot(directory.snapshot.as_ref().unwrap()),
+    };
+    fs::write(to, [b"zkctl-file plain\n".as_slice(), &bytes].concat()).unwrap();
 }
 
 fn epochs(network: &Network, at: usize, values: &[String]) -> Printed {

@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 
 use super::edits::{Edit, SETTINGS};
 use super::events::{Disks, Event, Hosts};
-use super::moves::{CLASSES, COMMANDS, Move, RARER_COMMANDS, Start};
+use super::moves::{CLASSES, COMMANDS, COPY_FILES, Move, RARER_COMMANDS, Start};
 use super::rules::Rule;
 use super::world::{Violation, World};
 use zkctl_proto::prng::Prng;
@@ -229,6 +229,7 @@ impl Dice {
             Event::Crash(hosts),
             Event::CrashLoop(hosts),
             Event::CloneWithUnits(host),
+            COPY_FILES,
         ])
     }
 

@@ -1,5 +1,6 @@
-//! `Transport` and `Host` over the modelled network. It can interrupt a command between any two changes.
+//! `Transport` and `Host` over the modelled network. It can interrupt a command between any two changes, and let any call fail.
 
+use std::collections::BTreeMap;
 use std::future::{pending, ready};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -8,11 +9,14 @@ use tokio::sync::Notify;
 
 use super::agent;
 use super::events::{self, Hosts};
+use super::faults::{Fault, Faults};
+use super::locks::{self, Locks};
 use super::network::Network;
 use super::scripts::Script;
+use crate::base::support::locked;
 use crate::hosts::agent::protocol::{Answer, HostFacts, ProbeRequest, Request, Response};
 use crate::hosts::transport::{
-    Command, Hold, Host, HostLock, LockError, Output, Program, Reply, Target, Transport,
+    Command, Host, HostLock, LockError, Output, Program, Reply, Target, Transport,
 };
 
 /// What happens to a command when it is about to make one more change on the hosts than `changes`.
@@ -28,7 +32,7 @@ pub(super) enum Interruption {
     },
 }
 
-/// The network while one command runs.
+/// The network while commands run. A story has a session for each command.
 pub(super) struct Session {
     pub(super) network: Mutex<Network>,
     interruption: Option<Interruption>,
@@ -37,12 +41,17 @@ pub(super) struct Session {
     pub(super) killed: Notify,
     /// The nodes that the command has waited for in vain.
     pub(super) vain_waits: Mutex<Vec<String>>,
+    pub(super) faults: Mutex<Faults>,
+    pub(super) locks: Arc<Mutex<Locks>>,
+    /// By the positions of the machines.
+    pub(super) audit_logs: Mutex<BTreeMap<usize, String>>,
 }
 
 impl Session {
     pub(super) fn new(network: Network, interruption: Option<Interruption>) -> Arc<Session> {
-        let (changes, killed, vain_waits) = Default::default();
-        Arc::new(Session { network: Mutex::new(network), interruption, changes, killed, vain_waits })
+        let (changes, killed, vain_waits, faults, locks, audit_logs) = Default::default();
+        let network = Mutex::new(network);
+        Arc::new(Session { network, interruption, changes, killed, vain_waits, faults, locks, audit_logs })
     }
 
     /// Whether the command has got as far as its interruption.
@@ -82,10 +91,16 @@ impl Transport for SimulatedSsh {
         _: Option<Duration>,
     ) -> Reply<'a, Result<Arc<dyn Host>, String>> {
         let at = self.0.network().ssh(target.name()).ok_or_else(|| "no route to the host".to_owned());
-        Box::pin(ready(at.map(|at| Arc::new(Login { session: Arc::clone(&self.0), at }) as Arc<dyn Host>)))
+        let (session, name) = (Arc::clone(&self.0), target.name().to_owned());
+        let earlier_disconnects = locked(&session.faults).disconnects;
+        let login = |at| Arc::new(Login { session, at, name, earlier_disconnects }) as Arc<dyn Host>;
+        Box::pin(ready(at.map(login)))
     }
 
     fn ask_server<'a>(&'a self, address: &'a str, port: u16, _: Duration) -> Reply<'a, Answer> {
+        if locked(&self.0.faults).blocks_client_ports {
+            return Box::pin(ready(Answer::None));
+        }
         let network = self.0.network();
         let answer = network.route(address).map(|at| agent::answer_on(&network, at, port));
         Box::pin(ready(answer.unwrap_or_else(|| Answer::Silent("no answer".into()))))
@@ -96,32 +111,55 @@ impl Transport for SimulatedSsh {
 struct Login {
     session: Arc<Session>,
     at: usize,
+    /// The name by which the operator has reached the machine.
+    name: String,
+    earlier_disconnects: usize,
 }
 
+const LOST: &str = "the connection was lost";
+const NO_OUTPUT: &str = "nothing came back";
+
 impl Login {
-    /// The network, unless the machine has been switched off.
+    fn faults(&self) -> MutexGuard<'_, Faults> {
+        locked(&self.session.faults)
+    }
+
+    /// The network, unless the connection has ended.
     fn network(&self) -> Result<MutexGuard<'_, Network>, String> {
         let network = self.session.network();
-        if network.machines[self.at].is_off { Err("the connection was lost".into()) } else { Ok(network) }
+        let machine = &network.machines[self.at];
+        let is_closed = self.faults().disconnects != self.earlier_disconnects;
+        if machine.is_off || machine.blocks_ssh || is_closed { Err(LOST.into()) } else { Ok(network) }
+    }
+
+    /// Like `network`, and fails also if the host hangs.
+    fn responsive_network(&self) -> Result<MutexGuard<'_, Network>, String> {
+        let network = self.network()?;
+        if self.faults().hung.contains(&self.name) { Err(NO_OUTPUT.into()) } else { Ok(network) }
+    }
+
+    /// Makes a call that may be the one to fail.
+    fn call<T>(&self, work: impl FnOnce(&mut Network) -> T) -> Result<T, String> {
+        let mut network = self.network()?;
+        let fault = self.faults().begin_call();
+        if fault == Some(Fault::Before) {
+            return Err(LOST.into());
+        }
+        let result = work(&mut network);
+        network.machines[self.at].blocks_ssh = matches!(fault, Some(Fault::Cut | Fault::Gone));
+        if matches!(fault, Some(Fault::After | Fault::Cut)) { Err(LOST.into()) } else { Ok(result) }
     }
 
     /// Changes the host. The servers react, and a client writes.
     async fn change<T>(&self, change: impl FnOnce(&mut Network) -> T) -> Result<T, String> {
         self.session.begin_change().await;
-        let mut network = self.network()?;
-        let result = change(&mut network);
-        network.settle();
-        network.write();
-        Ok(result)
-    }
-}
-
-/// One command runs at a time, so no lock is contended.
-struct Uncontended;
-
-impl Hold for Uncontended {
-    fn is_held(&self) -> Reply<'_, bool> {
-        Box::pin(ready(true))
+        self.call(|network| {
+            locked(&self.session.locks).note_change(&self.name);
+            let result = change(network);
+            network.settle();
+            network.write();
+            result
+        })
     }
 }
 
@@ -131,24 +169,33 @@ impl Host for Login {
         base: &'a str,
         request: &'a ProbeRequest,
     ) -> Reply<'a, Result<HostFacts, String>> {
-        Box::pin(ready(self.network().map(|mut network| {
+        Box::pin(async move {
+            let mut network = self.responsive_network()?;
+            let faults = self.faults();
+            if faults.mute.contains(&self.name) {
+                return Err(NO_OUTPUT.into());
+            }
             network.pass_second(self.at);
-            agent::survey(&network, self.at, base, request)
-        })))
+            let mut facts = agent::survey(&network, self.at, base, request);
+            facts.nodes.iter_mut().for_each(|node| faults.distort(node));
+            Ok(facts)
+        })
     }
 
     fn ask<'a>(
         &'a self,
         _: &'a str,
         request: &'a Request,
-        _: Duration,
+        within: Duration,
     ) -> Reply<'a, Result<Response, String>> {
         Box::pin(async move {
+            if matches!(request, Request::Order { node, .. } if self.faults().hung.contains(&node.name)) {
+                tokio::time::sleep(within).await;
+                return Err("the command timed out".into());
+            }
             let answer = |network: &mut Network| agent::answer(network, self.at, request);
-            let response = match request {
-                Request::Await(_) | Request::Log { .. } => answer(&mut *self.network()?),
-                _ => self.change(answer).await?,
-            };
+            let response =
+                if agent::changes_host(request) { self.change(answer).await? } else { self.call(answer)? };
             if let (Request::Await(wanted), Ok(Response::Awaited(awaited))) = (request, &response)
                 && awaited.session_ms.is_none()
             {
@@ -166,19 +213,37 @@ impl Host for Login {
     }
 
     fn lock<'a>(&'a self, _: &'a [&'a str], _: &'a str) -> Reply<'a, Result<HostLock, (usize, LockError)>> {
-        Box::pin(ready(Ok(HostLock::held_by(Uncontended))))
+        Box::pin(async move {
+            let event = locked(&self.session.locks).at_next_request.take();
+            if let Some(event) = event {
+                event();
+            }
+            if locked(&self.session.locks).are_taken {
+                return Err((0, LockError::Taken("held by another".into())));
+            }
+            self.call(|_| ()).map_err(|why| (0, LockError::Failed(why)))?;
+            Ok(locks::grant(&self.session.locks, &self.name))
+        })
     }
 
-    fn note<'a>(&'a self, _: &'a str, _: &'a str) -> Reply<'a, Result<(), String>> {
-        Box::pin(ready(Ok(())))
+    fn note<'a>(&'a self, _: &'a str, line: &'a str) -> Reply<'a, Result<(), String>> {
+        Box::pin(ready(self.network().map(|_| {
+            *locked(&self.session.audit_logs).entry(self.at).or_default() += &format!("{line}\n");
+        })))
     }
 
     fn notes<'a>(&'a self, _: &'a str) -> Reply<'a, Result<String, String>> {
-        Box::pin(ready(Ok(String::new())))
+        let log = locked(&self.session.audit_logs).get(&self.at).cloned().unwrap_or_default();
+        Box::pin(ready(self.network().map(|_| log)))
     }
 
     fn run(&self, command: Command) -> Reply<'_, Result<Output, String>> {
         Box::pin(async move {
+            drop(self.responsive_network()?);
+            let shell = self.faults().shell.clone();
+            if let Some(output) = shell.and_then(|shell| shell(&self.name, &command)) {
+                return Ok(output);
+            }
             let script = Script::of(&command);
             let run = |network: &mut Network| script.run(network, self.at, &command);
             let printed = match script.changes_host() {

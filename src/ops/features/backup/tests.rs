@@ -9,12 +9,29 @@ use super::restore;
 use crate::base::failure::Failure;
 use crate::features::backup::manifest::Manifest;
 use crate::features::tests::{World, deployed, inventory};
-use crate::hosts::agent::protocol::{NodeFacts, TakenPort};
-use crate::hosts::transport::Output;
-use crate::hosts::transport::run_here;
+use crate::hosts::agent::protocol::TakenPort;
+use crate::hosts::transport::{Command, Output, run_here};
 use crate::runner::job::Outcome;
+use crate::simulator::Hosts;
 
 const NODES: [&str; 3] = ["zk1", "zk2", "zk3"];
+
+/// Whether a command is one of the scripts of a restore. These run on the real directories, and then on the modelled ones.
+fn is_of_restore(command: &Command) -> bool {
+    let scripts = [
+        include_str!("../../hosts/database/epochs.sh"),
+        include_str!("../../hosts/database/copy.sh"),
+        include_str!("../../hosts/database/bar.sh"),
+        include_str!("../../hosts/database/swap.sh"),
+        include_str!("../../hosts/database/admit.sh"),
+    ];
+    command.words.iter().any(|word| scripts.iter().any(|script| word.ends_with(script)))
+}
+
+/// Runs a command on this machine, and returns its output if it has failed.
+fn failure_here(command: &Command) -> Option<Output> {
+    Some(run_here(command)).filter(|output| output.code != Some(0))
+}
 
 /// An ensemble with data, and a counter of commands. Command number `fails` fails: after doing its work if the number is odd.
 fn place(fails: usize) -> (World, Arc<AtomicUsize>) {
@@ -32,20 +49,21 @@ fn place(fails: usize) -> (World, Arc<AtomicUsize>) {
     let counter = Arc::new(AtomicUsize::new(0));
     let calls = Arc::clone(&counter);
     world.hosts.answer_commands(move |_, command| {
+        if !is_of_restore(command) {
+            return None;
+        }
         let is_fault = calls.fetch_add(1, Ordering::Relaxed) == fails;
         let is_done = !is_fault || fails & 1 == 1;
-        let output = is_done.then(|| run_here(command)).filter(|_| !is_fault);
-        output.unwrap_or_else(|| Output::example(255, "", "the connection was lost"))
+        let failure = is_done.then(|| failure_here(command)).flatten();
+        if is_fault { Some(Output::example(255, "", "the connection was lost")) } else { failure }
     });
     (world, counter)
 }
 
 fn restored(world: &World) -> Result<Outcome, Failure> {
     let snapshot = world.place.join("snapshot.1000500000001");
-    let hosts = world.hosts.clone();
-    let write = Box::new(move |epoch| {
-        hosts.set_epoch(epoch);
-        fs::write(&snapshot, "new").map(|()| snapshot).map_err(|e| e.to_string())
+    let write = Box::new(move |_| {
+        fs::write(&snapshot, Hosts::empty_snapshot()).map(|()| snapshot).map_err(|e| e.to_string())
     });
     world.block_on(restore(&world.context(), &Manifest::example(), false, write))
 }
@@ -90,7 +108,7 @@ fn no_database_is_replaced_while_a_server_may_run() {
         if host == "10.0.0.1" && command.input != crate::hosts::transport::Input::None {
             hosts.mute(host);
         }
-        run_here(command)
+        is_of_restore(command).then(|| failure_here(command)).flatten()
     });
     let failure = restored(&world).unwrap_err();
     assert!(failure.what.contains("its host did not report its state"), "{failure}");
@@ -103,13 +121,10 @@ fn a_restore_needs_deployed_nodes_and_most_voters() {
     let refused = |world: &World| restored(world).unwrap().refused.unwrap().what.clone();
     assert!(refused(&world).contains("run `zkctl deploy`"), "{}", refused(&world));
     deployed(&world);
-    let taken = |facts: &mut NodeFacts| {
-        facts.process = None;
-        facts.taken_ports = vec![TakenPort { port: 2181, by: None }];
-    };
-    world.hosts.change("zk1", taken);
+    world.hosts.stop("zk1");
+    world.hosts.distort("zk1", |facts| facts.taken_ports = vec![TakenPort { port: 2181, by: None }]);
     assert!(refused(&world).contains("port 2181 is in use by a process"), "{}", refused(&world));
-    world.hosts.change("zk1", |facts| facts.taken_ports.clear());
+    world.hosts.distort("zk1", |_| {});
     world.hosts.cut("10.0.0.1");
     world.hosts.cut("10.0.0.2");
     assert!(refused(&world).contains("too few voters can be reached"), "{}", refused(&world));

@@ -81,7 +81,6 @@ fn a_canary_with_another_build_of_the_version_takes_no_other_architecture_back()
 fn check_finds_the_host_without_a_binary() {
     let (world, dir) = mixed("architectures-check");
     world.write(&inventory("zk1 zk2 zk3", BINARY));
-    world.hosts.answer_commands(|_, _| Output::example(0, "end\n", ""));
     let unfit = || {
         let findings = world.block_on(check(&world.context(), &[])).unwrap().findings.into_iter();
         findings.filter(|found| found.what.contains("has the architecture")).flat_map(|found| found.nodes)

@@ -6,7 +6,8 @@ use super::*;
 fn a_change_is_noted_here_and_on_every_host() {
     let world = World::running("audit", "zk1 zk2 zk3");
     world.write(&inventory("zk1 zk2 zk3", "config: { syncLimit: 7 }\n"));
-    world.hosts.fail_at(4, Fault::Before);
+    // After the three locks, the three entries in the hosts' indexes, and the first new file.
+    world.hosts.fail_at(7, Fault::Before);
     let failure = world.run(&Invocation::Deploy).unwrap_err();
     world.hosts.heal();
     world.run(&Invocation::Deploy).unwrap();

@@ -14,7 +14,6 @@ fn deployed_password(world: &World) -> String {
 #[test]
 fn a_deployed_secret_changes_only_when_the_operator_has_chosen() {
     let world = World::new("reread-secret", "zk1 zk2 zk3");
-    world.hosts.answer_commands(|_, _| Output::example(0, "1000000000\n", ""));
     for (typed, earlier) in [("4711e2", "471100.0"), ("0x1F", "31"), ("True", "true")] {
         world.write(&with_password(&format!("'{earlier}'")));
         world.run(&Invocation::Deploy).unwrap();

@@ -3,7 +3,6 @@
 use std::sync::atomic::Ordering;
 
 use super::*;
-use crate::hosts::agent::protocol::NodeFacts;
 
 /// Does something when the operator is asked, and agrees.
 pub(super) struct Asked<F>(pub(super) F);
@@ -47,7 +46,7 @@ fn a_host_that_was_edited_by_hand_is_replaced_like_any_other() {
     for has_notes in [true, false] {
         let world = World::running("edited", "zk1 zk2 zk3");
         for name in ["zk1", "zk2", "zk3"].into_iter().filter(|_| !has_notes) {
-            world.hosts.change(name, |facts| facts.cluster_file = None);
+            world.hosts.change(name, |files| files.cluster_file = None);
         }
         world.write(&inventory("zk1 zk2 zk3", "").replace("10.0.0.3", "10.0.0.9"));
         world.refuses(&Invocation::Deploy, "zkctl replace zk3 --host 10.0.0.9");
@@ -69,10 +68,14 @@ fn a_server_is_gone_only_if_another_host_has_tried_to_reach_it() {
     let replace = replace("zk3", "10.0.0.9");
     world.refuses(
         &replace,
-        "zk3 cannot be treated as permanently lost: zk1 can connect to port 2182 of 10.0.0.3",
+        "zk3 cannot be treated as permanently lost: zk1 can connect to port 2183 of 10.0.0.3",
     );
-    world.hosts.change("zk3", |facts| facts.process = None);
-    world.hosts.answer_commands(|_, _| Output::example(0, "missing bash\ndial zk3 2182 127 \n", ""));
+    world.hosts.stop("zk3");
+    world.hosts.answer_commands(|_, command| {
+        let is_dial =
+            command.words.iter().any(|word| word.ends_with(include_str!("../../hosts/facts/network.sh")));
+        is_dial.then(|| Output::example(0, "missing bash\ndial zk3 2182 127 \n", ""))
+    });
     let failure = world.run(&replace).unwrap_err();
     assert!(failure.what.contains("zk3 may still be running") && failure.answer.is_some(), "{failure}");
     assert_eq!(world.shown(), "zk1/3 zk2/3");
@@ -83,33 +86,28 @@ fn a_server_is_gone_only_if_another_host_has_tried_to_reach_it() {
 fn a_replaced_server_is_probed_at_the_address_that_its_successor_keeps() {
     let world = World::running("kept-address", "zk1 zk2 zk3");
     for name in ["zk1", "zk2"] {
-        world.hosts.change(name, |facts| {
-            let file = facts.cluster_file.as_mut().unwrap();
+        world.hosts.change(name, |files| {
+            let file = files.cluster_file.as_mut().unwrap();
             *file = file.replace(r#""host": "10.0.0.3""#, r#""host": "old3""#);
         });
     }
-    world.hosts.cut("old3");
     world.write(&inventory("zk1 zk2 zk3", "").replace("10.0.0.3", "10.0.0.9, address: 10.0.0.3"));
     let (name, host, address) = ("zk3".into(), "10.0.0.9".into(), Some("10.0.0.3".into()));
     let replace = Invocation::Members(MemberChange::Replace { name, host, address, ports: [None; 3] });
-    world.refuses(&replace, "zk1 can connect to port 2182 of 10.0.0.3, though ssh cannot reach old3");
+    world.refuses(&replace, "zk1 can connect to port 2183 of 10.0.0.3, though ssh cannot reach old3");
 }
 
 /// After a power cut, a CI job deploys while /data is not mounted. That must not found an empty ensemble.
 #[test]
 fn no_new_ensemble_begins_in_the_place_of_one_whose_disks_are_missing() {
-    let world = World::running("unmounted", "zk1 zk2 zk3");
-    for name in ["zk1", "zk2", "zk3"] {
-        let unit = Some("[Service]\nWorkingDirectory=/data/server/NAME\n".replace("NAME", name));
-        world
-            .hosts
-            .change(name, |facts| *facts = NodeFacts { name: name.into(), unit, ..NodeFacts::default() });
-    }
+    let world = World::new("unmounted", "zk1 zk2 zk3");
+    world.hosts.use_systemd();
+    deployed(&world);
+    let remove = |path| ["10.0.0.1", "10.0.0.2", "10.0.0.3"].map(|host| world.hosts.remove(host, path));
+    remove("/data");
     world.refuses(&Invocation::Deploy, "the disk may not be mounted");
     // Servers without units leave no trace on the hosts.
-    for name in ["zk1", "zk2", "zk3"] {
-        world.hosts.change(name, |facts| facts.unit = None);
-    }
+    remove("/etc/systemd");
     world.refuses(&Invocation::Deploy, "cluster `prod` was deployed to zk1 on 10.0.0.1, ");
     assert_eq!(world.shown(), "");
     for answer in [Approval::No, Approval::CannotAsk] {
@@ -170,10 +168,9 @@ fn a_plan_may_be_read_for_as_long_as_one_likes() {
 #[test]
 fn the_files_of_a_server_are_not_removed_that_was_started_since() {
     let world = World::running("started", "zk1 zk2 zk3");
-    let running = world.hosts.node("zk3").unwrap().process;
     world.run(&Invocation::Control(Verb::Stop, &[])).unwrap();
     let hosts = world.hosts.clone();
-    let start = move || hosts.change("zk3", |facts| facts.process.clone_from(&running));
+    let start = move || hosts.start("zk3");
     let context = Context { approver: Arc::new(Asked(start)), ..world.context() };
     let failure = world.block_on(Invocation::Destroy.run(&context)).unwrap_err();
     assert!(failure.what.contains("something changed on the hosts"), "{failure}");

@@ -6,7 +6,6 @@ mod architectures;
 mod audit;
 mod connections;
 mod earlier_readings;
-pub(crate) mod hosts;
 mod lost;
 mod older;
 mod one_run;
@@ -25,7 +24,6 @@ use crate::features::backup::manifest::Manifest;
 use crate::features::backup::restore;
 use crate::features::certificates::{RotateOptions, revoke, rotate};
 use crate::features::check::{Severity, check, exit_code};
-use crate::features::tests::hosts::{Fault, Hosts};
 use crate::hosts::agent::Mode;
 use crate::hosts::agent::protocol::Answer;
 use crate::hosts::transport::{Command, Output, Program};
@@ -33,6 +31,7 @@ use crate::inventory::Engine;
 use crate::planner::goal::AllowedChanges;
 use crate::runner::event::{Approval, Approver, Event, Question, Reporter};
 use crate::runner::job::read;
+use crate::simulator::{Fault, Hosts};
 use zkctl_proto::config::{MemberList, Role};
 use zkctl_proto::ids::Sid;
 
@@ -107,7 +106,7 @@ impl World {
             directory: self.place.to_path_buf(),
             argument: None,
             environment: None,
-            transport: Arc::new(self.hosts.clone()),
+            transport: self.hosts.transport(),
             reporter: Arc::clone(&self.told) as Arc<dyn Reporter>,
             approver: Arc::clone(&self.told) as Arc<dyn Approver>,
             interrupted: Arc::default(),
@@ -144,7 +143,7 @@ impl World {
     fn lose(&self, ids: impl IntoIterator<Item = i64>) {
         for id in ids {
             self.hosts.cut(&format!("10.0.0.{id}"));
-            self.hosts.change(&format!("zk{id}"), |facts| facts.process = None);
+            self.hosts.stop(&format!("zk{id}"));
         }
     }
 
@@ -190,8 +189,7 @@ enum Invocation {
     Move(bool),
     Migrate(Engine),
     FinishMigration,
-    /// On these hosts, which then report the backup's epoch.
-    Restore(Hosts),
+    Restore,
     /// With or without `--finish`.
     Rotate(bool),
     Revoke,
@@ -205,11 +203,12 @@ impl Invocation {
     async fn run_as(&self, context: &Context, dry_run: bool) -> Result<Outcome, Failure> {
         let options = ConvergeOptions { dry_run, ..ConvergeOptions::default() };
         match self {
-            Invocation::Restore(hosts) => {
-                let (hosts, snapshot) = (hosts.clone(), context.directory.join("snapshot.1"));
-                let write = Box::new(move |epoch| {
-                    hosts.set_epoch(epoch);
-                    std::fs::write(&snapshot, "").map(|()| snapshot).map_err(|e| e.to_string())
+            Invocation::Restore => {
+                let snapshot = context.directory.join("snapshot.1");
+                let write = Box::new(move |_| {
+                    std::fs::write(&snapshot, Hosts::empty_snapshot())
+                        .map(|()| snapshot)
+                        .map_err(|e| e.to_string())
                 });
                 restore(context, &Manifest::example(), dry_run, write).await
             }
@@ -268,7 +267,7 @@ fn with_every_fault(name: &str, prepare: impl Fn(&World), verb: &Invocation, exp
             prepare(&world);
             world.hosts.fail_at(call, fault);
             let first = world.run(verb);
-            assert_eq!(world.hosts.model().split(), None, "{name}, {fault:?} at call {call}");
+            assert!(!world.hosts.can_split(), "{name}, {fault:?} at call {call}");
             assert!(!world.hosts.has_twins(), "{name}, {fault:?} at call {call}: two servers with one id");
             connections::can_connect(&world);
             if !world.hosts.heal() {
@@ -505,8 +504,8 @@ fn a_directory_of_another_cluster_is_refused() {
 #[test]
 fn a_unit_that_runs_a_server_in_another_directory_is_refused() {
     let world = World::running("unit", "zk1 zk2 zk3");
-    world.hosts.change("zk2", |facts| {
-        facts.unit = Some("[Service]\nWorkingDirectory=/elsewhere/zk2\n".into());
+    world.hosts.change("zk2", |files| {
+        files.unit = Some("[Service]\nWorkingDirectory=/elsewhere/zk2\n".into());
     });
     world.write(&inventory("zk1 zk2 zk3", "config: { syncLimit: 7 }\n"));
     let failure = world.run(&Invocation::Deploy).unwrap_err();
@@ -559,11 +558,7 @@ fn a_rollback_that_was_interrupted_goes_on_with_the_same_command() {
     let release = |name: &str| world.hosts.node(name).unwrap().process.unwrap().release.unwrap();
     let old = release("zk1");
     world.run(&Invocation::Upgrade(Some(other_program(&world.place)))).unwrap();
-    world.hosts.change("zk1", |facts| {
-        facts.release = Some(old.clone());
-        facts.previous = None;
-        facts.process.as_mut().unwrap().release = Some(old.clone());
-    });
+    world.run(&Invocation::RollbackNodes(&["zk1"])).unwrap();
     world.run(&Invocation::Rollback).unwrap();
     assert_eq!(["zk1", "zk2", "zk3"].map(release), [old.clone(), old.clone(), old.clone()]);
     // A rollback cannot be rolled back.
@@ -618,12 +613,10 @@ fn the_servers_before_a_move_go_on_when_the_new_ones_are_gone() {
 #[test]
 fn hosts_that_were_installed_anew_join_the_server_that_is_left() {
     let world = World::running("anew", "zk1 zk2 zk3");
-    for name in ["zk2", "zk3"] {
-        world.hosts.change(name, |facts| *facts = crate::hosts::agent::protocol::NodeFacts::default());
-    }
+    ["10.0.0.2", "10.0.0.3"].into_iter().for_each(|host| world.hosts.reinstall(host));
     let outcome = world.run(&Invocation::DeployWithout(&[2, 3])).unwrap();
     let voters = |step: &crate::planner::view::Step| step.members.as_ref().map(|list| list.voters().count());
-    assert_eq!(outcome.plan.steps.iter().map(voters).collect::<Vec<_>>(), [Some(1), Some(3), Some(3)]);
+    assert_eq!(outcome.plan.steps.iter().map(voters).collect::<Vec<_>>(), [None, Some(1), Some(3), Some(3)]);
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
     assert!(!world.run(&Invocation::Deploy).unwrap().done);
 }
@@ -633,7 +626,7 @@ fn stopped_servers_start_without_one_that_is_gone() {
     let world = World::running("stopped-gone", "zk1 zk2 zk3");
     world.hosts.cut("10.0.0.3");
     for name in ["zk1", "zk2", "zk3"] {
-        world.hosts.change(name, |facts| facts.process = None);
+        world.hosts.stop(name);
     }
     world.write(&inventory("zk1 zk2", ""));
     world.run(&Invocation::DeployWithout(&[3])).unwrap();
@@ -659,9 +652,6 @@ fn a_member_that_cannot_be_stopped_is_not_left_out() {
 #[test]
 fn servers_that_do_not_say_whether_they_serve_are_not_restarted_at_once() {
     let world = World::running("silent", "zk1 zk2 zk3");
-    for name in ["zk1", "zk2", "zk3"] {
-        world.hosts.change(name, |_| {});
-    }
     world.hosts.silence();
     world.write(&inventory("zk1 zk2 zk3", "config: { syncLimit: 7 }\n"));
     let plan = world.run(&Invocation::Deploy).map(|outcome| outcome.plan);
@@ -677,7 +667,7 @@ fn a_check_asks_every_host_once_and_changes_none() {
     let world = World::new("check", "zk1 zk2 zk3 zk4");
     world.hosts.cut("10.0.0.3");
     world.hosts.answer_commands(|host: &str, command: &Command| {
-        let said = Output::example;
+        let said = |code, stdout: &str, stderr| Some(Output::example(code, stdout, stderr));
         match (host, command.words[0].as_str()) {
             ("10.0.0.4", _) => said(1, "", "sudo: a password is required"),
             (_, "date") => said(0, "1000000000\n", ""),
@@ -694,7 +684,7 @@ fn a_check_asks_every_host_once_and_changes_none() {
     let count = |severity: Severity| all.iter().filter(|f| f.severity == severity).count();
     assert_eq!((count(Severity::Unreachable), exit_code(&all)), (1, exit::PREFLIGHT), "{all:#?}");
     let has = |nodes: &[&str], what: &str| all.iter().any(|f| f.nodes == nodes && f.what.contains(what));
-    assert!(has(&["zk3"], "no answer"), "{all:#?}");
+    assert!(has(&["zk3"], "no route to the host"), "{all:#?}");
     assert!(has(&["zk4"], "sudo: a password is required"), "{all:#?}");
     assert!(has(&["zk1", "zk2"], "there is no `flock`"), "{all:#?}");
     // The two hosts share a finding only if they were asked within a tenth of a second.
@@ -800,9 +790,9 @@ fn a_host_that_becomes_too_slow_for_a_check_is_called_slow() {
     let hosts = world.hosts.clone();
     world.hosts.answer_commands(move |host: &str, _: &Command| {
         if host == "10.0.0.2" {
-            hosts.cut(host);
+            hosts.hang(host);
         }
-        Output::example(0, "1000000000\n", "")
+        None
     });
     let found = world.block_on(check(&world.context(), &[])).unwrap().findings;
     let slow = found.iter().find(|finding| finding.nodes == ["zk2"] && finding.what.contains("too slowly"));
@@ -813,7 +803,6 @@ fn a_host_that_becomes_too_slow_for_a_check_is_called_slow() {
 #[test]
 fn a_host_that_answers_nothing_is_not_called_unreachable() {
     let world = World::running("nothing", "zk1 zk2 zk3");
-    world.hosts.answer_commands(|_, _| Output::example(0, "1000000000\n", ""));
     world.hosts.hang("10.0.0.2");
     let found = world.block_on(check(&world.context(), &[])).unwrap().findings;
     let of_zk2: Vec<_> = found.iter().filter(|finding| finding.nodes == ["zk2"]).collect();
@@ -956,7 +945,7 @@ fn a_local_node_cannot_go_to_another_host() {
 fn servers_without_a_quorum_are_stopped_one_after_the_other() {
     let world = World::running("rest", "zk1 zk2 zk3 zk4 zk5");
     for name in ["zk1", "zk2", "zk3"] {
-        world.hosts.change(name, |facts| facts.process = None);
+        world.hosts.stop(name);
     }
     world.run(&Invocation::Control(Verb::Stop, &[])).unwrap();
     assert_eq!(world.shown(), "");
@@ -966,10 +955,9 @@ fn servers_without_a_quorum_are_stopped_one_after_the_other() {
 #[test]
 fn a_server_that_starts_while_the_operator_is_asked_hinders_nothing() {
     let world = World::running("meanwhile", "zk1 zk2 zk3");
-    let process = world.hosts.node("zk3").unwrap().process;
-    world.hosts.change("zk3", |facts| facts.process = None);
+    world.hosts.stop("zk3");
     let hosts = world.hosts.clone();
-    let start = move || hosts.change("zk3", |facts| facts.process.clone_from(&process));
+    let start = move || hosts.start("zk3");
     let approver = Arc::new(lost::Asked(start));
     let context = Context { approver, ..world.context() };
     let outcome = world.block_on(Invocation::Deploy.run(&context)).unwrap();

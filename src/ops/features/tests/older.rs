@@ -79,9 +79,9 @@ fn an_older_inventory_is_refused_with_what_has_changed_since() {
         for has_record in [true, false] {
             let world = World::running("older", "zk1 zk2 zk3");
             for name in ["zk1", "zk2", "zk3"].into_iter().filter(|_| !has_record) {
-                world.hosts.change(name, |facts| {
-                    let file = crate::hosts::facts::ClusterFile::read(facts.cluster_file.as_ref().unwrap());
-                    facts.cluster_file = Some(file.unwrap().to_text());
+                world.hosts.change(name, |files| {
+                    let file = crate::hosts::facts::ClusterFile::read(files.cluster_file.as_ref().unwrap());
+                    files.cluster_file = Some(file.unwrap().to_text());
                 });
             }
             assert!(!world.run(&Invocation::Deploy).unwrap().done);
@@ -113,7 +113,6 @@ fn a_replaced_host_that_returns_does_not_vouch_for_an_older_inventory() {
     world.hosts.heal();
     world.write(&old);
     world.refuses(&Invocation::Deploy, OLDER);
-    world.hosts.answer_commands(|_, _| Output::example(0, "1000000000\n", ""));
     let found = world.block_on(check(&world.context(), &[])).unwrap().findings;
     assert!(found[0].what.starts_with(OLDER), "{found:#?}");
 }

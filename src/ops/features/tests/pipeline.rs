@@ -7,11 +7,11 @@ use super::Invocation::*;
 use super::lost::Begun;
 use super::older::{convert, remove};
 use super::*;
-use crate::features::tests::hosts::Distortion;
 use crate::hosts::agent::Srvr;
 use crate::hosts::agent::protocol::{ProcessFacts, TakenPort};
 use crate::planner::model::Effect;
 use crate::planner::view::{Action, Plan, Step};
+use crate::simulator::{Distortion, NodeFiles};
 
 /// The commands that change no server or file on a host by a plan.
 const OTHERS: &str = "init, import, render, check, status, top, audit, logs, log-level, tls, tls client, tls check, words, exec, \
@@ -24,6 +24,9 @@ const FOUR: &str = "zk1/4 zk2/4 zk3/4 zk4/4";
 const THREE: &str = "zk1/3 zk2/3 zk3/3";
 
 const TLS: &str = "tls: auto\n";
+/// A foreign Apache ZooKeeper that reads the zoo.cfg of the deployed nodes.
+const ALSO_APACHE: &str =
+    "service: { unit: zookeeper }\npaths: { zoo_cfg: '/data/server/{name}/conf/zoo.cfg' }\n";
 const STUCK: Distortion = |facts| (facts.answer, facts.session) = (Answer::NotServing, None);
 const RUNS: Distortion = |facts| facts.process = Some(ProcessFacts::example());
 const UNTRUSTING: Distortion = |facts| facts.authority = Some(String::new());
@@ -76,9 +79,9 @@ table! {
     move_ensemble: "move", true, |w| with(w, "zk4 zk5 zk6", "", Move(false)), "zk4", STUCK, "zk4/3 zk5/3 zk6/3";
     upgrade: "upgrade", true, |w| Upgrade(Some(other_program(&w.place))), "zk1", STUCK, THREE;
     rollback: "rollback", true, |w| after(w, "", Upgrade(Some(other_program(&w.place))), Rollback), "zk1", STUCK, THREE;
-    migrate_engine: "migrate", true, |w| after(w, INSTALLED, Deploy, Migrate(Engine::Apache)), "zk1", STUCK, apache::APACHE;
-    migrate_finish: "migrate", true, |w| after(w, INSTALLED, Deploy, FinishMigration), "zk1", STUCK, THREE;
-    restore: "restore", true, |w| Restore(w.hosts.clone()), "zk1", STALE, THREE;
+    migrate_engine: "migrate", true, |w| after(w, ALSO_APACHE, Deploy, Migrate(Engine::Apache)), "zk1", STUCK, apache::APACHE;
+    migrate_finish: "migrate", true, |w| after(w, ALSO_APACHE, Deploy, FinishMigration), "zk1", STUCK, THREE;
+    restore: "restore", true, |_| Restore, "zk1", STALE, THREE;
     destroy: "destroy", true, |_| Destroy, "zk1", |facts| facts.zoo_cfg = Some(String::new()), "";
     tls_rotate_begin: "tls rotate", true, |w| after(w, TLS, Deploy, Rotate(false)), "zk1", UNTRUSTING, THREE;
     tls_rotate_finish: "tls rotate", true, |w| after(w, TLS, Rotate(false), Rotate(true)), "zk1", UNTRUSTING, THREE;
@@ -170,9 +173,8 @@ impl World {
     /// No two majorities are disjoint, and writes go on unless the plan announced a gap.
     #[track_caller]
     fn is_safe(&self, plan: &Plan) {
-        let model = self.hosts.model();
-        assert!(model.split().is_none() && !self.hosts.has_twins(), "{}", self.shown());
-        assert!(model.leader().is_some() || plan.worst() >= Effect::Gap, "no quorum: {}", self.shown());
+        assert!(!self.hosts.can_split() && !self.hosts.has_twins(), "{}", self.shown());
+        assert!(self.hosts.leader().is_some() || plan.worst() >= Effect::Gap, "no quorum: {}", self.shown());
     }
 }
 
@@ -214,7 +216,6 @@ impl Row {
     /// A world before the command, the command, and the plan of its dry run.
     fn fresh(&self) -> (World, Invocation, Plan) {
         let world = World::new("pipeline", "zk1");
-        world.hosts.answer_commands(|_, _| Output::example(0, "", ""));
         world.run(&with(&world, "zk1 zk2 zk3", "", Deploy)).unwrap();
         let verb = (self.prepare)(&world);
         let before = world.contents();
@@ -278,10 +279,10 @@ fn no_step_goes_by_the_facts_from_before_the_locks(row: &Row) {
     let hosts = world.hosts.clone();
     world.hosts.at_next_lock(move || {
         for name in ["zk1", "zk2", "zk3"] {
-            hosts.change(name, |facts| {
-                facts.cluster_file =
-                    facts.cluster_file.as_ref().map(|text| text.replace("\"prod\"", "\"other\""));
-                UNTRUSTING(facts);
+            hosts.change(name, |files| {
+                files.cluster_file =
+                    files.cluster_file.as_ref().map(|text| text.replace("\"prod\"", "\"other\""));
+                files.authority = Some(String::new());
             });
         }
     });
@@ -295,7 +296,7 @@ fn a_voter_that_fails_before_the_locks_costs_no_quorum(row: &Row) {
     let has_failed = Arc::new(AtomicBool::new(false));
     let flag = Arc::clone(&has_failed);
     world.hosts.at_next_lock(move || {
-        hosts.change("zk2", |facts| facts.process = None);
+        hosts.stop("zk2");
         flag.store(true, Ordering::Relaxed);
     });
     let result = world.run(&verb);
@@ -330,7 +331,7 @@ fn no_server_is_stopped_that_cannot_be_started(row: &Row) {
     world.hosts.lose_launchers();
     let (result, told) = (world.run(&verb), world.told());
     // The other commands install the binary of a server that they restart.
-    if matches!(verb, Control(Verb::Restart, _) | Restore(_) | Migrate(_)) {
+    if matches!(verb, Control(Verb::Restart, _) | Restore | Migrate(_)) {
         assert!(result.unwrap_err().what.contains("could not be started again"));
         assert_eq!(world.contents(), before);
     } else {
@@ -364,13 +365,13 @@ fn a_bad_zoo_cfg_refuses_a_restart_also_if_it_names_a_dynamic_file() {
     let world = World::new("dynamic-restart", "zk1 zk2 zk3");
     deployed(&world);
     let restart = Control(Verb::Restart, &["zk1"]);
-    world.hosts.change("zk1", |facts| {
-        let settings = without(facts.zoo_cfg.as_ref().unwrap(), names_members);
-        facts.zoo_cfg = Some(settings + "\ndynamicConfigFile=/zoo.cfg.dynamic\n");
+    world.hosts.change("zk1", |files| {
+        let settings = without(files.zoo_cfg.as_ref().unwrap(), names_members);
+        files.zoo_cfg = Some(settings + "\ndynamicConfigFile=/zoo.cfg.dynamic\n");
     });
     assert_eq!(world.block_on(restart.run_as(&world.context(), true)).unwrap().plan.refusals, []);
 
-    world.hosts.change("zk1", |facts| facts.zoo_cfg.as_mut().unwrap().push_str("maxSessionTimeout=long\n"));
+    world.hosts.change("zk1", |files| files.zoo_cfg.as_mut().unwrap().push_str("maxSessionTimeout=long\n"));
     world.refuses(&restart, "maxSessionTimeout");
 }
 
@@ -383,11 +384,11 @@ fn a_server_without_a_known_start_is_stopped_only_after_a_warning() {
     let nohup = format!("engine: apache\n{}", INSTALLED.split_once('\n').unwrap().1);
     ["zk1", "zk2", "zk3"]
         .into_iter()
-        .for_each(|name| world.hosts.change(name, |facts| facts.node_file = None));
+        .for_each(|name| world.hosts.change(name, |files| files.node_file = None));
     world.write(&inventory("zk1 zk2 zk3", &format!("{nohup}config: {{ syncLimit: 7 }}\n")));
     let before = world.contents();
     let why = "could not be started again: the inventory does not say how the server is started";
-    for verb in [Control(Verb::Restart, &[]), Deploy, Restore(world.hosts.clone())] {
+    for verb in [Control(Verb::Restart, &[]), Deploy, Restore] {
         world.refuses(&verb, why);
     }
     assert!(world.block_on(check(&world.context(), &[])).unwrap().findings[0].what.contains(why));
@@ -395,17 +396,18 @@ fn a_server_without_a_known_start_is_stopped_only_after_a_warning() {
     world.told();
     world.run(&Control(Verb::Stop, &["zk1"])).unwrap();
     assert!(world.told().starts_with("zk1: zkctl cannot start its server again once it is stopped"));
-    let follower = if world.hosts.model().leader() == Some(1) { &["zk3"] } else { &["zk2"] };
+    let follower = if world.hosts.leader() == Some(Sid(2)) { &["zk3"] } else { &["zk2"] };
     let plan = world.block_on(Control(Verb::Lead, follower).run_as(&world.context(), true)).unwrap().plan;
     assert!(plan.refusals[0].message.contains("takes no admin commands"), "{plan:?}");
 }
 
 #[test]
 fn a_server_whose_files_are_gone_or_invalid_is_not_restarted() {
-    let changes: [(Distortion, &str); 3] = [
-        (|facts| facts.zoo_cfg = None, "zoo.cfg is missing"),
-        (|facts| facts.my_id = None, "myid is missing"),
-        (|facts| facts.zoo_cfg.as_mut().unwrap().push_str("tickTime=soon\n"), "tickTime"),
+    type Change = fn(&mut NodeFiles);
+    let changes: [(Change, &str); 3] = [
+        (|files| files.zoo_cfg = None, "zoo.cfg is missing"),
+        (|files| files.my_id = None, "myid is gone"),
+        (|files| files.zoo_cfg.as_mut().unwrap().push_str("tickTime=soon\n"), "tickTime"),
     ];
     for (change, why) in changes {
         let world = World::running("files-gone", "zk1 zk2 zk3");
@@ -429,7 +431,13 @@ fn check_dry_run_and_deploy_show_the_same_findings() {
     let world = World::running("same-findings", "zk1 zk2 zk3");
     world.write(&inventory("zk1 zk2 zk3 zk4", "config: { java.security.krb5.conf: /krb5.conf }\n"));
     world.hosts.distort("zk4", |facts| facts.taken_ports = vec![TakenPort { port: 2181, by: None }]);
-    world.hosts.answer_commands(|_, _| Output::example(0, "files 1024\nmissing 0\nmissing flock\nend\n", ""));
+    world.hosts.answer_commands(|_, command| {
+        let scripts =
+            [include_str!("../../hosts/facts/disks.sh"), include_str!("../../hosts/facts/named_files.sh")];
+        let is_inspection =
+            command.words.iter().any(|word| scripts.iter().any(|script| word.ends_with(script)));
+        is_inspection.then(|| Output::example(0, "files 1024\nmissing 0\nmissing flock\nend\n", ""))
+    });
     world.told();
     let found = world.block_on(check(&world.context(), &[])).unwrap().findings;
     for part in ["is taken", "is not there", "no `flock`", "may open only 1024"] {

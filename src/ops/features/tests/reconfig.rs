@@ -54,7 +54,7 @@ fn a_server_is_removed_that_was_never_deployed() {
     let world = World::new("apache-imported", "zk1 zk2 zk3");
     deployed_apache(&world);
     for node in ["zk1", "zk2", "zk3"] {
-        world.hosts.change(node, |facts| (facts.cluster_file, facts.node_file) = (None, None));
+        world.hosts.change(node, |files| (files.cluster_file, files.node_file) = (None, None));
     }
     let remove = MemberChange::Remove { name: "zk3".into(), gone: false };
     let status = world.run(&Invocation::Members(remove)).unwrap().status.unwrap();
@@ -99,21 +99,17 @@ fn members_of_apache_stay_where_a_reconfig_would_fail_or_be_ignored() {
     let said = refused(RECONFIG, "zk1");
     assert!(said.contains("cannot be reduced to one voter"), "{said}");
     // No quorum is left to commit a reconfig.
-    let processes = ["zk1", "zk2"].map(|name| (name, world.hosts.node(name).unwrap().process));
     world.lose(1..=2);
     world.write(&inventory("zk3", RECONFIG));
     let said = world.run(&Invocation::DeployWithout(&[1, 2])).unwrap_err().to_string();
     assert!(said.contains("In each zoo.cfg, replace `dynamicConfigFile` with a `server.N` line"), "{said}");
     world.hosts.heal();
-    for (name, process) in processes {
-        world.hosts.change(name, |facts| facts.process = process);
-    }
     // Their zoo.cfg has none of it yet.
-    world.hosts.change("zk2", |facts| {
-        let text = facts.zoo_cfg.as_mut().unwrap();
+    world.hosts.change("zk2", |files| {
+        let text = files.zoo_cfg.as_mut().unwrap();
         *text = text.replace("reconfigEnabled=true\n", "");
-        facts.process.as_mut().unwrap().settings_sha256 = None;
     });
+    ["zk1", "zk2"].into_iter().for_each(|name| world.hosts.start(name));
     let said = refused(RECONFIG, four);
     assert!(said.contains("zk2: its zoo.cfg does not have reconfigEnabled=true yet"), "{said}");
 }

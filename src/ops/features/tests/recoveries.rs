@@ -6,7 +6,7 @@ use super::lost::Begun;
 use super::*;
 use crate::features::backup::backup;
 use crate::features::backup::history::logs_of_ensemble;
-use crate::hosts::agent::protocol::NodeFacts;
+use crate::hosts::agent::Srvr;
 use crate::hosts::facts::{ClusterFile, Standing};
 use crate::identity::behind;
 use crate::runner::job::Job;
@@ -119,7 +119,7 @@ fn a_second_ensemble_is_reported_and_not_extended_while_the_survivor_is_unreacha
     assert!(!summary().contains("DANGER"), "{}", summary());
 }
 
-/// Simulated hosts have no files to copy, so a backup that is not refused fails later, with another exit code.
+/// No copy is accepted as a database, so a backup that is not refused fails later, with another exit code.
 fn try_backup(world: &World, node: Option<&str>) -> Failure {
     let (context, stage) = (world.context(), world.place.join("stage"));
     world.block_on(backup(&context, node, &stage, |_| Err("no database".into()))).unwrap_err()
@@ -141,7 +141,7 @@ fn the_data_of_a_lost_node_is_refused_without_a_reachable_leader() {
     let world = with_second_ensemble("no-leader");
     world.hosts.cut("10.0.0.3");
     assert_data_is_refused(&world, "The recovered ensemble (zk1 on 10.0.0.1) is unreachable");
-    world.hosts.change("zk2", |facts| facts.process = None);
+    world.hosts.stop("zk2");
     assert_data_is_refused(&world, "whose data may be outdated");
 
     std::fs::remove_file(record(&world).unwrap()).unwrap();
@@ -161,7 +161,7 @@ fn a_damaged_record_refuses_data_only_while_a_node_is_unreachable() {
 fn a_backup_saves_the_record_if_the_lost_hosts_have_other_names() {
     let world = recovered("other-names-for-backup");
     std::fs::remove_file(record(&world).unwrap()).unwrap();
-    world.write(&inventory("zk1 zk2 zk3", "").replace("10.0.0.2", "b.test").replace("10.0.0.3", "c.test"));
+    world.write(&inventory("zk1 zk2 zk3", "").replace("10.0.0.2", "h2.test").replace("10.0.0.3", "h3.test"));
     try_backup(&world, None);
     assert!(record(&world).is_some());
 }
@@ -171,6 +171,11 @@ fn history_is_not_requested_from_a_lost_host_that_is_slow_to_answer() {
     let world = recovered("slow-lost-host");
     world.write(&inventory("zk1 zk2 zk3", ""));
     world.hosts.cut("10.0.0.2");
+    world.hosts.answer_commands(|_, command| {
+        let is_listing =
+            command.words.iter().any(|word| word.ends_with(include_str!("../backup/fetch/list.sh")));
+        is_listing.then(|| Output::example(1, "", "Input/output error"))
+    });
     let tried = try_history(&world).to_string();
     assert!(tried.contains("zk1:") && !tried.contains("zk2:"), "{tried}");
 }
@@ -192,7 +197,7 @@ fn servers_start_beside_an_ordinary_member_that_ssh_cannot_reach() {
         let world = World::running("ordinary", "zk1 zk2 zk3");
         world.hosts.open_client_ports();
         world.hosts.cut("10.0.0.1");
-        stopped.iter().for_each(|name| world.hosts.change(name, |facts| facts.process = None));
+        stopped.iter().for_each(|name| world.hosts.stop(name));
         world.run(&Invocation::Control(Verb::Start, &["zk2", "zk3"])).unwrap();
         assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
     }
@@ -219,9 +224,9 @@ fn a_start_does_not_give_a_quorum_to_two_groups() {
     let world = recovered("no-record");
     world.run(&Invocation::Control(Verb::Stop, &[])).unwrap();
     std::fs::remove_file(record(&world).unwrap()).unwrap();
-    world.hosts.change("zk1", |facts| {
-        facts.cluster_file =
-            facts.cluster_file.as_ref().map(|text| text.replace("\"deployed\"", "\"unread\""));
+    world.hosts.change("zk1", |files| {
+        files.cluster_file =
+            files.cluster_file.as_ref().map(|text| text.replace("\"deployed\"", "\"unread\""));
     });
     world.write(&inventory("zk1 zk2 zk3", ""));
     for command in [START, Invocation::Control(Verb::Restart, &[])] {
@@ -237,7 +242,7 @@ fn a_recovery_does_not_count_on_a_leader_without_a_quorum() {
     let world = World::running("stale-leader", "zk1 zk2 zk3");
     world.lose(1..=2);
     world.hosts.distort("zk3", |facts| {
-        facts.answer = hosts::serving(Mode::Leader);
+        facts.answer = Answer::Serving(Srvr::example(Mode::Leader));
         facts.session = Some(Err("no write was acknowledged".into()));
     });
     world.write(&inventory("zk3", ""));
@@ -279,7 +284,6 @@ fn a_record_that_cannot_be_read_is_only_a_warning_beside_a_leader() {
 #[test]
 fn another_cluster_of_the_same_name_leaves_the_record_alone() {
     let world = recovered("namesake");
-    // The simulated hosts elect one leader among all servers that run.
     world.run(&Invocation::Control(Verb::Stop, &[])).unwrap();
     std::fs::remove_file(world.place.join(".zkctl/nodes-of-prod")).unwrap();
     world.write(&inventory("zk5", ""));
@@ -353,7 +357,6 @@ fn a_kept_server_is_recognised_under_another_ssh_name() {
     world.write(&inventory("zk4 zk5 zk6", ""));
     world.run(&Invocation::Move(true)).unwrap();
     world.lose(3..=6);
-    world.hosts.cut("alias");
     world.write(&inventory("zk1 zk2 zk3", "").replace("host: 10.0.0.3", "host: alias, address: 10.0.0.3"));
     let before = world.shown();
     world.refuses(
@@ -373,9 +376,7 @@ fn a_serving_node_is_not_given_up() {
 #[test]
 fn a_repeated_recovery_ignores_only_its_own_ids() {
     let world = World::running("rejoined", "zk1 zk2 zk3");
-    for name in ["zk2", "zk3"] {
-        world.hosts.change(name, |facts| *facts = NodeFacts::default());
-    }
+    ["10.0.0.2", "10.0.0.3"].into_iter().for_each(|host| world.hosts.reinstall(host));
     let recovery = Invocation::DeployWithout(&[2, 3]);
     world.run(&recovery).unwrap();
     assert!(world.run(&recovery).unwrap().plan.is_empty());
@@ -398,9 +399,8 @@ fn lost_nodes_are_not_started_under_other_names() {
         let text = rename(&std::fs::read_to_string(&file).unwrap());
         assert!(text.contains("alias2"), "{text}");
         std::fs::write(&file, &text).unwrap();
-        world.hosts.change("zk1", |facts| facts.cluster_file = Some(text));
+        world.hosts.change("zk1", |files| files.cluster_file = Some(text));
         world.write(&inventory("zk1 zk2 zk3", ""));
-        // The refusal beside a reachable survivor needs facts about directories, which simulated hosts lack.
         let context = world.context();
         let (job, _) = Job::open(&context, &[]).unwrap();
         let views = world.block_on(job.facts());
@@ -443,11 +443,6 @@ fn recover_without_the_observer(world: &World) {
 
     world.hosts.heal();
     world.lose(2..=3);
-    world.hosts.distort("zk4", |facts| {
-        if facts.process.as_ref().is_some_and(|process| process.members.contains("server.2")) {
-            facts.answer = Answer::NotServing;
-        }
-    });
 }
 
 /// The observer kept looking for the lost voters, and each repetition of the command waited for it.
@@ -493,9 +488,9 @@ fn a_recovery_that_an_observer_has_missed_is_repeated_beside_a_stopped_survivor(
         recover_without_the_observer(&world);
         if observer_has_record {
             let file = world.hosts.node("zk1").unwrap().cluster_file;
-            world.hosts.change("zk4", |facts| facts.cluster_file = file);
+            world.hosts.change("zk4", |files| files.cluster_file = file);
         }
-        world.hosts.change("zk1", |facts| facts.process = None);
+        world.hosts.stop("zk1");
         world.refuses(&Invocation::Deploy, "deploy with --gone 2");
         world.run(&Invocation::DeployWithout(&[2, 3])).unwrap();
         assert_eq!(world.shown(), "zk1/2 zk4/2");
@@ -562,7 +557,7 @@ fn only_a_recorded_recovery_takes_a_node_s_member_list_away() {
     let without_recovery = recorded.replace("\"recoveries\"", "\"unread\"");
     let of_namesake = recorded.replace(&ClusterFile::read(&recorded).unwrap().id, "0123456789abcdef");
     for text in [without_recovery, of_namesake] {
-        world.hosts.change("zk1", |facts| facts.cluster_file = Some(text));
+        world.hosts.change("zk1", |files| files.cluster_file = Some(text));
         assert!(!has_missed_it());
     }
 }
