@@ -10,7 +10,6 @@ use super::records::{MemberHistory, joined};
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::engine::base_of;
-use crate::hosts::agent::{configuration, static_settings};
 use crate::hosts::facts::{NodeView, Standing, live_members};
 use crate::inventory::{Ensemble, Node};
 use zkctl_proto::config::{Member, my_id_from_text};
@@ -44,14 +43,25 @@ impl Wanted<'_> {
     }
 }
 
-/// All changes that the inventory would make and the operator has not allowed.
-pub(crate) fn obstacles(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
+/// The findings about nodes that are deployed with another id, or as members of another list.
+pub(crate) fn other_identities(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
+    let finding = |view: &NodeView| {
+        other_members(goal, view, views).or_else(|| Some(other_id(view)?.on(&view.node.name)))
+    };
+    views.iter().filter(|view| view.in_inventory).filter_map(finding).collect()
+}
+
+/// The findings about members that the inventory does not name, and that cannot be stopped.
+pub(crate) fn unstoppable_members(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
+    let is_listed = |sid: Sid| views.iter().any(|view| view.in_inventory && view.node.sid == sid);
+    let members = known_members(views).into_iter().filter(|(sid, _)| !is_listed(*sid));
+    members.filter_map(|(sid, member)| unlisted(goal, sid, &member, views)).collect()
+}
+
+/// The findings about nodes that would get another address or directory, although the operator has not allowed that.
+pub(crate) fn unallowed_moves(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
     let (mut out, mut moves) = (Vec::new(), Vec::new());
-    for view in views.iter().filter(|view| view.in_inventory && view.facts.is_ok()) {
-        match other_members(goal, view, views) {
-            Some(obstacle) => out.push(obstacle),
-            None => out.extend(other_id(view).map(|finding| finding.on(&view.node.name))),
-        }
+    for view in views.iter().filter(|view| view.in_inventory) {
         moves.extend(new_paths(view).into_iter().map(|what| (&view.node, what, "")));
     }
     let members = known_members(views);
@@ -63,7 +73,6 @@ pub(crate) fn obstacles(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
     let can_replace = views.iter().filter(has_empty_new_host).count() == 1;
     for (sid, member) in &members {
         let Some(view) = views.iter().find(|view| view.in_inventory && view.node.sid == *sid) else {
-            out.extend(unlisted(goal, *sid, member, views));
             continue;
         };
         let (old, Node { name, host, address: new, .. }) = (&member.address().host, &view.node);
@@ -106,18 +115,18 @@ pub(crate) fn obstacles(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
         };
         out.push(Finding::error(what, fix).on(&node.name));
     }
-    // `move` must neither take the data of another cluster's nodes nor stop them.
+    out
+}
+
+/// `move` must neither take the data of another cluster's nodes nor stop them.
+pub(crate) fn foreign_old_nodes(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
     let is_foreign = |view: &&NodeView| {
         goal.moves_away_from(view.node.sid) && view.judgement.standing == Standing::OtherCluster
     };
     let foreign = views.iter().filter(is_foreign).filter_map(|view| view.judgement.finding.clone());
-    out.extend(
-        foreign.map(|finding| Finding { fix: "correct the inventory of the old nodes".into(), ..finding }),
-    );
-    out.extend(retired_with_data(goal, views));
-    out.extend(only_successors(views));
-    out.extend(taken_address(goal, views));
-    out
+    foreign
+        .map(|finding| Finding { fix: "correct the inventory of the old nodes".into(), ..finding })
+        .collect()
 }
 
 const OLD_HOST: &str = "the old host may still have the node's database, so keep that host in the inventory until the ensemble serves \
@@ -177,12 +186,11 @@ pub(crate) fn retired_with_data(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Fin
 
 /// A directory that was deployed before clusters had ids is taken for the cluster's only if its members match.
 fn other_members(goal: Wanted<'_>, view: &NodeView, views: &[NodeView]) -> Option<Finding> {
-    let facts = view.facts.as_ref().ok()?;
     let (node, dir) = (&view.node.name, &view.node.paths.dir);
     if goal.allowed.moves.contains(node) || view.cluster_file().is_some() {
         return None;
     }
-    let config = configuration(facts.zoo_cfg.as_deref())?;
+    let config = view.configuration()?;
     let unknown = config.members.members.iter().find(|member| {
         let known =
             goal.ensemble.node_of(member.sid).is_some_and(|node| node.address == member.address().host);
@@ -203,7 +211,7 @@ fn other_members(goal: Wanted<'_>, view: &NodeView, views: &[NodeView]) -> Optio
 
 /// How the node's data and log directories would change. Its old ones are known to hold no database, unless their paths are relative.
 pub(crate) fn new_paths(view: &NodeView) -> Vec<String> {
-    let Some(config) = static_settings(view.zoo_cfg()) else { return Vec::new() };
+    let Some(config) = view.static_settings() else { return Vec::new() };
     let is_there = view.has_data() || view.srvr().is_some_and(|srvr| srvr.zxid == "0x0");
     // A relative path is the inventory's if it ends like that one, and the data is there.
     let is_relative_form = |old: &str, new: &str| {
@@ -241,6 +249,10 @@ fn known_members(views: &[NodeView]) -> BTreeMap<Sid, Member> {
         out.entry(member.sid).or_insert(member);
     }
     out
+}
+
+pub(crate) fn has_unknown_voters(cluster: &str, views: &[NodeView]) -> bool {
+    unknown_voters(&BTreeSet::new(), cluster, views).is_some()
 }
 
 /// The finding if the votes have gone to servers of which the inventory's nodes know nothing but their addresses.
@@ -341,7 +353,7 @@ pub(crate) fn id_of_a_successor(goal: Wanted<'_>, views: &[NodeView]) -> Option<
 }
 
 /// The finding if every node with data gets a later `joined` time. Each would distrust its database, as that of a predecessor.
-fn only_successors(views: &[NodeView]) -> Option<Finding> {
+pub(crate) fn only_successors(views: &[NodeView]) -> Option<Finding> {
     let is_successor = |view: &NodeView| {
         // Apache's zoo.cfg has no such time.
         let records_it = view.node_file().is_some_and(|spec| spec.engine.profile().reads_zkctl_settings);
@@ -358,7 +370,7 @@ fn only_successors(views: &[NodeView]) -> Option<Finding> {
 
 /// The finding if a member gets the address that the member list still has for one that leaves. Without a leader, both would be in
 /// the list with which the servers start.
-fn taken_address(goal: Wanted<'_>, views: &[NodeView]) -> Option<Finding> {
+pub(crate) fn taken_address(goal: Wanted<'_>, views: &[NodeView]) -> Option<Finding> {
     if views.iter().any(NodeView::says_it_leads) {
         return None;
     }
@@ -385,7 +397,7 @@ pub(crate) fn addresses_first(name: &str) -> String {
 /// The node's address in its own member list, if its host has got another one, so that its server cannot open its ports.
 pub(crate) fn lost_address(view: &NodeView) -> Option<String> {
     let here = &view.whereabouts.addresses;
-    if !here.contains(&view.node.address) || static_settings(view.zoo_cfg())?.quorum_listen_on_all_ips {
+    if !here.contains(&view.node.address) || view.static_settings()?.quorum_listen_on_all_ips {
         return None;
     }
     let own = view.members()?.get(view.node.sid)?.address().host.clone();

@@ -1,5 +1,5 @@
-//! Decides which nodes an inventory means, what each of them is, and what a command may do with it. docs/internals/planner.md
-//! explains the model.
+//! Decides which nodes an inventory means, what each of them is, and what is wrong with it. `rules` decides which of these
+//! findings refuse a command. docs/internals/planner.md explains the model.
 //!
 //! | files | own |
 //! |---|---|
@@ -31,7 +31,7 @@ pub(crate) mod survivors;
 pub(crate) mod unfinished_move;
 
 pub(crate) use gather::Inquiry;
-pub(crate) use judgement::{Evidence, Intent, judge, permits, refusals};
+pub(crate) use judgement::{Evidence, Intent, judge, permits};
 pub(crate) use ownership::{unmarked, unreadable};
 pub(crate) use project::Project;
 pub(crate) use records::{DeployedList, MemberHistory, RecordedServer, cluster_id, joined, known_elsewhere};

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::control::{Control, Verb, control};
-use super::converge::converge;
+use super::control::{Control, Verb};
 use super::goal::{AllowedChanges, Goal};
 use super::*;
 use crate::hosts::agent::protocol::{Answer, HostFacts, NodeFacts, ProcessFacts, TakenPort};
@@ -15,6 +14,7 @@ use crate::hosts::transport::Program;
 use crate::identity::{MemberHistory, RecordedServer};
 use crate::inventory::{Node, parse};
 use crate::planner::render::Renderer;
+use crate::rules::plans::{control, converge};
 use zkctl_proto::config::Role;
 use zkctl_proto::ids::Sid;
 
@@ -462,7 +462,7 @@ fn the_way_to_keep_what_clients_did_includes_ports() {
     let changed = members.replace("10.128:2182:2183:participant", "10.128:2888:2183:participant;2191");
     assert_ne!(members, changed);
     let mut views = running(&goal, "zk1");
-    for facts in views.iter_mut().flat_map(|view| &mut view.facts) {
+    for facts in views.iter_mut().flat_map(|view| view.facts.as_deref_mut()) {
         let process = facts.process.as_mut().unwrap();
         process.members.clone_from(&changed);
         process.settings_sha256 = facts.zoo_cfg.as_deref().map(crate::hosts::agent::settings_sha256);

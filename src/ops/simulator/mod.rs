@@ -10,7 +10,7 @@
 //! | `checkout`, `edits`, `commands` | the operator's machine |
 //! | `events`, `moves`, `world`, `operator` | what happens in a story, and how advice is followed |
 //! | `rules`, `claims` | what must hold |
-//! | `search`, `samples`, `findings`, `evidence`, `comparison` | the tests |
+//! | `search`, `samples`, `evidence`, `faulty_records`, `findings`, `comparison` | the tests |
 
 mod agent;
 mod checkout;
@@ -21,6 +21,7 @@ mod edits;
 mod events;
 mod evidence;
 mod faults;
+mod faulty_records;
 mod findings;
 mod formats;
 mod hosts;

@@ -8,6 +8,7 @@ mod connections;
 mod earlier_readings;
 mod lost;
 mod older;
+mod older_in_git;
 mod one_run;
 mod pipeline;
 mod reconfig;

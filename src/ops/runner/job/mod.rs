@@ -2,7 +2,6 @@
 
 pub(crate) mod apache_archive;
 mod audit_log;
-pub(crate) mod earlier_readings;
 mod goal;
 
 use std::path::{Path, PathBuf};
@@ -18,7 +17,8 @@ use crate::hosts::transport::{FactsTimeout, Fleet, Transport};
 use crate::identity::{self, Inquiry, Intent, MemberHistory, Project};
 use crate::inventory::{self, Ensemble, Inventory, InventoryProblem, Node, locate};
 use crate::planner::status::Status;
-use crate::planner::{Plan, refusals, view};
+use crate::planner::{Plan, view};
+use crate::rules::{self, Depth, Ruling, Situation, plans};
 use zkctl_proto::config::nearest;
 
 /// The environment of a command.
@@ -150,6 +150,9 @@ pub fn confirm(context: &Context, question: &Question) -> Result<(), Failure> {
 /// One run of a command on an ensemble: its connections and audit entry.
 pub(crate) struct Job<'a> {
     pub(crate) context: &'a Context,
+    /// As it was parsed.
+    pub(crate) inventory: Arc<Inventory>,
+    /// The inventory's ensemble, with what the command has added or looked up.
     pub(crate) ensemble: Arc<Ensemble>,
     pub(crate) fleet: Arc<Fleet>,
     pub(crate) project: Arc<Project>,
@@ -157,22 +160,32 @@ pub(crate) struct Job<'a> {
 }
 
 impl Job<'_> {
-    pub(crate) fn new(context: &Context, ensemble: Ensemble) -> Job<'_> {
-        let fleet = Arc::new(Fleet::new(Arc::clone(&context.transport)));
-        let project = Arc::new(Project::open(&context.directory, &ensemble));
-        Job { context, ensemble: Arc::new(ensemble), fleet, project, noted: tokio::sync::Mutex::default() }
+    pub(crate) fn new<'a>(context: &'a Context, inventory: &Inventory) -> Job<'a> {
+        Job::for_ensemble(context, inventory, inventory.ensemble.clone())
     }
 
-    /// A job for another inventory of the same ensemble. It shares this job's connections.
+    /// A job for an ensemble that was derived from the inventory's.
+    pub(crate) fn for_ensemble<'a>(
+        context: &'a Context,
+        inventory: &Inventory,
+        ensemble: Ensemble,
+    ) -> Job<'a> {
+        let fleet = Arc::new(Fleet::new(Arc::clone(&context.transport)));
+        let project = Arc::new(Project::open(&context.directory, inventory));
+        let (inventory, ensemble) = (Arc::new(inventory.clone()), Arc::new(ensemble));
+        Job { context, inventory, ensemble, fleet, project, noted: tokio::sync::Mutex::default() }
+    }
+
+    /// A job for another state of the same ensemble. It shares this job's connections.
     pub(crate) fn with_ensemble(&self, ensemble: Ensemble) -> Job<'_> {
-        Job { fleet: Arc::clone(&self.fleet), ..Job::new(self.context, ensemble) }
+        Job { fleet: Arc::clone(&self.fleet), ..Job::for_ensemble(self.context, &self.inventory, ensemble) }
     }
 
     /// A job for the context's inventory, and the nodes with these names (all if none is named).
     pub(crate) fn open<'a>(context: &'a Context, names: &[String]) -> Result<(Job<'a>, Vec<Node>), Failure> {
-        let ensemble = context.inventory()?.1.ensemble;
-        let nodes = chosen(&ensemble, names)?;
-        Ok((Job::new(context, ensemble), nodes))
+        let (_, inventory) = context.inventory()?;
+        let nodes = chosen(&inventory.ensemble, names)?;
+        Ok((Job::new(context, &inventory), nodes))
     }
 
     pub(crate) fn inquiry(&self) -> Inquiry<'_> {
@@ -206,16 +219,15 @@ impl Job<'_> {
             .cloned()
             .partition(|view| identity::permits(Intent::UseData, view) && !is_lost(view));
         let is_any_left = usable.iter().any(|view| view.in_inventory && view.is_deployed());
-        let is_fatal = |view: &&NodeView| {
+        let is_fatal = |view: &NodeView| {
             !is_any_left || is_needed(view) || view.judgement.standing == Standing::OtherCluster
         };
-        let others = || others.iter().filter(|view| view.in_inventory);
-        if let Some(failure) =
-            Failure::refused(&identity::refusals(Intent::UseData, others().filter(is_fatal)))
-        {
+        let situation = Situation::new(&self.ensemble.name, Intent::UseData, views)
+            .acting_on(|view| view.in_inventory && is_fatal(view));
+        if let Some(failure) = Failure::refused(&plans::of(situation).refusals) {
             return self.end(Err(failure)).await;
         }
-        for view in others() {
+        for view in others.iter().filter(|view| view.in_inventory) {
             let why = match (view.judgement.standing, &view.judgement.finding) {
                 (Standing::GivenUp | Standing::Forked, _) | (_, None) => {
                     "the ensemble was recovered without that node"
@@ -232,10 +244,19 @@ impl Job<'_> {
 
     /// Fails, and closes the connections, if a node that ssh cannot reach answers on its client port as a second leader.
     pub(crate) async fn refuse_second_leader(&self, views: &[NodeView]) -> Result<(), Failure> {
-        match Failure::refused(&refusals(self.inquiry().second_leader(views).await, exit::PREFLIGHT)) {
-            Some(failure) => self.end(Err(failure)).await,
-            None => Ok(()),
+        let situation = Situation::new(&self.ensemble.name, Intent::UseData, views).acting_on(|_| false);
+        match self.permitted_plan(situation).await {
+            Err(failure) => self.end(Err(failure)).await,
+            Ok(_) => Ok(()),
         }
+    }
+
+    /// For a situation outside the runner: its plan, unless the planner or a rule refuses it.
+    pub(crate) async fn permitted_plan(&self, situation: Situation<'_>) -> Result<Plan, Failure> {
+        let Ruling { plan, verdict, .. } =
+            rules::apply(situation.with_inquiry(self.inquiry()), Depth::Probes).await?;
+        let refusal = Failure::refused(&plan.refusals).or_else(|| Failure::refused(&verdict.refusals()));
+        refusal.map_or(Ok(plan), Err)
     }
 
     /// Gives the project the record of the last recovery that these facts show.
