@@ -124,11 +124,11 @@ fn cluster_file(world: &World) -> serde_json::Value {
 /// Does to these nodes' cluster files what a deploy by 0.5.0 does.
 fn drop_record(world: &World, nodes: &str) {
     for name in nodes.split(' ') {
-        world.hosts.change(&name[..3], |facts| {
+        world.hosts.change(&name[..3], |files| {
             let mut file: serde_json::Value =
-                serde_json::from_str(facts.cluster_file.as_ref().unwrap()).unwrap();
+                serde_json::from_str(files.cluster_file.as_ref().unwrap()).unwrap();
             assert!(file.as_object_mut().unwrap().remove("content").is_some());
-            facts.cluster_file = Some(file.to_string());
+            files.cluster_file = Some(file.to_string());
         });
     }
 }
@@ -382,7 +382,7 @@ fn a_record_that_the_ensemble_contradicts_refuses_nothing() {
     let kept = world.hosts.node("zk3").unwrap().cluster_file;
     first.commit_and_deploy(THREE, "");
     drop_record(&world, THREE);
-    world.hosts.change("zk3", |facts| facts.cluster_file.clone_from(&kept));
+    world.hosts.change("zk3", |files| files.cluster_file.clone_from(&kept));
     before.deploys_without_doubt();
 }
 
@@ -394,8 +394,8 @@ fn authentication_that_an_earlier_release_has_enabled_is_not_disabled_in_silence
     let kept = world.hosts.node("zk3").unwrap();
     first.commit_and_deploy(THREE, AUTHENTICATION);
     drop_record(&world, THREE);
-    world.hosts.change("zk3", |facts| {
-        (facts.cluster_file, facts.zoo_cfg) = (kept.cluster_file.clone(), kept.zoo_cfg.clone())
+    world.hosts.change("zk3", |files| {
+        (files.cluster_file, files.zoo_cfg) = (kept.cluster_file.clone(), kept.zoo_cfg.clone())
     });
     assert_has(&stale.deploys(), &[MAY_BE_OLDER, "mandatory authentication of clients"]);
 }
