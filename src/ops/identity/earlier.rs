@@ -1,11 +1,13 @@
-//! What is inferred from member lists alone, because releases up to 0.3.0 kept no record of a recovery.
+//! What is inferred from member lists alone, because releases up to 0.3.0 kept no record of a recovery, and neither
+//! does a recovery by hand.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::records::MemberHistory;
 use super::survivors::survivors;
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
-use crate::hosts::facts::NodeView;
+use crate::hosts::facts::{NodeView, Service};
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
 
@@ -17,6 +19,26 @@ pub(super) fn looks_recovered(leader: &NodeView, other: &NodeView) -> bool {
     }
     let Some((new, old)) = leader.members().zip(other.members()) else { return false };
     !replaces(&new, &old) && old.get(leader.node.sid).is_some() && old.is_quorum(|sid| new.get(sid).is_none())
+}
+
+/// Whether a leader goes on alone because its peers were taken out of its zoo.cfg by hand, and this node is one of them. While those
+/// peers can serve, the operator has yet to choose between the two ensembles.
+pub(crate) fn was_removed_by_hand<'v>(
+    view: &NodeView,
+    views: impl Iterator<Item = &'v NodeView> + Clone,
+) -> bool {
+    let has_removed_it = |leader: &&NodeView| {
+        looks_recovered(leader, view)
+            && leader.members().is_some_and(|list| list.get(view.node.sid).is_none())
+            && leader.cluster_file().is_some_and(|file| file.nodes.contains_key(&view.node.sid.0))
+            && !MemberHistory::of_node(view).has_missed(&MemberHistory::of_node(leader))
+    };
+    let Some(leader) = views.clone().find(has_removed_it) else { return false };
+    let runs_apart = |sid| {
+        let is_apart = leader.members().is_some_and(|list| list.get(sid).is_none());
+        is_apart && views.clone().any(|other| other.node.sid == sid && other.is_running())
+    };
+    view.service() == Service::No && view.members().is_some_and(|list| !list.is_quorum(runs_apart))
 }
 
 /// Whether a server with the `old` list would learn from its peers that a reconfig has replaced it with the `new` one.

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::records::{MemberHistory, cluster_id, joined};
 use super::recoveries::given_up;
-use super::{Project, judge};
+use super::{Project, judge, units};
 use crate::hosts::agent::ExtraFacts;
 use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::facts::settling::{self, SLOW};
@@ -35,6 +35,7 @@ impl Inquiry<'_> {
         Box::pin(self.locate(&mut views, &[], id, session, timeout)).await;
         self.add_other_members(&mut views, session, timeout).await;
         raise_join_times(&mut views);
+        views.iter_mut().for_each(units::correct_facts);
         judge(&self.ensemble.name, &self.project.evidence(self.ensemble, &views), &mut views);
         views
     }

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use super::Inquiry;
 use super::ensembles::leads_without_ssh;
-use super::records::{MemberHistory, cluster_id, is_same_process, known_elsewhere};
+use super::records::{MemberHistory, cluster_files, cluster_id, is_same_process, known_elsewhere};
 use super::survivors::{DatabaseFiles, has_database};
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
@@ -121,19 +121,54 @@ impl Inquiry<'_> {
             None => None,
         };
         let twin = self.survey(&[old], false, FactsTimeout::ForAnswers(ANSWER)).await.pop()?;
-        let file = twin.cluster_file()?;
-        (file.name == self.ensemble.name && id.is_none_or(|id| id == file.id)).then_some(twin)
+        let is_member = twin
+            .cluster_file()
+            .is_some_and(|file| file.name == self.ensemble.name && id.is_none_or(|id| id == file.id));
+        (twin.facts.is_err() || is_member).then_some(twin)
+    }
+
+    /// The node on its former host, as the other nodes know it, or else as the project does.
+    async fn former(self, views: &[NodeView], view: &NodeView) -> Option<NodeView> {
+        match self.twin(views, view).await {
+            None if cluster_files(self.ensemble, views).is_empty() => self.twin_in_project(&view.node).await,
+            twin => twin,
+        }
+    }
+
+    /// The findings about those `nodes` that are not on the inventory's host, while their former host cannot be asked.
+    pub(crate) async fn unseen_on_former_hosts(
+        self,
+        views: &[NodeView],
+        nodes: &[&NodeView],
+    ) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for view in
+            nodes.iter().filter(|view| view.facts.is_ok() && !view.is_deployed() && !view.is_running())
+        {
+            let Some(NodeView { node: old, facts: Err(why), .. }) = self.former(views, view).await else {
+                continue;
+            };
+            let Node { name, host, .. } = &view.node;
+            let what = format!(
+                "it is not on {host}, and may still run on {}, where it was deployed: {}",
+                old.host, why.reason
+            );
+            findings.push(
+                Finding::error(
+                    what,
+                    "correct the node's `host` in the inventory, or restore ssh access to that host",
+                )
+                .on(name),
+            );
+        }
+        findings
     }
 
     /// The findings about those `nodes` whose servers run on other hosts than the inventory's. Stopping the nodes would miss them.
     pub(crate) async fn running_elsewhere(self, views: &[NodeView], nodes: &[NodeView]) -> Vec<Finding> {
         let mut findings = Vec::new();
         for view in nodes.iter().filter(|view| !view.is_running()) {
-            let twin = match cluster_id(&self.ensemble.name, views) {
-                Some(_) => self.twin(views, view).await,
-                None => self.twin_in_project(&view.node).await,
-            };
-            if let Some(twin) = twin.filter(NodeView::is_running) {
+            if let Some(twin) = self.former(views, view).await.filter(NodeView::is_running) {
                 let (old, Node { name, host, .. }) = (&twin.node.host, &view.node);
                 let what = format!("its server runs on {old}, but the inventory puts it on {host}");
                 findings.push(Finding::error(what, "correct the node's `host` in the inventory").on(name));

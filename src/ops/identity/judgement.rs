@@ -1,8 +1,9 @@
 //! The one function that says what each node is, and the one table that says what a command may then do.
 
+use super::other_deploys::{EarlierHosts, OtherInventory};
 use super::ownership::Ownership;
 use super::recoveries::{Recoveries, RecoveryRecord};
-use super::{cluster_id, locate};
+use super::{cluster_id, misplaced};
 use crate::hosts::facts::{Judgement, NodeView, Standing};
 
 /// What the operator's machine knows of a cluster.
@@ -12,6 +13,10 @@ pub(crate) struct Evidence {
     pub(super) pin: Option<String>,
     /// The cluster id that the project has last deployed from this inventory.
     pub(super) deployed_id: Option<String>,
+    /// Only if a node is not at the inventory's paths.
+    pub(super) other_inventory: Option<OtherInventory>,
+    /// Only if the inventory has no pin.
+    pub(super) earlier_hosts: Option<EarlierHosts>,
     pub(super) recoveries: Vec<RecoveryRecord>,
 }
 
@@ -21,10 +26,15 @@ pub(crate) fn judge(cluster: &str, evidence: &Evidence, views: &mut [NodeView]) 
     let ownership = Ownership { name: cluster, id, is_pinned: evidence.pin.is_some(), views };
     let recoveries = Recoveries::new(cluster, &evidence.recoveries, views);
     let of_node = |view: &NodeView| {
-        let judgement = match ownership.judge(view) {
+        let judgement = match evidence
+            .earlier_hosts
+            .as_ref()
+            .and_then(|it| it.judge(cluster, view))
+            .or_else(|| ownership.judge(view))
+        {
             Some(other) if other.standing == Standing::OtherCluster => Some(other),
             owned => {
-                locate::judge(cluster, evidence, view, views).or(owned).or_else(|| recoveries.judge(view))
+                misplaced::judge(cluster, evidence, view, views).or(owned).or_else(|| recoveries.judge(view))
             }
         };
         let standing = if view.facts.is_err() { Standing::Unknown } else { Standing::Current };

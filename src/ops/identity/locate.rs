@@ -2,6 +2,8 @@
 //!
 //! A node that is deployed with other paths on its host gets the facts of those paths, so that no command takes it for empty. A
 //! node that is on another host, or that several directories claim, has unknown facts: none of them is chosen by a guess.
+//!
+//! Files at the inventory's paths are the weakest evidence. `copies` weighs them against the node's process and its unit.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -10,15 +12,12 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 use super::Inquiry;
-use super::judgement::Evidence;
 use super::records::{cluster_files, cluster_id};
 use super::survivors::has_database;
-use crate::base::advice::{Advice, advice, zkctl};
-use crate::base::finding::Finding;
 use crate::hosts::agent::Directory;
 use crate::hosts::agent::protocol::NodeSpec;
 use crate::hosts::facts::search::{self, FoundNode, SearchReport};
-use crate::hosts::facts::{Judgement, NodeView, Standing, Unreachable};
+use crate::hosts::facts::{NodeView, Unreachable};
 use crate::hosts::transport::{FactsTimeout, Output, Target, by_host};
 use crate::inventory::{Connection, Node};
 use zkctl_proto::config::MemberList;
@@ -57,6 +56,9 @@ impl Inquiry<'_> {
             }
             view.whereabouts.claims = claims.into_iter().cloned().collect();
         }
+        for view in views.iter_mut().filter(|view| !found.is_empty() && is_at_home(view)) {
+            self.weigh_copies(view, timeout).await;
+        }
         if id.is_some() {
             self.follow_other_members(views, session, timeout).await;
         }
@@ -79,15 +81,17 @@ impl Inquiry<'_> {
         }
     }
 
-    /// Searches each host on which a node is missing, or has a new address. Returns all nodes that are deployed there.
+    /// Searches each host on which a node is missing, has a new address, or has other directories. Returns all nodes that are deployed there.
     async fn search_hosts(self, views: &mut [NodeView], other: &[Node]) -> Vec<FoundNode> {
         let lists: Vec<MemberList> = views.iter().filter_map(NodeView::members).collect();
         let addresses = |node: &Node| {
             let listed = lists.iter().filter_map(|list| Some(list.get(node.sid)?.address().host.clone()));
             Some(listed.chain([node.address.clone()]).collect::<BTreeSet<_>>()).filter(|all| all.len() > 1)
         };
-        let is_searched =
-            |view: &&NodeView| view.facts.is_ok() && (!is_at_home(view) || addresses(&view.node).is_some());
+        let is_searched = |view: &&NodeView| {
+            let has_others = !self.other_directories(view).is_empty();
+            view.facts.is_ok() && (!is_at_home(view) || addresses(&view.node).is_some() || has_others)
+        };
         let mut nodes: Vec<Node> = views.iter().filter(is_searched).map(|view| view.node.clone()).collect();
         if nodes.is_empty() {
             return Vec::new();
@@ -99,6 +103,7 @@ impl Inquiry<'_> {
         dirs.extend(
             nodes.iter().map(|node| node.paths.dir.clone()).chain(self.project.deployed_dirs(self.ensemble)),
         );
+        dirs.extend(views.iter().flat_map(|view| self.other_directories(view)));
         let (is_local, mut tasks) = (self.ensemble.connection == Connection::Local, JoinSet::new());
         let is_shared = !is_local || nodes.iter().any(|node| !self.project.contains(&node.paths.dir));
         for (target, here) in by_host(self.ensemble, &nodes) {
@@ -122,7 +127,7 @@ impl Inquiry<'_> {
                         let own = names.iter().filter(|name| report.leads_here(name, is_local));
                         view.whereabouts.addresses = own.cloned().collect();
                     }
-                    Err(_) if view.is_deployed() => {}
+                    Err(_) if view.is_deployed() && self.other_directories(view).is_empty() => {}
                     Err(why) => {
                         view.facts = Err(Unreachable::without_answer(format!("searching for nodes: {why}")))
                     }
@@ -232,73 +237,7 @@ fn may_move(deployed: &NodeView, listed: &NodeView, can_fetch_database: bool) ->
         && (has_database(listed) || (can_fetch_database && can_start))
 }
 
-fn places(claims: &[FoundNode]) -> String {
+pub(super) fn places(claims: &[FoundNode]) -> String {
     let place = |found: &FoundNode| format!("as {} on {} in {}", found.spec.name, found.host, found.spec.dir);
     format!("it is deployed {}", claims.iter().map(place).collect::<Vec<_>>().join(", and "))
-}
-
-/// The judgement of a node that is not where the inventory puts it.
-pub(super) fn judge(
-    cluster: &str,
-    evidence: &Evidence,
-    view: &NodeView,
-    views: &[NodeView],
-) -> Option<Judgement> {
-    let (claims, node) = (&view.whereabouts.claims, &view.node);
-    let misplaced = |is_in_doubt, what: String, fix: Advice| {
-        let finding = Some(Finding::error(what, fix).on(&node.name));
-        Some(Judgement { standing: Standing::Misplaced, is_in_doubt, finding })
-    };
-    let Some(listed) = &view.whereabouts.listed_paths else {
-        let what =
-            format!("{}, but the inventory puts it on {} in {}", places(claims), node.host, node.paths.dir);
-        let fix = match &claims[..] {
-            [] => return None,
-            [only] if only.spec.name != node.name => {
-                "give the node its deployed name in the inventory; a node cannot be renamed"
-            }
-            [_] => {
-                "correct the node's `host` in the inventory. If that directory is only a copy, remove its `conf`"
-            }
-            _ => "remove `conf` from the directories that are only copies, and correct the inventory",
-        };
-        return misplaced(true, what, fix.into());
-    };
-    let paths = &node.paths;
-    let (zoo_cfg, listed_zoo_cfg) = (paths.zoo_cfg(), listed.zoo_cfg());
-    let changes = [
-        ("directory", &paths.dir, &listed.dir),
-        ("zoo.cfg", &zoo_cfg, &listed_zoo_cfg),
-        ("data directory", &paths.data, &listed.data),
-        ("txn log directory", &paths.txlog, &listed.txlog),
-    ];
-    let is_new = |old: &String, new: &String| old != new && old.replacen(&paths.dir, &listed.dir, 1) != *new;
-    let changes = changes
-        .into_iter()
-        .filter(|(what, old, new)| is_new(old, new) || (*what == "directory" && old != new));
-    let changes: Vec<String> = changes
-        .map(|(what, old, new)| format!("its {what} is {old}, but the inventory names {new}"))
-        .collect();
-    let is_proven =
-        |found: &FoundNode| [&evidence.pin, &evidence.deployed_id].contains(&&Some(found.cluster_id.clone()));
-    let is_in_doubt = !claims.iter().all(is_proven);
-    let moved = || views.iter().filter(|it| it.in_inventory && it.whereabouts.listed_paths.is_some());
-    let names: Vec<&str> = moved().map(|it| it.node.name.as_str()).collect();
-    let running: Vec<&str> = moved().filter(|it| it.is_running()).map(|it| it.node.name.as_str()).collect();
-    let stop = match is_in_doubt {
-        true => format!(
-            "if this inventory is for another ensemble, the name `{cluster}` is taken on these hosts: choose another `cluster`. \
-             To move the files, stop the servers with an inventory that has their present paths"
-        )
-        .into(),
-        false if running.is_empty() => "to keep the new paths, leave the servers stopped".into(),
-        false => advice!("to move the files, run `{}`", zkctl!("stop", "--force").args(&running)),
-    };
-    let fix = advice!(
-        "{}, move the files on each host, so that `version-2` lies directly in each new data and txn log \
-         directory, and {}. Otherwise correct the inventory",
-        stop,
-        Advice::allow_move(&names.join(","))
-    );
-    misplaced(is_in_doubt, changes.join(", and "), fix)
 }

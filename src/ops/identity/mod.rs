@@ -4,8 +4,8 @@
 //! | files | own |
 //! |---|---|
 //! | `records`, `project`, `unfinished_move` | the evidence on the hosts and in the project, and what "the same server" means |
-//! | `gather`, `locate` | finding the nodes, also outside the inventory and outside its paths |
-//! | `judgement` | what each node is, and the table of intents; `ownership` and `recoveries` are its parts |
+//! | `gather`, `locate`, `copies`, `units` | finding the nodes, also outside the inventory and outside its paths |
+//! | `judgement` | what each node is, and the table of intents; `ownership`, `misplaced`, `other_deploys` and `recoveries` are its parts |
 //! | `earlier` | what is inferred where an earlier release has stored less |
 //! | `attributes`, `older`, `founding` | what a deploy would change: ids, addresses and paths; the members; the ensemble itself |
 //! | `databases`, `survivors`, `behind` | which database goes on after a loss of quorum |
@@ -13,6 +13,7 @@
 
 pub(crate) mod attributes;
 pub(crate) mod behind;
+mod copies;
 pub(crate) mod databases;
 pub(crate) mod earlier;
 pub(crate) mod ensembles;
@@ -21,14 +22,17 @@ mod gather;
 pub(crate) mod gone;
 mod judgement;
 mod locate;
+mod misplaced;
 mod new_servers;
 pub(crate) mod older;
+mod other_deploys;
 mod ownership;
 mod project;
 mod records;
 mod recoveries;
 pub(crate) mod survivors;
 pub(crate) mod unfinished_move;
+pub(crate) mod units;
 
 pub(crate) use gather::Inquiry;
 pub(crate) use judgement::{Evidence, Intent, judge, permits};

@@ -14,8 +14,8 @@ use crate::base::{durable, git};
 use crate::hosts::agent::sha256;
 use crate::hosts::facts::{ClusterFile, NodeView};
 use crate::inventory::{
-    Connection, Ensemble, Inventory, Node, create_state_dir, deployed_host, forget_nodes, remember_nodes,
-    state_dir,
+    Connection, Ensemble, Inventory, Node, create_state_dir, current_inventory, deployed_host, forget_nodes,
+    remember_nodes, state_dir,
 };
 use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Epoch;
@@ -76,7 +76,14 @@ impl Project {
     pub(super) fn evidence(&self, ensemble: &Ensemble, views: &[NodeView]) -> Evidence {
         let is_needed = views.iter().any(|view| !view.whereabouts.claims.is_empty());
         let deployed_id = is_needed.then(|| self.deployed_id(ensemble)).flatten();
-        Evidence { pin: self.pin.clone(), deployed_id, recoveries: self.recoveries(ensemble, views) }
+        let is_misplaced = views.iter().any(|view| view.whereabouts.listed_paths.is_some());
+        Evidence {
+            pin: self.pin.clone(),
+            deployed_id,
+            other_inventory: is_misplaced.then(|| self.other_inventory(ensemble)).flatten(),
+            earlier_hosts: self.pin.is_none().then(|| self.earlier_hosts(ensemble)).flatten(),
+            recoveries: self.recoveries(ensemble, views),
+        }
     }
 
     fn deploy_record(&self, ensemble: &Ensemble) -> Option<DeployRecord> {
@@ -110,6 +117,17 @@ impl Project {
     pub(super) fn last_deploy(&self, ensemble: &Ensemble) -> Option<DeployRecord> {
         let record = self.deploy_record(ensemble)?;
         (record.inventory == inventory_path(self.directory.as_ref()?, ensemble)).then_some(record)
+    }
+
+    /// The file of the last deploy, if that is not this inventory. It may be gone. Earlier releases recorded it only as the project's
+    /// current inventory, which may be another cluster's.
+    pub(super) fn other_deployed_file(&self, ensemble: &Ensemble) -> Option<PathBuf> {
+        let directory = self.directory.as_ref()?;
+        let file = match self.deploy_record(ensemble) {
+            Some(record) => state_dir(directory).parent()?.join(record.inventory),
+            None => current_inventory(directory)?,
+        };
+        (file.canonicalize().ok() != ensemble.file.canonicalize().ok()).then_some(file)
     }
 
     pub(super) fn deployed_id(&self, ensemble: &Ensemble) -> Option<String> {

@@ -201,6 +201,9 @@ impl<'a> Recoveries<'a> {
     }
 
     fn by_other_nodes(&self, view: &NodeView, own: &MemberHistory) -> Option<Standing> {
+        if earlier::was_removed_by_hand(view, self.nodes.iter().map(|(view, _)| *view)) {
+            return Some(Standing::GivenUp);
+        }
         let is_recorded = self.nodes.iter().any(|(_, record)| !record.recoveries.is_empty());
         let has_survived = |(other, record): &&(&NodeView, MemberHistory)| {
             if is_recorded { own.has_missed(record) } else { earlier::looks_recovered(other, view) }

@@ -53,6 +53,18 @@ pub(crate) fn deployed_host(directory: &Path, cluster: &str, node: &Node) -> Opt
     deployed_nodes(directory, cluster).into_iter().find(is_it).map(|old| old.host)
 }
 
+/// The hosts to which the project last deployed the cluster.
+pub(crate) fn deployed_hosts(directory: &Path, cluster: &str) -> Vec<String> {
+    let mut hosts: Vec<String> = deployed_nodes(directory, cluster).into_iter().map(|old| old.host).collect();
+    hosts.dedup();
+    hosts
+}
+
+/// Whether the project last deployed the cluster with a node that this inventory lacks.
+pub(crate) fn has_other_deployed_nodes(directory: &Path, ensemble: &Ensemble) -> bool {
+    deployed_nodes(directory, &ensemble.name).iter().any(|old| old.kept_in(ensemble).is_none())
+}
+
 /// Whether the project has never deployed this cluster, but has deployed one of its nodes under another cluster's name.
 pub(crate) fn may_be_renamed_copy(directory: &Path, ensemble: &Ensemble) -> bool {
     if was_deployed(directory, &ensemble.name, None) {

@@ -279,6 +279,12 @@ fn candidates(directory: &Path) -> Vec<PathBuf> {
     out
 }
 
+/// The project's current inventory, if it has one that exists.
+pub(crate) fn current_inventory(directory: &Path) -> Option<PathBuf> {
+    let project = project(directory);
+    last_deployed(project, &read_path(&current_file(project))?).ok()
+}
+
 /// Records the inventory's absolute path as the project's current inventory.
 pub fn remember(directory: &Path, inventory: &Path) -> io::Result<()> {
     let absolute = fs::canonicalize(inventory)?;

@@ -43,6 +43,7 @@ use std::path::Path;
 pub use crate::engine::{APACHE_RELEASE, Engine};
 pub(crate) use check::SETTINGS;
 pub(crate) use deployed::{deployed_host, earlier_deploy, may_be_renamed_copy, move_target, was_deployed};
+pub(crate) use deployed::{deployed_hosts, has_other_deployed_nodes};
 pub use deployed::{forget_nodes, refuse_second, remember_nodes};
 pub(crate) use destination::Destination;
 pub(crate) use draft::quoted;
@@ -58,8 +59,8 @@ pub use ensemble::{
     may_clash, one_address,
 };
 pub use loaded::Inventory;
-pub(crate) use locate::create_state_dir;
 pub use locate::{NotLocated, Why, current_file, locate, locate_if_any, remember, state_dir};
+pub(crate) use locate::{create_state_dir, current_inventory};
 pub use parse::{Parsed, parse};
 pub(crate) use paths::{normal, secret_file};
 pub use problem::InventoryProblem;

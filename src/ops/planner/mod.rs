@@ -98,7 +98,11 @@ impl Plan {
     /// step of an interrupted run.
     pub(crate) fn covers(&self, later: &Plan) -> bool {
         let is_known = |(then, now): (&NodePlan, &NodePlan)| {
-            now == then || (now.node == then.node && now.need == Need::Nothing)
+            // An earlier release's agent takes each attempt of a crash loop for a running server.
+            let starts = |plan: &NodePlan| matches!(plan.need, Need::Start | Need::Restart);
+            let starts_alike =
+                starts(now) && starts(then) && (&now.files, &now.release) == (&then.files, &then.release);
+            now == then || (now.node == then.node && (now.need == Need::Nothing || starts_alike))
         };
         later.refusals == self.refusals
             && later.nodes.len() == self.nodes.len()

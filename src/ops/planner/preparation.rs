@@ -8,6 +8,7 @@ use crate::hosts::agent::protocol::{Answer, NodeFacts};
 use crate::hosts::agent::{Directory, Owner, Storage};
 use crate::hosts::facts::{Judgement, Lack, NodeView, Service, Standing};
 use crate::identity::databases::{can_rejoin, has_stray_logs};
+use crate::identity::earlier::was_removed_by_hand;
 use crate::identity::{self, Evidence, Intent};
 
 /// What the operator has decided about the databases that a deploy finds.
@@ -51,7 +52,8 @@ pub(crate) fn prepare(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]
         let is_gone = goal.allowed.gone.contains(&view.node.sid);
         let was_given_up = is_given_up(view);
         let is_set_aside = match view.judgement.standing {
-            _ if was_given_up => is_named,
+            // By stopping these servers, the operator has chosen the leader's data.
+            _ if was_given_up => is_named || was_removed_by_hand(view, views.iter()),
             Standing::ForeignDatabase => is_named,
             _ if !identity::permits(Intent::Deploy, view) => false,
             _ if is_named && Lack::of(view).is_some_and(|lack| lack != Lack::NeverHadOne) => true,

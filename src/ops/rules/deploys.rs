@@ -7,6 +7,7 @@ use crate::base::finding::Finding;
 use crate::hosts::facts::{Lack, NodeView};
 use crate::identity::{attributes, databases, unfinished_move, unreadable};
 use crate::planner::{Action, several_leaders};
+use zkctl_proto::config::{Member, MemberList};
 
 /// Fails unless the host of the command's new node has answered.
 pub(super) async fn new_host_is_silent(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
@@ -157,4 +158,34 @@ pub(super) async fn adoption_against_the_pin(situation: &Situation<'_>) -> Resul
     let adoptions = || situation.plan().steps.iter().filter(|step| matches!(step.action, Action::Adopt));
     let is_adopted = |view: &&NodeView| adoptions().any(|step| step.nodes.contains(&view.node.name));
     Ok(Vec::from_iter(situation.ask().against_adoption(situation.gathered.iter().filter(is_adopted))))
+}
+
+/// A new server joins before an old one leaves, so their ports must differ. No server starts with a list in which they do not.
+pub(super) fn shared_ports(situation: &Situation<'_>) -> Vec<Finding> {
+    let ensemble = &situation.deploy().goal.ensemble;
+    let ports = |member: &Member| [member.address().quorum_port, member.address().election_port];
+    let finding = |list: &MemberList, new: &Member| {
+        let node = ensemble.node_of(new.sid)?;
+        let takes_its_port = |old: &&Member| {
+            old.address().host == new.address().host
+                && ports(old).iter().any(|port| ports(new).contains(port))
+        };
+        let old =
+            list.members.iter().filter(|old| ensemble.node_of(old.sid).is_none()).find(takes_its_port)?.sid;
+        let what = format!(
+            "it would join as server {} while server {old} is still a member with the same ports on {}",
+            new.sid,
+            new.address().host
+        );
+        let fix = format!(
+            "a rebuilt host can keep the id {old}, and then gets the database from the leader. To change the id, deploy the \
+             inventory without {name} first, or give {name} another `quorum_port` and `election_port`",
+            name = node.name
+        );
+        Some(Finding::error(what, fix).on(&node.name))
+    };
+    let lists = situation.plan().steps.iter().filter_map(|step| step.update()?.members.as_ref());
+    let of_list =
+        |list: &MemberList| Vec::from_iter(list.members.iter().filter_map(|new| finding(list, new)));
+    lists.map(of_list).find(|findings| !findings.is_empty()).unwrap_or_default()
 }

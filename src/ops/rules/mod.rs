@@ -43,6 +43,8 @@ pub(crate) struct Ruling {
     pub(crate) verdict: Verdict,
     /// The verdict names a cause. The findings of further checks would only follow from it.
     pub(crate) has_cause: bool,
+    /// What the command will leave undone, although no plan shows it.
+    pub(crate) postponed: Vec<String>,
 }
 
 /// Applies the rules that bind the situation's intent, in their order. Fails if a rule ends the command without a plan.
@@ -58,10 +60,10 @@ pub(crate) async fn apply(mut situation: Situation<'_>, depth: Depth) -> Result<
         situation.discard_plan();
     }
 
-    let (mut verdict, mut has_cause) = (Verdict::default(), false);
+    let (mut verdict, mut has_cause, mut postponed) = (Verdict::default(), false, Vec::new());
     for rule in rules() {
         let findings = match (rule.rank, rule.test) {
-            (Rank::Cause | Rank::Detail, _) if has_cause => continue,
+            (Rank::Cause | Rank::Detail | Rank::Postponement, _) if has_cause => continue,
             (Rank::Cause, Test::Facts(_)) => {
                 cause_in_facts.take_if(|(name, _)| *name == rule.name).map(|it| it.1).unwrap_or_default()
             }
@@ -69,10 +71,14 @@ pub(crate) async fn apply(mut situation: Situation<'_>, depth: Depth) -> Result<
             (_, Test::Probe(_)) if depth == Depth::Facts => continue,
             (_, Test::Probe(test)) => test(&situation).await.inspect_err(|_| note_finding(rule))?,
         };
+        if rule.rank == Rank::Postponement {
+            postponed.extend(findings.iter().inspect(|_| note_finding(rule)).map(Finding::to_string));
+            continue;
+        }
         let refuses = add(rule, findings, &mut verdict);
         has_cause |= refuses && rule.rank == Rank::Cause;
     }
-    Ok(Ruling { plan: situation.into_plan(), verdict, has_cause })
+    Ok(Ruling { plan: situation.into_plan(), verdict, has_cause, postponed })
 }
 
 /// Adds a rule's findings to the verdict, and returns whether one of them refuses the command.

@@ -53,7 +53,7 @@ pub(super) async fn recovery_beside_an_ensemble(situation: &Situation<'_>) -> Re
 }
 
 async fn against_recovery(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
-    let Invocation { gone, files, .. } = situation.invocation();
+    let (gone, files) = (situation.invocation().gone, situation.files.expect("a deploy can read databases"));
     let names_survivor = situation.deploy().recovery.choices.survivor.is_some();
     let finding = situation.ask().against_recovery(&situation.views, gone, names_survivor, files).await?;
     Ok(Vec::from_iter(finding))
@@ -128,11 +128,10 @@ pub(super) fn unasked_survivors(situation: &Situation<'_>) -> Vec<Finding> {
 
 /// The findings about nodes that would start from an outdated copy of their database, while no leader can bring it up to date.
 pub(super) async fn stale_copies(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
-    let (files, views) = (situation.invocation().files, &*situation.views);
-    let mut findings = Vec::new();
-    if views.iter().any(NodeView::acknowledges_writes) {
+    let (mut findings, views) = (Vec::new(), &*situation.views);
+    let Some(files) = situation.files.filter(|_| !views.iter().any(NodeView::acknowledges_writes)) else {
         return Ok(findings);
-    }
+    };
     for view in survivors(views) {
         let Some(paths) = view.whereabouts.left_behind.clone() else { continue };
         let original = Node { paths, ..view.node.clone() };
@@ -147,7 +146,7 @@ pub(super) async fn stale_copies(situation: &Situation<'_>) -> Result<Vec<Findin
             }
         };
         let fix = format!(
-            "copy the files again while the server is stopped. To go on with the present copy instead, rename {data}/version-2"
+            "correct the paths in the inventory, or copy the files again while the server is stopped. To go on with the present copy instead, rename {data}/version-2"
         );
         findings.push(Finding::error(what, fix).on(&view.node.name));
     }

@@ -17,6 +17,11 @@ pub(super) async fn running_elsewhere(situation: &Situation<'_>) -> Result<Vec<F
     Ok(situation.ask().running_elsewhere(&situation.views, &nodes).await)
 }
 
+pub(super) async fn unseen_on_former_hosts(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
+    let nodes: Vec<&NodeView> = situation.subjects().collect();
+    Ok(situation.ask().unseen_on_former_hosts(&situation.views, &nodes).await)
+}
+
 /// Fails if a server that `replace` cannot reach is alive. Without a quorum, `replace` fails for that reason.
 pub(super) async fn replaced_server_lives(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
     if acknowledges_writes(&situation.views) && situation.plan().refusals.is_empty() {

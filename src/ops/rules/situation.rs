@@ -29,6 +29,8 @@ pub(crate) struct Situation<'a> {
     request: Request<'a>,
     /// `None` if a program calls the library's planners.
     pub(super) inquiry: Option<Inquiry<'a>>,
+    /// `None` for a command that starts no server from the database that it finds.
+    pub(super) files: Option<&'a dyn DatabaseFiles>,
     planner: Box<dyn Fn() -> Plan + Send + Sync + 'a>,
     plan: OnceLock<Plan>,
 }
@@ -63,7 +65,6 @@ pub(crate) struct Invocation<'a> {
     pub(crate) new_node: Option<&'a str>,
     /// Whether the command first stops the server that `new_node` replaces.
     pub(crate) stops_old_server: bool,
-    pub(crate) files: &'a dyn DatabaseFiles,
 }
 
 impl<'a> Situation<'a> {
@@ -77,6 +78,7 @@ impl<'a> Situation<'a> {
             subjects: Vec::new(),
             request: Request::Plain,
             inquiry: None,
+            files: None,
             planner: Box::new(Plan::default),
             plan: OnceLock::new(),
         };
@@ -127,6 +129,10 @@ impl<'a> Situation<'a> {
 
     pub(crate) fn with_inquiry(self, inquiry: Inquiry<'a>) -> Situation<'a> {
         Situation { inquiry: Some(inquiry), ..self }
+    }
+
+    pub(crate) fn with_files(self, files: &'a dyn DatabaseFiles) -> Situation<'a> {
+        Situation { files: Some(files), ..self }
     }
 
     pub(crate) fn intent(&self) -> Intent {

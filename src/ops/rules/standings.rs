@@ -5,7 +5,7 @@ use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::hosts::facts::{NodeView, Service, Standing};
 use crate::identity::databases::{self, has_stray_logs};
-use crate::identity::{Intent, permits};
+use crate::identity::{Intent, permits, unreadable};
 use crate::planner::DatabaseChoices;
 use crate::planner::preparation::{is_given_up, why_not_adoptable};
 
@@ -83,6 +83,19 @@ pub(super) fn against_deploy(situation: &Situation<'_>) -> Vec<Finding> {
         };
     }
     refused.into_iter().filter_map(|view| view.judgement.finding).collect()
+}
+
+/// Data that cannot be read is not absent. That matters if no other node has any, and to a recovery, which compares all databases.
+pub(super) fn unreadable_databases(situation: &Situation<'_>) -> Vec<Finding> {
+    let views = &*situation.views;
+    let is_recovery = situation.intent == Intent::Deploy
+        && !situation.deploy().goal.allowed.gone.is_empty()
+        && !views.iter().any(NodeView::says_it_leads);
+    let is_served = situation.intent == Intent::UseData && views.iter().any(NodeView::is_running);
+    if is_served || (views.iter().any(NodeView::has_data) && !is_recovery) {
+        return Vec::new();
+    }
+    views.iter().filter_map(unreadable).collect()
 }
 
 /// The nodes whose servers would refuse to start.

@@ -8,7 +8,7 @@ use crate::hosts::transport::Reply;
 use crate::identity::Intent::{
     self, Deploy, Destroy, DestroyData, Lead, Replace, Restore, Start, Stop, Upgrade, UseData,
 };
-use crate::identity::{attributes, gone, unfinished_move, unreadable};
+use crate::identity::{attributes, gone, unfinished_move, units, unreadable};
 
 pub(super) struct Rule {
     /// What the rule finds, as in the manual.
@@ -28,6 +28,8 @@ pub(super) enum Rank {
     Detail,
     /// It applies whatever else was found.
     Always,
+    /// Like a detail, but the command first does what it can, and then fails.
+    Postponement,
 }
 
 /// Returns what a rule finds. A finding that is only a warning refuses nothing.
@@ -58,7 +60,7 @@ const fn rule(
     Rule { name, intents, exits, rank, test }
 }
 
-use Rank::{Always, Cause, Detail};
+use Rank::{Always, Cause, Detail, Postponement};
 use Test::{Facts, Probe};
 
 const ALL_BUT_DEPLOY: &[Intent] =
@@ -92,12 +94,16 @@ pub(super) const RULES: &[Rule] = &[
         Facts(removals::destroys_voters_of_another_list)),
     rule("a node's server runs on another host", &[Stop, Replace, Destroy, DestroyData], &[PREFLIGHT], Cause,
         Probe(|it| Box::pin(removals::running_elsewhere(it)))),
+    rule("a node's former host cannot be asked", &[Stop, Destroy, DestroyData], &[PARTIAL], Postponement,
+        Probe(|it| Box::pin(removals::unseen_on_former_hosts(it)))),
     rule("a replaced server that ssh cannot reach may be alive", &[Replace], &[PARTIAL], Detail,
         Probe(|it| Box::pin(removals::replaced_server_lives(it)))),
 
     // A deploy: what makes the inventory or the flags the wrong ones.
     rule("a server that is declared lost, or that moves, may be alive", &[Deploy], &[FAILED, PARTIAL], Cause,
         Probe(|it| Box::pin(recoveries::living_servers(it)))),
+    rule("the data that the ensemble would go on with cannot be read", &[UseData, Deploy], &[PREFLIGHT], Cause,
+        Facts(standings::unreadable_databases)),
     rule("the host of a new node does not answer", &[Deploy], &[PARTIAL], Cause,
         Probe(|it| Box::pin(deploys::new_host_is_silent(it)))),
     rule("a replacement has no database to copy", &[Deploy], &[FAILED], Cause,
@@ -154,6 +160,8 @@ pub(super) const RULES: &[Rule] = &[
         Facts(|it| Vec::from_iter(attributes::only_successors(&it.views)))),
     rule("a node would get the address of a member that leaves", &[Deploy], &[FAILED], Detail,
         Facts(|it| Vec::from_iter(attributes::taken_address(it.wanted(), &it.views)))),
+    rule("a new node would share its ports with a member that leaves later", &[Deploy], &[FAILED], Detail,
+        Facts(deploys::shared_ports)),
     rule("a node that cannot be asked may have the only data", &[Deploy], &[PARTIAL], Detail,
         Facts(deploys::unasked_before_founding)),
     rule("a new ensemble would begin on a disk that is not mounted", &[Deploy], &[PREFLIGHT], Detail,
@@ -170,6 +178,8 @@ pub(super) const RULES: &[Rule] = &[
         Probe(|it| Box::pin(deploys::founding_beside_a_cluster(it)))),
     rule("`--adopt` contradicts the pin", &[Deploy], &[FAILED], Detail,
         Probe(|it| Box::pin(deploys::adoption_against_the_pin(it)))),
+    rule("a unit starts a copy of a node", &[Deploy], WARNS, Detail,
+        Facts(|it| units::left_over(it.cluster, &it.views))),
 
     // What would split the ensemble or lose writes, whatever else is wrong.
     rule("the leader has not noticed that its quorum is lost", &[Deploy], &[QUORUM], Always,
@@ -180,7 +190,7 @@ pub(super) const RULES: &[Rule] = &[
         Probe(|it| Box::pin(recoveries::repeated_beside_lost_servers(it)))),
     rule("lost servers have formed a second ensemble", &[Deploy], WARNS, Always,
         Probe(|it| Box::pin(recoveries::returned_lost_servers(it)))),
-    rule("a node would start from an outdated copy of its database", &[Deploy], &[FAILED], Always,
+    rule("a node would start from an outdated copy of its database", &[Start, Upgrade, Deploy], &[FAILED], Always,
         Probe(|it| Box::pin(recoveries::stale_copies(it)))),
     rule("servers would start beside a running ensemble", &[Stop, Start, Upgrade, Restore, Deploy], &[PREFLIGHT], Always,
         Probe(|it| Box::pin(starts::beside_an_ensemble(it)))),

@@ -67,7 +67,9 @@ async fn stages<O: Operation>(
     let facts = O::Facts::gather(&executor).await;
     let mut operation = goal(&facts)?;
     operation.look_closer(&facts).await;
-    let plan = checked_plan(job, &operation, &facts).await?;
+    let (mut plan, unseen) = checked_plan(job, &operation, &facts).await?;
+
+    plan.later.extend(unseen.iter().cloned());
 
     let is_refused = !plan.refusals.is_empty();
     let question = if is_refused { None } else { operation.question(&plan, &facts) };
@@ -83,7 +85,7 @@ async fn stages<O: Operation>(
     if let Some(question) = &question {
         confirm(job.context, question)?;
     }
-    let completion = if plan.is_empty() && question.is_none() {
+    let mut completion = if plan.is_empty() && question.is_none() {
         // An earlier run may have failed at the final check.
         let goal_is_reached = final_check::goal_is_reached(&operation, &facts, &[]);
         Completion {
@@ -94,6 +96,8 @@ async fn stages<O: Operation>(
         let _locks = lock::take(job, operation.nodes_to_lock(&facts), command, &plan).await?;
         run_locked(executor, &mut operation, &plan, question.as_ref()).await?
     };
+    completion.postponed.retain(|reason| !unseen.contains(reason));
+    completion.postponed.extend(unseen);
     job.remember_recovery(&completion.views);
     if operation.situation(&facts).intent() == Intent::Deploy {
         job.inquiry().note_content(&completion.views);
@@ -108,8 +112,12 @@ async fn stages<O: Operation>(
     })
 }
 
-/// The plan to show to the operator, with the refusals of all checks. Reports their warnings.
-async fn checked_plan<O: Operation>(job: &Job<'_>, operation: &O, facts: &O::Facts) -> Result<Plan, Failure> {
+/// The plan to show to the operator, with the refusals of all checks, and what the rules postpone. Reports the warnings.
+async fn checked_plan<O: Operation>(
+    job: &Job<'_>,
+    operation: &O,
+    facts: &O::Facts,
+) -> Result<(Plan, Vec<String>), Failure> {
     let situation = steps::situation(operation, facts, job.inquiry());
     // One host does not keep a command from the others, unless the command would found the ensemble.
     let is_founding =
@@ -118,10 +126,11 @@ async fn checked_plan<O: Operation>(job: &Job<'_>, operation: &O, facts: &O::Fac
     if is_founding || subjects.iter().all(|view| view.facts.is_err()) {
         let refusals = Verdict::refusing(exit::PREFLIGHT, other_users::occupied(&subjects)).refusals();
         if !refusals.is_empty() {
-            return Ok(Plan { refusals, ..Plan::default() });
+            return Ok((Plan { refusals, ..Plan::default() }, Vec::new()));
         }
     }
-    let Ruling { mut plan, mut verdict, has_cause } = rules::apply(situation, Depth::Probes).await?;
+    let Ruling { mut plan, mut verdict, has_cause, postponed } =
+        rules::apply(situation, Depth::Probes).await?;
     if !has_cause {
         verdict.append(operation.check(facts).await?);
     }
@@ -132,7 +141,7 @@ async fn checked_plan<O: Operation>(job: &Job<'_>, operation: &O, facts: &O::Fac
     verdict.append(other_users::check(job, &plan, facts.views(), Extent::Plan).await);
     plan.refusals.extend(verdict.refusals());
     job.context.report_all(verdict.warnings(), Event::Warning);
-    Ok(plan)
+    Ok((plan, postponed))
 }
 
 /// The stages that run under the locks. `answered` is the question by which the operator agreed to the plan.

@@ -2,13 +2,16 @@
 
 use super::machine::{Machine, Server, State, pid_file, unit_file, working_directory};
 use super::network::Network;
+use super::scripts::INDEX;
 use crate::base::pem::certificates_in;
 use crate::engine::APACHE_RELEASE;
 use crate::hosts::agent::protocol::{
     Answer, ApplyRequest, Awaited, HostFacts, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, Request,
     Response, SCHEMA, Started, TakenPort,
 };
-use crate::hosts::agent::{Directory, DirectoryUser, ExtraFacts, Java, Mode, Owner, Srvr, Storage, sha256};
+use crate::hosts::agent::{
+    Directory, DirectoryUser, ExtraFacts, Java, Mode, Owner, Sibling, Srvr, Storage, sha256,
+};
 use crate::hosts::transport::Program;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::wire::order::{self, Order};
@@ -25,6 +28,12 @@ pub(super) fn survey(network: &Network, at: usize, base: &str, request: &ProbeRe
         .iter()
         .filter(|release| !release.starts_with(APACHE_RELEASE))
         .max_by_key(|it| **it == own.release);
+    let with_siblings = |spec: &NodeSpec| {
+        let mut facts = node_facts(network, at, spec, request.session);
+        let extra = ExtraFacts::take_from(&mut facts).unwrap();
+        ExtraFacts { siblings: siblings(machine, spec, request), ..extra }.encode_into(&mut facts);
+        facts
+    };
     HostFacts {
         schema: SCHEMA,
         agent: agent.map(|release| format!("{base}/.zkctl/programs/{release}/zkctl")),
@@ -32,7 +41,7 @@ pub(super) fn survey(network: &Network, at: usize, base: &str, request: &ProbeRe
         arch: machine.arch.unwrap_or(std::env::consts::ARCH).into(),
         systemd: !machine.lacks_systemd,
         java: request.java.is_some().then(|| Java { home: "/usr".into(), version: 17 }),
-        nodes: request.nodes.iter().map(|spec| node_facts(network, at, spec, request.session)).collect(),
+        nodes: request.nodes.iter().map(with_siblings).collect(),
         ..HostFacts::default()
     }
 }
@@ -96,6 +105,25 @@ pub(super) fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_se
     facts.apache_files.remove("zkctl-marked");
     ExtraFacts { storage: Some(storage(machine, spec)), ..ExtraFacts::default() }.encode_into(&mut facts);
     facts
+}
+
+/// As `siblings.sh` reports them.
+fn siblings(machine: &Machine, spec: &NodeSpec, request: &ProbeRequest) -> Vec<Sibling> {
+    let prefix = spec.unit.strip_suffix(&format!("{}.service", spec.name)).unwrap_or("none");
+    let sibling = |dir: String| {
+        let deployed = machine.node_file(&dir)?;
+        let has_unit = deployed.unit.starts_with(prefix) && machine.unit_dir(&deployed) == Some(&dir);
+        let is_known = machine.server_in(&dir).is_some() || machine.text(&format!("{INDEX}{dir}")).is_some();
+        let id = |dir: &str| Some(machine.cluster_file(dir)?.id);
+        let is_reported = has_unit || (is_known && id(&dir) == id(&spec.dir));
+        if !is_reported {
+            return None;
+        }
+        let pid = machine.text(&pid_file(&dir)).and_then(|pid| pid.parse().ok());
+        Some(Sibling { cluster_id: id(&dir)?, name: deployed.name, dir, has_unit, pid })
+    };
+    let is_asked_for = |dir: &String| request.nodes.iter().any(|node| node.dir == *dir);
+    machine.node_dirs().into_iter().filter(|dir| !is_asked_for(dir)).filter_map(sibling).collect()
 }
 
 /// What a client port answers to `srvr`.

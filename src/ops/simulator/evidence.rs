@@ -39,7 +39,6 @@ fn pids(world: &World) -> Vec<i32> {
 }
 
 #[test]
-#[ignore = "red: the stale copies start"]
 fn a_reverted_relocation_does_not_start_the_stale_copies() {
     let mut world = after(Start::Healthy, &[Relocates, Reverts]);
     assert_serves_all_writes(&world, 3);
@@ -60,7 +59,6 @@ fn a_reverted_relocation_does_not_start_the_stale_copies() {
 }
 
 #[test]
-#[ignore = "red: the running servers are taken for crash loops"]
 fn an_old_checkout_sees_the_servers_that_run_in_other_directories() {
     let mut world = after(Start::Healthy, &[Relocates, StaleBranch]);
     let running = pids(&world);
@@ -70,7 +68,6 @@ fn an_old_checkout_sees_the_servers_that_run_in_other_directories() {
 }
 
 #[test]
-#[ignore = "red: the processes of the crash loops are taken for servers"]
 fn nodes_move_to_new_addresses_while_their_units_crash_loop() {
     let mut world =
         after(Start::Healthy, &[Happens(Event::CrashLoop(&[1, 2, 3])), Edits(Edit::FollowMachines)]);
@@ -87,7 +84,6 @@ fn nodes_move_to_new_addresses_while_their_units_crash_loop() {
 }
 
 #[test]
-#[ignore = "red: the process of the crash loop is taken for a server"]
 fn a_node_is_replaced_onto_its_clone_whose_unit_crash_loops() {
     let mut world = after(Start::Healthy, &[Happens(Event::CloneWithUnits(3)), Runs(REPLACE)]);
     assert_serves_all_writes(&world, 3);
@@ -96,7 +92,6 @@ fn a_node_is_replaced_onto_its_clone_whose_unit_crash_loops() {
 }
 
 #[test]
-#[ignore = "red: no command mentions the unit"]
 fn the_leftover_unit_of_a_clone_is_reported() {
     let mut world = after(Start::Healthy, &[Happens(Event::CloneWithUnits(1))]);
     let said = run(&mut world, REPLACE).said + &run(&mut world, "check").said;
@@ -104,7 +99,6 @@ fn the_leftover_unit_of_a_clone_is_reported() {
 }
 
 #[test]
-#[ignore = "red: it stops the original's servers"]
 fn a_pinned_copy_of_the_inventory_stops_nothing_and_names_the_original() {
     let mut world = after(Start::Healthy, &[Deploys(Edit::Pin), Copies(PINNED_COPY)]);
     let running = pids(&world);
@@ -116,7 +110,6 @@ fn a_pinned_copy_of_the_inventory_stops_nothing_and_names_the_original() {
 }
 
 #[test]
-#[ignore = "red: both commands exit with 0"]
 fn stop_and_destroy_do_not_succeed_while_a_nodes_former_host_is_unreachable() {
     for mishap in [Event::BlockSsh(3), Event::Away(&[3])] {
         let world = after(Start::Healthy, &[Happens(mishap), Edits(Edit::SpareHosts(&[2]))]);
@@ -128,7 +121,6 @@ fn stop_and_destroy_do_not_succeed_while_a_nodes_former_host_is_unreachable() {
 }
 
 #[test]
-#[ignore = "red: it says that no node has data"]
 fn data_that_the_ssh_user_cannot_read_is_not_taken_for_absent() {
     let mut stopped = after(Start::Healthy, &[Deploys(Edit::Pin), Runs("stop")]);
     let mut destroyed = after(Start::Healthy, &[Deploys(Edit::Pin), Runs("destroy")]);
@@ -142,7 +134,6 @@ fn data_that_the_ssh_user_cannot_read_is_not_taken_for_absent() {
 }
 
 #[test]
-#[ignore = "red: it founds a second, empty ensemble"]
 fn the_old_inventory_of_a_finished_move_founds_no_ensemble() {
     let mut world = after(Start::Healthy, &[Runs(MOVE)]);
     assert_eq!(world.checkout.inventory, MOVED);
@@ -152,7 +143,6 @@ fn the_old_inventory_of_a_finished_move_founds_no_ensemble() {
 }
 
 #[test]
-#[ignore = "red: the empty ensemble is healthy, and is backed up"]
 fn the_project_that_deployed_an_ensemble_does_not_accept_an_empty_namesake() {
     let mut world = after(Start::Healthy, &[Edits(Edit::SpareHosts(&[0, 1, 2]))]);
     let laptop = world.checkout.clone();
@@ -166,7 +156,6 @@ fn the_project_that_deployed_an_ensemble_does_not_accept_an_empty_namesake() {
 
 /// zk1 keeps its own `server` line, because a modelled server needs a member list.
 #[test]
-#[ignore = "red: deploy waits in vain"]
 fn a_voter_that_was_made_to_serve_alone_gets_its_peers_back() {
     let mut world = after(Start::Healthy, &[Happens(Event::Away(&[2, 3]))]);
     let (path, machine) = ("/data/server/zk1/conf/zoo.cfg", world.network.host(1));
@@ -183,7 +172,6 @@ fn a_voter_that_was_made_to_serve_alone_gets_its_peers_back() {
 }
 
 #[test]
-#[ignore = "red: check says ready, and deploy fails midway"]
 fn check_and_deploy_agree_on_a_rebuilt_host_whose_node_gets_a_new_id() {
     let new_id = Edit::Set(Level::Node(2), "id", "9");
     for edits in [&[new_id][..], &[new_id, Edit::Set(Level::Node(2), "name", "zk9")]] {

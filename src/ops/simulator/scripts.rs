@@ -147,7 +147,7 @@ fn read_file(_: &Network, _: usize, values: &[String]) -> Printed {
     Ok(if is_jaas { format!("zkctl-file ={}\n", STANDARD.encode(JAAS)) } else { String::new() })
 }
 
-const INDEX: &str = "/var/lib/zkctl/nodes";
+pub(super) const INDEX: &str = "/var/lib/zkctl/nodes";
 
 fn update_index(machine: &mut Machine, values: &[String]) -> Result<(), String> {
     for dir in &values[1..] {

@@ -62,13 +62,12 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
         gone: &BTreeSet::new(),
         new_node: None,
         stops_old_server: false,
-        files: job,
     };
-    let situation = goal.situation(invocation, &views).with_inquiry(job.inquiry());
+    let situation = goal.situation(invocation, &views).with_inquiry(job.inquiry()).with_files(job);
     let situation = situation.planned_by(|| goal.plan(&inventory, &views, None).plan);
     let (plan, mut verdict) = match rules::apply(situation, Depth::Probes).await {
-        Ok(Ruling { plan, verdict, has_cause: true }) => (plan, verdict),
-        Ok(Ruling { plan, mut verdict, has_cause: false }) => {
+        Ok(Ruling { plan, verdict, has_cause: true, .. }) => (plan, verdict),
+        Ok(Ruling { plan, mut verdict, has_cause: false, .. }) => {
             let preflight = Preflight { job, inventory: &inventory, goal: &goal, is_check: true };
             verdict.append(preflight.verdict(&views).await);
             (plan, verdict)

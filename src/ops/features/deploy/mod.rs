@@ -298,9 +298,8 @@ impl Operation for Converge<'_> {
             gone: &self.gone,
             new_node: new_node.as_deref(),
             stops_old_server: old_server.is_some(),
-            files: self.job,
         };
-        self.goal.situation(invocation, views)
+        self.goal.situation(invocation, views).with_files(self.job)
     }
 
     fn plan(&self, views: &Vec<NodeView>) -> Plan {

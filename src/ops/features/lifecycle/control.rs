@@ -27,20 +27,24 @@ pub struct ControlOptions {
 pub async fn control(context: &Context, verb: Verb, options: &ControlOptions) -> Result<Outcome, Failure> {
     let (job, nodes) = Job::open(context, &options.nodes)?;
     let wanted = Control { force: options.force, ..Control::new(&job.ensemble, verb, &nodes) };
-    runner::run(&job, verb.word(), options.dry_run, |_| Ok(Controlling { wanted, skipped: Vec::new() })).await
+    runner::run(&job, verb.word(), options.dry_run, |_| {
+        Ok(Controlling { job: &job, wanted, skipped: Vec::new() })
+    })
+    .await
 }
 
-struct Controlling {
+struct Controlling<'a> {
+    job: &'a Job<'a>,
     wanted: Control,
     /// The nodes that were unreachable when a restart began, each with the reason. If they return, they are still not restarted.
     skipped: Vec<String>,
 }
 
-impl Operation for Controlling {
+impl Operation for Controlling<'_> {
     type Facts = Vec<NodeView>;
 
     fn situation<'a>(&'a self, views: &'a Vec<NodeView>) -> Situation<'a> {
-        Situation::of_control(&self.wanted, views)
+        Situation::of_control(&self.wanted, views).with_files(self.job)
     }
 
     fn plan(&self, views: &Vec<NodeView>) -> Plan {

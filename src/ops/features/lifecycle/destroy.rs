@@ -43,9 +43,12 @@ pub async fn destroy(context: &Context, data: bool, dry_run: bool) -> Result<Out
     Ok(Outcome { status: None, ..outcome })
 }
 
-/// Whether a recovery has given these nodes up, or a move has given their votes to other servers.
+/// Whether a recovery has given these nodes up, a move has given their votes to other servers, or the project has
+/// deployed other nodes since.
 fn goes_on_elsewhere(job: &Job<'_>, views: &[NodeView]) -> bool {
-    job.project.knows_other_nodes(&job.ensemble, views) || has_unknown_voters(&job.ensemble.name, views)
+    job.project.knows_other_nodes(&job.ensemble, views)
+        || job.project.records_other_nodes(&job.ensemble, views)
+        || has_unknown_voters(&job.ensemble.name, views)
 }
 
 struct Destroy<'a> {

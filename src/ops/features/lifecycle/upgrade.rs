@@ -203,12 +203,13 @@ async fn change(
         }
         let wanted =
             Control { nodes: nodes.clone(), releases, ..Control::new(&job.ensemble, Verb::Upgrade, &[]) };
-        Ok(Upgrade { fleet: Arc::clone(&job.fleet), wanted, programs, before: BTreeMap::new() })
+        Ok(Upgrade { job: &job, fleet: Arc::clone(&job.fleet), wanted, programs, before: BTreeMap::new() })
     };
     runner::run(&job, "upgrade", dry_run, goal).await
 }
 
-struct Upgrade {
+struct Upgrade<'a> {
+    job: &'a Job<'a>,
     fleet: Arc<Fleet>,
     wanted: Control,
     programs: Programs,
@@ -227,11 +228,11 @@ fn full_disks(wanted: &Control, views: &[NodeView]) -> Vec<Finding> {
     full.map(|view| Finding::error(what, fix).on(&view.node.name)).collect()
 }
 
-impl Operation for Upgrade {
+impl Operation for Upgrade<'_> {
     type Facts = Vec<NodeView>;
 
     fn situation<'a>(&'a self, views: &'a Vec<NodeView>) -> Situation<'a> {
-        Situation::of_control(&self.wanted, views)
+        Situation::of_control(&self.wanted, views).with_files(self.job)
     }
 
     fn plan(&self, views: &Vec<NodeView>) -> Plan {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::protocol::{NodeFacts, NodeSpec};
 use super::storage_facts::Storage;
-use super::{Charset, Mntr, Stranger, UnreadableFiles, static_settings};
+use super::{Charset, Mntr, Sibling, Stranger, UnreadableFiles, static_settings};
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
 use crate::base::support::names_in;
@@ -36,6 +36,8 @@ pub(crate) struct ExtraFacts {
     pub(crate) stranger: Option<Stranger>,
     /// The operator's side adds this fact too.
     pub(crate) unreadable_files: UnreadableFiles,
+    /// The operator's side adds this fact too.
+    pub(crate) siblings: Vec<Sibling>,
 }
 
 /// A tree that takes 80 % of its limit or more.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::extra_facts::{ExtraFacts, FullTree, OldUnit};
 use super::storage_facts::Storage;
-use super::{Charset, Stranger, UnreadableFiles};
+use super::{Charset, Sibling, Stranger, UnreadableFiles};
 use crate::hosts::agent::protocol::NodeFacts;
 use zkctl_proto::vitals::Vitals;
 
@@ -30,6 +30,8 @@ struct Record {
     stranger: Option<Stranger>,
     #[serde(skip_serializing_if = "UnreadableFiles::is_empty")]
     unreadable_files: UnreadableFiles,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    siblings: Vec<Sibling>,
 }
 
 impl ExtraFacts {
@@ -47,6 +49,7 @@ impl ExtraFacts {
             charset: self.charset,
             stranger: self.stranger,
             unreadable_files: self.unreadable_files,
+            siblings: self.siblings,
         };
         // Serializing strings, numbers and lists cannot fail.
         facts.apache_files.insert(ENTRY.to_owned(), serde_json::to_string(&record).unwrap_or_default());
@@ -65,6 +68,7 @@ impl ExtraFacts {
             charset,
             stranger,
             unreadable_files,
+            siblings,
         } = serde_json::from_str(&json)
             .map_err(|error| format!("the host's status report cannot be parsed: {error}"))?;
         let full_tree = full_tree.map(|[bytes, limit]| FullTree { bytes, limit, is_enforced: !is_unlimited });
@@ -76,6 +80,7 @@ impl ExtraFacts {
             charset,
             stranger,
             unreadable_files,
+            siblings,
             vitals: vitals.unwrap_or_default(),
         })
     }

@@ -88,6 +88,12 @@ async fn node_facts(
     });
     let (mut facts, server, mut extra, node) = looked.await?;
     facts.answer = server.ask(within).await;
+    if facts.answer == Answer::Refused && facts.unit.is_some() && facts.process.is_some() {
+        let unit = units::of_node(&node);
+        if spawn_blocking(move || units::has_failed_repeatedly(&unit)).await? {
+            facts.take_process_for_an_attempt();
+        }
+    }
     let mut mntr = String::new();
     if session
         && matches!(facts.answer, Answer::Serving(_))

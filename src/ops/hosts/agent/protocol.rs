@@ -314,6 +314,14 @@ pub struct NodeFacts {
 }
 
 impl NodeFacts {
+    /// The process of a crash loop is no server. Without it, the facts are the same during an attempt and between two.
+    pub(crate) fn take_process_for_an_attempt(&mut self) {
+        if let Some(process) = self.process.take() {
+            (self.last_members, self.unit_alone) = (Some(process.members), true);
+            (self.answer, self.session) = (Answer::Refused, None);
+        }
+    }
+
     /// What keeps the server from running here.
     pub(crate) fn finding(&self) -> Option<Finding> {
         Some(Finding::error(self.problem.as_ref()?, self.problem_fix.as_str()))

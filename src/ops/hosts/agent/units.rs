@@ -67,6 +67,11 @@ pub(super) fn is_active(unit: &Unit) -> bool {
     query_state(unit, "is-active").is_some_and(|word| word == "active" || word == "activating")
 }
 
+/// Whether systemd has restarted the unit more than once since it was started. Before version 235, systemd does not count that.
+pub(super) fn has_failed_repeatedly(unit: &Unit) -> bool {
+    ask(unit, "property", "NRestarts").parse().is_ok_and(|restarts: u32| restarts > 1)
+}
+
 pub(super) fn start(unit: &Unit) -> Done<()> {
     let start = || systemctl(unit.of_user, &["start", &unit.name]);
     start().or_else(|_| {

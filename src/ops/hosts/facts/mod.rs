@@ -230,6 +230,12 @@ impl NodeView {
         self.process().is_some()
     }
 
+    /// Whether systemd keeps starting a server in the node's directory, which does not stay up.
+    pub(crate) fn is_crash_looping(&self) -> bool {
+        let is_retried = self.facts.as_ref().is_ok_and(|facts| facts.unit_alone);
+        is_retried && self.unit_elsewhere().is_none() && self.service() == Service::No
+    }
+
     /// Whether a server runs whose engine has a capability. That engine may differ from the inventory's.
     pub(crate) fn runs(&self, capability: impl Fn(&Profile) -> bool) -> bool {
         self.process().is_some_and(|process| capability(process.engine.profile()))

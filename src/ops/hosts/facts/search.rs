@@ -38,7 +38,9 @@ pub(crate) struct Whereabouts {
     pub(crate) claims: Vec<FoundNode>,
     /// The inventory's paths, if the facts are those of the paths with which the node is deployed.
     pub(crate) listed_paths: Option<Paths>,
-    /// The paths at which a node that may move still has a database.
+    /// Whether the node is deployed at the inventory's paths too, but has moved on from there.
+    pub(crate) has_outdated_copy: bool,
+    /// Other paths at which the node has a database, which may be newer than that at the inventory's paths.
     pub(crate) left_behind: Option<Paths>,
     /// Which of its earlier and new addresses provably lead to its host.
     pub(crate) addresses: BTreeSet<String>,

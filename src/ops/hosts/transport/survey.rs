@@ -14,7 +14,7 @@ use crate::hosts::agent::earlier_wording::{is_closed_connection, missing_user};
 use crate::hosts::agent::protocol::{
     Answer, HostFacts, NO_ANSWER, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, SCHEMA, TakenPort,
 };
-use crate::hosts::agent::{ExtraFacts, OldUnit, Storage, Stranger, unreadable_files};
+use crate::hosts::agent::{ExtraFacts, OldUnit, Sibling, Storage, Stranger, unreadable_files};
 use crate::hosts::agent::{
     JAVA_FUNCTIONS, Java, State, UNIT_FUNCTIONS, apache_process_facts, client_of_member, members_in,
     process_facts, socket_address, srvr_answer,
@@ -52,7 +52,13 @@ pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) 
     }
     let within = Duration::from_millis(request.timeout_ms);
     let limit = within * 3 + SCRIPT_TIME;
-    let scripts = [JAVA_FUNCTIONS, UNIT_FUNCTIONS, include_str!("storage.sh"), include_str!("survey.sh")];
+    let scripts = [
+        JAVA_FUNCTIONS,
+        UNIT_FUNCTIONS,
+        include_str!("storage.sh"),
+        include_str!("siblings.sh"),
+        include_str!("survey.sh"),
+    ];
     let command = Command::host_scripts(&[&without_comments(&scripts)], values).timeout(limit);
     let output = remote.run(command).await.map_err(|e| e.to_string())?;
     if output.code == Some(TIMED_OUT) {
@@ -71,14 +77,14 @@ pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) 
         let old_unit = unit.and_then(|unit| state_of_old_unit(&text, &unit));
         let storage = Storage::read(&text, &facts.name);
         let stranger = Stranger::read(&text, &facts.name);
+        let siblings = Sibling::read(&text, &facts.name);
         let unreadable_files = unreadable_files(&text, facts);
         if stranger.is_some() {
             *facts = NodeFacts { name: facts.name.clone(), ..NodeFacts::default() };
         }
         match ExtraFacts::take_from(facts) {
-            Ok(extra) => {
-                ExtraFacts { old_unit, storage, stranger, unreadable_files, ..extra }.encode_into(facts)
-            }
+            Ok(extra) => ExtraFacts { old_unit, storage, stranger, siblings, unreadable_files, ..extra }
+                .encode_into(facts),
             Err(why) => facts.unknown = Some(why),
         }
     }

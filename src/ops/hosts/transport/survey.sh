@@ -1,4 +1,5 @@
-# Prints a host's facts: those of an agent if one answers, else what sh can find out. It follows agent/java.sh, units.sh and storage.sh.
+# Prints a host's facts: those of an agent if one answers, else what sh can find out. It follows agent/java.sh, units.sh, storage.sh
+# and siblings.sh.
 # `$1` the base directory, `$2` the request, `$3` the operator's release, `$4` names to resolve, `$5` whether to open
 # sessions, `$6` where to look for Java, or `no`, `$7` the units of replaced Apache servers; then nine values per node: name,
 # directory, data, txlog, user, unit, external zoo.cfg, client address and port.
@@ -19,6 +20,7 @@ for unit in $old_units; do
 done
 shift 7
 print_storage "$@" 2>/dev/null
+print_siblings "$@" 2>/dev/null
 # The agent of an earlier release would run a Java that another user has named.
 trust_server "$5" "$6 $old_units" "$2"
 [ "$given_java" = no ] || echo "java $(find_java "$given_java" "$base")"

@@ -96,7 +96,7 @@ impl Executor {
     /// that fails here fails again when its server is started, and does not hold up the others.
     async fn stop_before_recovery(&self, nodes: &[NodeView]) {
         let mut tasks = JoinSet::new();
-        for view in nodes.iter().filter(|view| view.is_running()) {
+        for view in nodes.iter().filter(|view| view.is_running() || view.is_crash_looping()) {
             let (executor, node) = (self.clone(), view.node.clone());
             tasks.spawn(async move { executor.control(&node, STOP).await });
         }
@@ -109,8 +109,10 @@ impl Executor {
         mut control: Control,
         files: &NewFiles,
     ) -> Result<String, Failure> {
-        // A running server would overwrite its epoch.
-        if files.raised_epoch(view).is_some() && view.is_running() {
+        // A running server would overwrite its epoch. An attempt of a crash loop may have read the old files.
+        if (files.raised_epoch(view).is_some() && view.is_running())
+            || (files.precede_start() && view.is_crash_looping())
+        {
             self.control(&view.node, STOP).await?;
             control = START;
         }

@@ -1,0 +1,65 @@
+# Functions that print the other directories in which a node's server may run, for agent/siblings.rs. Every survey calls them, so they
+# read files with few processes.
+
+# Sets $value to what follows $1 on the first line of file $2 that begins with it, apart from spaces.
+read_value() {
+  value=
+  while read -r line; do
+    case $line in "$1"*) value=${line#"$1"} && return ;; esac
+  done <"$2"
+  return 1
+}
+# Prints the node directory $3 for the node $1, unless it was asked for. `$2` is `unit` if a unit has led to it.
+print_sibling() {
+  case $asked_dirs in *"<$3>"*) return ;; esac
+  is_record "$3/conf/zkctl-cluster.json" && read_value '"id": "' "$3/conf/zkctl-cluster.json" || return 0
+  cluster_id=${value%%\"*}
+  is_record "$3/conf/zkctl-node.json" && read_value '"name": "' "$3/conf/zkctl-node.json" || return 0
+  node_name=${value%%\"*} value=
+  ! is_record "$3/run/server.json" || read_value '"pid": ' "$3/run/server.json"
+  value=${value%,}
+  case $cluster_id$node_name$value in *" "*) return ;; esac
+  echo "sibling $1 $2 $cluster_id $node_name ${value:--} $3"
+}
+# Like print_sibling for the directory $2, if it has the cluster id $own_id. Any user's process can name a directory, and finding out
+# whether that user is trusted takes long. So a glance at the file comes first, which neither a pipe nor a huge file can hold up.
+print_if_same_cluster() {
+  case $asked_dirs in *"<$2>"*) return ;; esac
+  set -- "$1" "$2" "$2/conf/zkctl-cluster.json"
+  [ -f "$3" ] || return 0
+  if [ -O "$3" ] && ! [ -L "$3" ]; then read_value '"id": "' "$3"; else value=$(timeout 1 head -c 100 "$3"); fi
+  case $value in *"$own_id"*) print_sibling "$1" - "$2" ;; esac
+}
+# Looks at the host's index and its processes for the node $1 with the directory $2. A node that is not there is searched for anyway.
+print_of_same_cluster() {
+  is_record "$2/conf/zkctl-cluster.json" && read_value '"id": "' "$2/conf/zkctl-cluster.json" || return 0
+  own_id=${value%%\"*}
+  for file in /var/lib/zkctl/nodes/* "$HOME"/.local/state/zkctl/nodes/*; do
+    is_record "$file" && read_value '' "$file" && print_if_same_cluster "$1" "$value"
+  done
+  printf '%s\n' "$state_files" | while IFS= read -r file; do
+    case $file in /*) print_if_same_cluster "$1" "${file%/run/server.json}" ;; esac
+  done
+}
+note_asked_dirs() {
+  asked_dirs=
+  while [ $# -gt 0 ]; do asked_dirs="$asked_dirs<$2>" && shift 9; done
+}
+# Takes nine values for each node, as survey.sh does.
+print_siblings() {
+  note_asked_dirs "$@"
+  state_files=$(grep -hazE '/run/server[.]json$' /proc/[0-9]*/cmdline | tr '\0' '\n')
+  while [ $# -gt 0 ]; do
+    trust_server "$5" "$6 ${old_units:-}" "$2"
+    # zkctl names its units `zkctl-CLUSTER-NODE.service`.
+    prefix=${6%"$1".service}
+    case $prefix in zkctl-*-) ;; *) prefix=none ;; esac
+    for file in "/etc/systemd/system/$prefix"*.service "$HOME/.config/systemd/user/$prefix"*.service; do
+      [ -f "$file" ] && read_value WorkingDirectory= "$file" || continue
+      case $value in *%*) value=$(echo "$value" | sed 's/%%/%/g') ;; esac
+      print_sibling "$1" unit "$value"
+    done
+    print_of_same_cluster "$1" "$2"
+    shift 9
+  done
+}

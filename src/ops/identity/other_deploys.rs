@@ -1,0 +1,76 @@
+//! What follows if the project's last deploy of a cluster was from another inventory, or to other hosts.
+
+use std::path::PathBuf;
+
+use super::Project;
+use crate::base::finding::Finding;
+use crate::hosts::facts::{Judgement, NodeView, Standing};
+use crate::inventory::{self, Ensemble, Node, deployed_hosts};
+
+/// Another file, from which the project has last deployed a cluster of this name.
+pub(super) struct OtherInventory {
+    pub(super) file: PathBuf,
+    nodes: Vec<Node>,
+}
+
+impl OtherInventory {
+    /// Whether the file has this node with these paths.
+    pub(super) fn describes(&self, deployed: &Node) -> bool {
+        self.nodes.iter().any(|node| (&node.name, &node.paths) == (&deployed.name, &deployed.paths))
+    }
+}
+
+/// The last deploy of an inventory that has none of those hosts any more.
+pub(super) struct EarlierHosts {
+    cluster_id: String,
+    hosts: Vec<String>,
+}
+
+impl EarlierHosts {
+    /// The judgement of a node whose cluster has that name, and another id.
+    pub(super) fn judge(&self, cluster: &str, view: &NodeView) -> Option<Judgement> {
+        let file = view.cluster_file().filter(|file| file.name == cluster && file.id != self.cluster_id)?;
+        let what = format!(
+            "it belongs to another ensemble than the one that this project has deployed: its cluster id is {}, but cluster \
+             `{cluster}` was deployed to {} with the id {}",
+            file.id,
+            self.hosts.join(", "),
+            self.cluster_id
+        );
+        let fix = format!(
+            "check the hosts in the inventory; the data is still on the earlier hosts unless that ensemble was destroyed. If the \
+             new ensemble is the right one, add `cluster_id: \"{}\"` to the inventory",
+            file.id
+        );
+        let finding = Some(Finding::error(what, fix).on(&view.node.name));
+        Some(Judgement { standing: Standing::OtherCluster, is_in_doubt: true, finding })
+    }
+}
+
+impl Project {
+    pub(super) fn other_inventory(&self, ensemble: &Ensemble) -> Option<OtherInventory> {
+        let file = self.other_deployed_file(ensemble)?;
+        let other = inventory::load(&file).ok()?.ensemble;
+        (other.name == ensemble.name).then_some(OtherInventory { file, nodes: other.nodes })
+    }
+
+    pub(super) fn earlier_hosts(&self, ensemble: &Ensemble) -> Option<EarlierHosts> {
+        let hosts = deployed_hosts(self.directory.as_ref()?, &ensemble.name);
+        if hosts.is_empty() || ensemble.nodes.iter().any(|node| hosts.contains(&node.host)) {
+            return None;
+        }
+        Some(EarlierHosts { cluster_id: self.deployed_id(ensemble)?, hosts })
+    }
+
+    /// Whether the project's records are about other nodes than those of these facts, so that destroying these does not end the
+    /// recorded cluster: a move has left them behind, or they are those of a namesake.
+    pub(crate) fn records_other_nodes(&self, ensemble: &Ensemble, views: &[NodeView]) -> bool {
+        let is_namesake =
+            |earlier: EarlierHosts| views.iter().any(|view| earlier.judge(&ensemble.name, view).is_some());
+        let has_moved_on =
+            self.directory.as_ref().is_some_and(|it| inventory::has_other_deployed_nodes(it, ensemble))
+                && self.other_deployed_file(ensemble).is_some()
+                && !views.iter().any(|view| view.in_inventory && view.is_deployed());
+        has_moved_on || self.earlier_hosts(ensemble).is_some_and(is_namesake)
+    }
+}
