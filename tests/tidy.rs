@@ -269,6 +269,95 @@ fn the_layers_of_ops_import_only_downwards() {
     assert_layers("ops", OPS_LAYERS);
 }
 
+/// The functions of `identity` that produce refusals, and have callers outside `identity` and `rules`: the function, and the
+/// caller's file below `src/ops`.
+const REFUSALS_ALLOWED: &[(&str, &str)] = &[
+    // `status` shows these findings, and refuses nothing.
+    ("databases::remark", "planner/status.rs"),
+    ("databases::replaced", "planner/status.rs"),
+    ("ensembles::second_ensemble", "features/inspect/mod.rs"),
+    ("ensembles::serving_without_its_voters", "planner/status.rs"),
+    ("older::refused_as_older", "features/inspect/mod.rs"),
+    ("unfinished_move::finding", "features/inspect/mod.rs"),
+    // This is for the status with which a command ends.
+    ("ensembles::second_ensemble", "runner/mod.rs"),
+    // A recovery has no plan unless a database is chosen, so the planner says why there is none.
+    ("databases::shortage", "planner/converge.rs"),
+    ("survivors::choose", "planner/converge.rs"),
+    // These say why servers that have been started elect no leader.
+    ("databases::shortage", "planner/mod.rs"),
+    ("databases::waiting_copies", "planner/mod.rs"),
+    // This is one of the reasons for which a server that a step stops could not start again.
+    ("attributes::other_id", "runner/restartable.rs"),
+];
+
+/// The files below `src/ops` that may enter the table of rules: the runner and `check`.
+const TABLE_CALLERS: &[&str] = &["features/check/run.rs", "runner/job/mod.rs", "runner/mod.rs"];
+
+/// The code of `ops` without its tests, by the path below `src/ops`.
+fn ops_code() -> BTreeMap<String, String> {
+    let root = src().join("ops");
+    let relative = |path: PathBuf| path.strip_prefix(&root).unwrap().display().to_string();
+    let all = sources(&root).map(|(path, text)| (relative(path), code(&text)));
+    all.filter(|(path, _)| !path.starts_with("simulator/") && !path.contains("tests")).collect()
+}
+
+/// The functions that other folders can call, and whose results have a finding or a failure. Each is given as its call begins.
+fn refusing_functions(code: &str) -> Vec<String> {
+    let declarations = ["pub(crate) fn ", "pub(crate) async fn ", "pub fn ", "pub async fn "];
+    let signatures = declarations.iter().flat_map(|start| code.split(start).skip(1));
+    let refusing = signatures.filter_map(|rest| {
+        let (head, result) = rest.split_once('{')?.0.rsplit_once("->")?;
+        let name = head.split(['(', '<']).next()?;
+        let refuses = ["Finding", "Failure", "Refusal", "Outdated"].iter().any(|kind| result.contains(kind));
+        refuses.then(|| if head.contains("self") { format!(".{name}") } else { name.to_owned() })
+    });
+    refusing.collect()
+}
+
+/// Whether the code calls a method, or names a function of this module of `identity`. A parent may have re-exported the function.
+fn uses(code: &str, module: &str, function: &str) -> bool {
+    if function.starts_with('.') {
+        return code.contains(&format!("{function}("));
+    }
+    let after = |start: &str| {
+        let start = format!("{start}::");
+        let paths = code.split(&start).skip(1).flat_map(|rest| expand(rest).0);
+        Vec::from_iter(paths.map(|path| path.join("::")))
+    };
+    [module, "identity"].into_iter().flat_map(after).any(|path| path == function)
+        || after("identity").contains(&format!("{module}::{function}"))
+}
+
+/// A guard beside the table would have an order of its own, and `check` would not know it.
+#[test]
+fn only_the_table_of_rules_asks_identity_for_refusals() {
+    let all = ops_code();
+    let others =
+        || all.iter().filter(|(path, _)| !path.starts_with("identity/") && !path.starts_with("rules/"));
+    let mut found = BTreeSet::new();
+    for (path, code) in all.iter().filter(|(path, _)| path.starts_with("identity/")) {
+        let module = Path::new(path).file_stem().unwrap().to_str().unwrap();
+        // Many types have a method `finding`. That of `Outdated` needs the result of another function.
+        for function in refusing_functions(code).into_iter().filter(|function| function != ".finding") {
+            let callers = others().filter(|(_, code)| uses(code, module, &function));
+            let name = format!("{module}::{}", function.trim_start_matches('.'));
+            found.extend(callers.map(|(caller, _)| (name.clone(), caller.as_str())));
+        }
+    }
+    let allowed = REFUSALS_ALLOWED.iter().map(|(function, file)| ((*function).to_owned(), *file)).collect();
+    assert_eq!(found, allowed, "make each new guard a rule in src/ops/rules/table.rs");
+}
+
+#[test]
+fn only_the_runner_and_check_enter_the_table_of_rules() {
+    let enters = |code: &str| {
+        code.split("rules::").skip(1).flat_map(|rest| expand(rest).0).any(|path| path == ["apply"])
+    };
+    let callers = ops_code().into_iter().filter(|(_, code)| enters(code)).map(|(path, _)| path);
+    assert_eq!(Vec::from_iter(callers), TABLE_CALLERS);
+}
+
 #[test]
 fn circles_are_found_through_groups_exports_and_test_items() {
     let found = |a: &str, b: &str| {
