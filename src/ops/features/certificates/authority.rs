@@ -19,6 +19,8 @@ use zkctl_security::{check_identity, check_names, plain_pem, subject, validity};
 const DAY: u64 = 24 * 60 * 60;
 /// Validity period of server and client certificates.
 const VALID_DAYS: u64 = 365;
+/// With fewer days left, a certificate is renewed even if some clients do not trust the new one yet.
+const LAST_DAYS: u64 = 30;
 const AUTHORITY_VALID_DAYS: u64 = 20 * 365;
 
 /// The subject of a certificate.
@@ -168,6 +170,16 @@ fn valid_for(params: &mut CertificateParams, now: u64, days: u64) {
 
 /// Why the first certificate in this PEM file must be renewed; `None` if it is still good.
 pub fn reason_to_renew(pem: &str, hosts: &[String], now: u64) -> Option<String> {
+    reason_within(VALID_DAYS * DAY / 2, pem, hosts, now)
+}
+
+/// Like `reason_to_renew`, but a certificate that works is kept until its last days.
+pub(super) fn urgent_reason_to_renew(pem: &str, hosts: &[String], now: u64) -> Option<String> {
+    reason_within(LAST_DAYS * DAY, pem, hosts, now)
+}
+
+/// Why the certificate does not serve these hosts for `seconds` more.
+fn reason_within(seconds: u64, pem: &str, hosts: &[String], now: u64) -> Option<String> {
     let Ok(certificate) = CertificateDer::from_pem_slice(pem.as_bytes()) else {
         return Some("it has no certificate yet".into());
     };
@@ -177,7 +189,7 @@ pub fn reason_to_renew(pem: &str, hosts: &[String], now: u64) -> Option<String> 
         return Some(format!("its certificate does not name {host}"));
     }
     let left = validity(&certificate)?.end.saturating_sub(now);
-    (left < VALID_DAYS * DAY / 2).then(|| match left / DAY {
+    (left < seconds).then(|| match left / DAY {
         0 if left == 0 => "its certificate has expired".into(),
         days => format!("its certificate expires in {days} days"),
     })
@@ -234,6 +246,8 @@ mod tests {
         assert_eq!(reason(366, &hosts).unwrap(), "its certificate has expired");
         assert_eq!(reason(0, &["zk2".into()]).unwrap(), "its certificate does not name zk2");
         assert_eq!(reason_to_renew("", &hosts, NOW).unwrap(), "it has no certificate yet");
+        let urgent = |days: u64| urgent_reason_to_renew(&pem, &hosts, NOW + days * DAY);
+        assert_eq!((urgent(334), urgent(336).unwrap()), (None, "its certificate expires in 29 days".into()));
         assert_eq!(seconds_left(&pem, NOW + 365 * DAY), Some(0));
     }
 }

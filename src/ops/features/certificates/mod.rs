@@ -25,7 +25,9 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use self::authority::{Authority, Holder, expiry, issue_time_after, node_subject, reason_to_renew};
+use self::authority::{
+    Authority, Holder, expiry, issue_time_after, node_subject, reason_to_renew, urgent_reason_to_renew,
+};
 use self::keyring::Keyring;
 use self::trust::{Consensus, Trust};
 use crate::base::advice::{advice, zkctl};
@@ -51,6 +53,9 @@ const OWN_NAME: &str = "zkctl";
 /// Longest wait for the first server to show whether it requires TLS, and for each further one.
 const FIRST: Duration = Duration::from_secs(2);
 const OTHERS: Duration = Duration::from_millis(200);
+/// Follows the reason for a certificate that the old CA cannot cross-sign.
+const NEEDS_NEW_AUTHORITY: &str =
+    "; the new CA signs the next one, which only clients with the new ca.pem accept";
 
 /// The certificates that a deploy gives the nodes.
 #[derive(Default)]
@@ -218,7 +223,17 @@ fn made(
     if keyring.as_ref().is_some_and(|keyring| !common.trust.authorities().any(|ca| keyring.knows(ca))) {
         return Err(outdated(place));
     }
-    let signer = keyring.as_ref().and_then(|keyring| keyring.signer(&common.signer));
+    let key_of = |authority: &str| keyring.as_ref()?.signer(authority);
+    // If a rotation replaces a CA whose key is lost, only the new CA can sign. Every server must trust it by then.
+    let successor =
+        common.trust.next.as_deref().filter(|_| key_of(&common.trust.current).is_none()).and_then(key_of);
+    let is_trusted = |authority: &&Authority| {
+        let mut files = views.iter().filter_map(self::in_use).map(|(_, text)| Trust::parse(text));
+        files.all(|own| !common.fits(&own) || own.has(authority.certificate()))
+    };
+    let signer = key_of(&common.signer).or(successor.filter(is_trusted));
+    // Clients that trust only the lost CA refuse each renewed server, so the renewals are left to `tls rotate --finish`.
+    let reason_to_renew = if successor.is_some() { urgent_reason_to_renew } else { reason_to_renew };
     // Clients may still trust only the old CA.
     let is_next = common.trust.next.as_ref() == Some(&common.signer);
     let bridge = keyring.as_ref().filter(|_| is_next).and_then(Keyring::bridge).unwrap_or_default();
@@ -240,7 +255,13 @@ fn made(
             (None, _) => None,
             (Some(why), Some(signer)) => {
                 let at = revoked_until.map_or(now, |until| issue_time_after(until, now));
+                let why = if successor.is_some() { why + NEEDS_NEW_AUTHORITY } else { why };
                 Some((issue_to(signer, Holder::Server(&node.name, &hosts), at)? + &bridge, why))
+            }
+            (Some(why), None) if successor.is_some() => {
+                let what = format!("{}: {why}, and not all servers trust the new CA yet", node.name);
+                let next = advice!("resume the CA rotation with `{}`", zkctl!("tls", "rotate"));
+                return Err(invalid(what).advise(next));
             }
             (Some(why), None) => {
                 let what = format!(

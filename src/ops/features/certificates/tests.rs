@@ -83,6 +83,29 @@ fn a_deploy_neither_advances_nor_undoes_a_rotation_and_a_new_node_fits_in() {
 }
 
 #[test]
+fn without_the_old_key_the_new_ca_signs_only_what_cannot_wait() {
+    let dir = crate::base::scratch::dir("lost-key");
+    let (lost, _) = Authority::create("c", unix_seconds()).unwrap();
+    let text = rotating(lost.certificate());
+    std::fs::write(dir.join("c-authority.pem"), &text).unwrap();
+    let (old, new) = (lost.certificate().to_owned(), Keyring::parse("c", &text).unwrap().newest);
+    let names = ["h1", "h2", "h3", "localhost", "127.0.0.1"].map(str::to_owned);
+    let past_half_life = lost.issue(Holder::Server("zk", &names), unix_seconds() - 300 * 86_400).unwrap();
+    let both = Trust { current: old.clone(), next: Some(new.certificate().into()), ..Trust::default() };
+    let (behind, ready) = ((old, past_half_life.clone()), (both.to_text(), past_half_life));
+
+    let (ensemble, views) = cluster(&dir, &[&ready, &ready, &behind]);
+    let refusal = issue(&ensemble, &views, &Addresses::default()).err().unwrap();
+    assert_eq!(refusal.what, "zk4: it has no certificate yet, and not all servers trust the new CA yet");
+
+    let (ensemble, views) = cluster(&dir, &[&ready; 3]);
+    let issued = issue(&ensemble, &views, &Addresses::default()).unwrap().certificates;
+    assert_eq!(Vec::from_iter(issued.values().map(|it| it.new.is_some())), [false, false, false, true]);
+    assert_eq!(check_chain(&issued[&Sid(4)].new.as_ref().unwrap().0, &ready.0), Ok(()));
+    assert_eq!(issued[&Sid(4)].authority, ready.0);
+}
+
+#[test]
 fn a_host_from_before_a_rotation_is_mended_and_gives_the_old_file_no_say() {
     let dir = crate::base::scratch::dir("restored-host");
     let (_, old) = Authority::create("c", unix_seconds()).unwrap();
