@@ -12,6 +12,7 @@ mod apache_top;
 mod backup;
 mod bad_days;
 mod default_ports;
+mod evidence;
 mod hosts;
 mod lifecycle;
 mod membership;

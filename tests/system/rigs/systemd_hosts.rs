@@ -160,6 +160,20 @@ impl SystemdHosts {
         ip(&host, "link set eth0 up");
     }
 
+    /// Gives a host another address in the place of its present one.
+    pub(crate) fn change_address(&mut self, name: &str, address: &str) {
+        let host = self.hosts.iter_mut().find(|h| h.name == name).unwrap();
+        let script = format!("ip addr flush dev eth0 && ip addr add {address}/24 dev eth0");
+        must("nsenter", &["-t", &host.machine.0.id().to_string(), "-n", "sh", "-c", &script]);
+        host.address = address.into();
+    }
+
+    /// Copies directories from one host to another. Their paths are relative to the root.
+    pub(crate) fn copy(&self, from: &str, to: &str, dirs: &[&str]) {
+        let [from, to] = [from, to].map(|name| format!("/proc/{}/root/", self.init(name).unwrap()));
+        must("env", &[&["-C", &from, "cp", "-a", "--parents", "-t", &to], dirs].concat());
+    }
+
     /// Moves the calling thread, and all that it starts, into the operator's network.
     pub(crate) fn enter(&self) {
         harness::server::enter(Path::new(&format!("/proc/{}/ns/net", self.operator.0.id())));

@@ -21,24 +21,32 @@ print_sibling() {
   case $cluster_id$node_name$value in *" "*) return ;; esac
   echo "sibling $1 $2 $cluster_id $node_name ${value:--} $3"
 }
-# Like print_sibling for the directory $2, if it has the cluster id $own_id. Any user's process can name a directory, and finding out
-# whether that user is trusted takes long. So a glance at the file comes first, which neither a pipe nor a huge file can hold up.
+# Like print_sibling for the directory $2, if it has the cluster id $own_id. `$3` is the process that has named the directory, if any.
+# Any user's process can name one, and finding out whether that user is trusted takes long. So a glance at the file comes first, which
+# neither a pipe nor a huge file can hold up.
 print_if_same_cluster() {
   case $asked_dirs in *"<$2>"*) return ;; esac
-  set -- "$1" "$2" "$2/conf/zkctl-cluster.json"
-  [ -f "$3" ] || return 0
-  if [ -O "$3" ] && ! [ -L "$3" ]; then read_value '"id": "' "$3"; else value=$(timeout 1 head -c 100 "$3"); fi
-  case $value in *"$own_id"*) print_sibling "$1" - "$2" ;; esac
+  set -- "$1" "$2" "$3" "$2/conf/zkctl-cluster.json"
+  [ -f "$4" ] || return 0
+  if [ -O "$4" ] && ! [ -L "$4" ] && { [ -z "$3" ] || [ -O "/proc/$3/task" ]; }; then
+    read_value '"id": "' "$4"
+  else
+    value=$(timeout 1 head -c 100 "$4")
+  fi
+  case $value in *"$own_id"*) ;; *) return 0 ;; esac
+  [ -z "$3" ] || is_trusted_process "$3" || return 0
+  print_sibling "$1" - "$2"
 }
 # Looks at the host's index and its processes for the node $1 with the directory $2. A node that is not there is searched for anyway.
 print_of_same_cluster() {
   is_record "$2/conf/zkctl-cluster.json" && read_value '"id": "' "$2/conf/zkctl-cluster.json" || return 0
   own_id=${value%%\"*}
   for file in /var/lib/zkctl/nodes/* "$HOME"/.local/state/zkctl/nodes/*; do
-    is_record "$file" && read_value '' "$file" && print_if_same_cluster "$1" "$value"
+    is_record "$file" && read_value '' "$file" && print_if_same_cluster "$1" "$value" ''
   done
-  printf '%s\n' "$state_files" | while IFS= read -r file; do
-    case $file in /*) print_if_same_cluster "$1" "${file%/run/server.json}" ;; esac
+  printf '%s\n' "$state_files" | while IFS=: read -r process file; do
+    process=${process#/proc/}
+    case $file in /*) print_if_same_cluster "$1" "${file%/run/server.json}" "${process%/cmdline}" ;; esac
   done
 }
 note_asked_dirs() {
@@ -48,7 +56,8 @@ note_asked_dirs() {
 # Takes nine values for each node, as survey.sh does.
 print_siblings() {
   note_asked_dirs "$@"
-  state_files=$(grep -hazE '/run/server[.]json$' /proc/[0-9]*/cmdline | tr '\0' '\n')
+  # A line break in an argument must not begin a line that names another process.
+  state_files=$(grep -HazE '/run/server[.]json$' /proc/[0-9]*/cmdline | tr '\n\0' '?\n')
   while [ $# -gt 0 ]; do
     trust_server "$5" "$6 ${old_units:-}" "$2"
     # zkctl names its units `zkctl-CLUSTER-NODE.service`.

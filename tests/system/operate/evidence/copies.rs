@@ -1,0 +1,85 @@
+//! The base directory is moved with `cp -a`, clients write, and then the inventory has the old base again.
+
+use super::{HOSTS, Hosts, fails, with_sshd, with_systemd};
+
+fn names(nodes: usize) -> Vec<&'static str> {
+    HOSTS[..nodes].iter().map(|(name, _)| *name).collect()
+}
+
+/// Leaves the servers running in /data/copy, with a write that the directories in the inventory lack.
+fn move_and_revert(world: &impl Hosts, nodes: &[&str]) {
+    world.zkctl("deploy --yes").expect(0);
+    world.zkctl("shell create /before earlier").expect(0);
+    world.zkctl("stop --yes").expect(0);
+    for host in nodes {
+        world.on(host, "cp -a /data/server /data/copy");
+    }
+    world.edit("/data/server", "/data/copy");
+    world.zkctl(&format!("deploy --allow-move {} --yes", nodes.join(","))).expect(0).says("healthy");
+    world.zkctl("shell create /after later").expect(0);
+    world.edit("/data/copy", "/data/server");
+}
+
+fn running_servers_are_seen(world: &impl Hosts, nodes: &[&str]) {
+    let servers = || Vec::from_iter(nodes.iter().map(|host| world.servers_on(host)));
+    let before = servers();
+    assert!(before.iter().all(|server| server.contains("/data/copy/")), "{before:?}");
+    let status = world.zkctl("status");
+    status.says("/data/copy/zk1");
+    assert!(!status.both().contains("NO QUORUM") && !status.both().contains("does not stay up"));
+    fails(world, "deploy --yes").says("/data/copy/zk1");
+    if nodes.len() == 3 {
+        world.zkctl("stop zk1 zk2 --yes").expect(5);
+    }
+    assert_eq!(servers(), before);
+}
+
+fn stale_copies_do_not_start(world: &impl Hosts, nodes: &[&str]) {
+    let allow_move = format!("deploy --allow-move {} --yes", nodes.join(","));
+    world.zkctl(&format!("stop {} --force --yes", nodes.join(" "))).expect(0);
+    for line in [&allow_move, "deploy --yes", "start"] {
+        fails(world, line).says("/data/copy/zk1");
+        for host in nodes {
+            assert_eq!(world.servers_on(host), "", "after `{line}`");
+        }
+    }
+
+    // The operator moves the files, as advised.
+    for host in nodes {
+        let script = "for dir in data txlog; do rm -r /data/server/$node/$dir; cp -a /data/copy/$node/$dir /data/server/$node/; done";
+        world.on(host, &format!("set -e; node={host}; {script}"));
+    }
+    world.zkctl(&allow_move).expect(0).says("healthy");
+    assert!(world.servers_on("zk1").contains("/data/server/"));
+    world.zkctl("shell get /after").expect(0).says("later");
+}
+
+fn the_later_write_is_kept(world: &impl Hosts, nodes: usize) {
+    let nodes = names(nodes);
+    move_and_revert(world, &nodes);
+    running_servers_are_seen(world, &nodes);
+    stale_copies_do_not_start(world, &nodes);
+}
+
+#[test]
+fn a_reverted_move_of_a_standalone_server_loses_no_write() {
+    the_later_write_is_kept(&with_sshd(1, ""), 1);
+}
+
+#[test]
+#[ignore = "deploys to hosts with sshd: make gate-slow"]
+fn a_reverted_move_of_three_processes_loses_no_write() {
+    the_later_write_is_kept(&with_sshd(3, ""), 3);
+}
+
+#[test]
+#[ignore = "boots hosts with systemd: make gate-slow"]
+fn a_reverted_move_of_one_unit_loses_no_write() {
+    the_later_write_is_kept(&with_systemd(1), 1);
+}
+
+#[test]
+#[ignore = "boots hosts with systemd: make gate-slow"]
+fn a_reverted_move_of_three_units_loses_no_write() {
+    the_later_write_is_kept(&with_systemd(3), 3);
+}
