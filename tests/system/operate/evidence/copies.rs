@@ -36,13 +36,21 @@ fn running_servers_are_seen(world: &impl Hosts, nodes: &[&str]) {
 
 fn stale_copies_do_not_start(world: &impl Hosts, nodes: &[&str]) {
     let allow_move = format!("deploy --allow-move {} --yes", nodes.join(","));
-    world.zkctl(&format!("stop {} --force --yes", nodes.join(" "))).expect(0);
-    for line in [&allow_move, "deploy --yes", "start"] {
+    let stop = format!("stop {} --force --yes", nodes.join(" "));
+    world.zkctl(&stop).expect(0);
+    for line in [&allow_move, "deploy --yes"] {
         fails(world, line).says("/data/copy/zk1");
         for host in nodes {
             assert_eq!(world.servers_on(host), "", "after `{line}`");
         }
     }
+    // `start` uses the newer directory if the unit or the epoch shows it, and refuses otherwise.
+    let start = world.zkctl("start");
+    start.says("/data/copy/zk1");
+    for server in nodes.iter().map(|host| world.servers_on(host)) {
+        assert!(if start.code == 0 { server.contains("/data/copy/") } else { server.is_empty() }, "{server}");
+    }
+    world.zkctl(&stop).expect(0);
 
     // The operator moves the files, as advised.
     for host in nodes {
@@ -61,9 +69,13 @@ fn the_later_write_is_kept(world: &impl Hosts, nodes: usize) {
     stale_copies_do_not_start(world, &nodes);
 }
 
+/// A standalone server keeps its epoch, so only the txn logs show which directory is newer.
 #[test]
+#[ignore = "deploys to hosts with sshd: make gate-slow"]
 fn a_reverted_move_of_a_standalone_server_loses_no_write() {
-    the_later_write_is_kept(&with_sshd(1, ""), 1);
+    let world = with_sshd(1, "config: { standaloneEnabled: true }\n");
+    the_later_write_is_kept(&world, 1);
+    assert!(world.word("zk1", "srvr").contains("Mode: standalone"));
 }
 
 #[test]

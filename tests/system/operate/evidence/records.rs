@@ -53,7 +53,7 @@ fn a_namesake_is_not_accepted(world: &SshHosts) {
     world.edit(FIRST, SECOND);
     world.write("ci/inventories/prod.yaml", &world.read(INVENTORY));
     world.shell("cd ci && zkctl deploy --yes").expect(0);
-    for line in ["status", "backup"] {
+    for line in ["status", "backup --to ."] {
         fails(world, line).says("another ensemble than the one that this project has deployed");
     }
     world.shell("cd ci && zkctl destroy --data --confirm prod").expect(0);

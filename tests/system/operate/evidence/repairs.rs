@@ -35,7 +35,7 @@ fn data_that_the_ssh_user_cannot_read_is_not_taken_for_absent() {
     for ending in ["stop --yes", "destroy --confirm prod"] {
         world.zkctl(ending).expect(0);
         world.on("zk1", "chown root /data/disk && chmod 700 /data/disk");
-        for line in ["check", "deploy --yes", "backup"] {
+        for line in ["check", "deploy --yes", "backup --to ."] {
             let said = fails(&world, line).says("may not read /data/disk").both();
             assert!(!said.contains("remove `cluster_id`") && !said.contains("no node has data"), "{said}");
         }
@@ -65,7 +65,7 @@ fn a_voter_that_was_made_standalone_gets_its_peers_back() {
     until_in_mode(&world, "zk2", &["Mode: leader", "Mode: follower"]);
 
     fails(&world, "status");
-    fails(&world, "deploy --yes").says("zkctl stop zk2 zk3 --force");
+    fails(&world, "deploy --yes").says("zkctl stop NODE --force");
     world.zkctl("stop zk2 zk3 --force --yes").expect(0);
     world.zkctl("deploy --yes").expect(0).says("healthy: 3 of 3 voters serve");
     for (_, address) in super::HOSTS {
