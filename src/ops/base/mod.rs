@@ -2,6 +2,7 @@
 
 pub mod advice;
 pub(crate) mod checksum;
+pub(crate) mod claim;
 pub(crate) mod clock;
 pub mod durable;
 pub mod failure;

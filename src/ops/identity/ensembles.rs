@@ -12,6 +12,7 @@ use super::Inquiry;
 use super::records::{MemberHistory, RecordedServer, cluster_id, is_same_process};
 use super::survivors::survivors;
 use crate::base::advice::{advice, zkctl};
+use crate::base::claim::Claim;
 use crate::base::finding::{Finding, Severity};
 use crate::hosts::agent::Mode;
 use crate::hosts::facts::search::{self, SearchReport};
@@ -198,7 +199,7 @@ fn leads_a_second_ensemble(server: &RecordedServer, has_own_recovery: bool, is_n
             ),
         )
     };
-    Finding::error(what, fix)
+    Finding::error(Claim::SecondEnsemble.worded(what), fix)
 }
 
 /// The voters that are known not to serve, if they are a quorum by the member list of one of them.

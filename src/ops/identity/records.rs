@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use crate::hosts::agent::protocol::ProcessFacts;
+use crate::hosts::facts::content_record::ContentRecord;
 use crate::hosts::facts::{ClusterFile, Contact, NodeView, live_members};
 pub(crate) use crate::hosts::facts::{DeployedList, MemberHistory, RecordedServer};
 use crate::inventory::{Ensemble, Node};

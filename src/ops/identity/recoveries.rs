@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use super::earlier;
 use super::records::{MemberHistory, RecordedServer, cluster_id};
 use crate::base::advice::{advice, zkctl};
+use crate::base::claim::Claim;
 use crate::base::finding::Finding;
 use crate::hosts::facts::{ClusterFile, Judgement, NodeView, Service, Standing};
 use zkctl_proto::config::{Member, MemberList};
@@ -242,9 +243,9 @@ impl<'a> Recoveries<'a> {
             && has_leader
             && lost().any(|view| matches!(view.service(), Service::As(_)))
         {
-            format!(
+            Claim::SecondEnsemble.worded(format!(
                 "the ensemble was recovered without {names}, which came back and formed a second ensemble"
-            )
+            ))
         } else if lost().next().is_some() {
             format!(
                 "the ensemble {was} recovered without {names}, which could form a second ensemble, and whose data may be outdated"

@@ -8,6 +8,7 @@ use super::Node;
 use super::ensemble::Ensemble;
 use super::locate::state_dir;
 use crate::base::advice::{advice, zkctl};
+use crate::base::claim::Claim;
 use crate::base::durable;
 use crate::base::finding::Finding;
 use crate::base::support::names_in;
@@ -88,7 +89,10 @@ pub(crate) fn earlier_deploy(directory: &Path, ensemble: &Ensemble) -> Option<Fi
     let (why, fix) = if deployed.iter().any(|old| old.kept_in(ensemble).is_some()) {
         let why = "no node has any data now, so an empty ensemble would be created. The \
          disks with the data may not be mounted";
-        (why, advice!("if the data is permanently lost, run `{}` first", zkctl!("destroy")))
+        (
+            Claim::NoData.worded(why),
+            advice!("if the data is permanently lost, run `{}` first", zkctl!("destroy")),
+        )
     } else {
         let file = file(directory, &ensemble.name).display().to_string();
         let fix = advice!(

@@ -11,6 +11,7 @@ use super::preparation::{Preparation, as_if_set_aside, note_on_setting_aside};
 use super::step::{Backup, Update};
 use super::{Action, Observation, Plan, Step, first_on_each_host};
 use crate::base::advice::{advice, zkctl};
+use crate::base::claim::Claim;
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Refusal};
 use crate::hosts::agent::server_release::without_control_socket;
@@ -261,7 +262,11 @@ fn unasked(views: &[NodeView]) -> String {
 fn restart(wanted: &Control, seen: &Observation, views: &[NodeView], mut due: Set, plan: &mut Plan) {
     let mut change = seen.change.clone();
     if change.model.leader().is_none() && change.model.running() & due != 0 {
-        plan.notes.push("no writes are served now, so these nodes are restarted at the same time".into());
+        plan.notes.push(
+            Claim::NoQuorum
+                .worded("no writes are served now, so these nodes are restarted at the same time")
+                .into(),
+        );
     }
     while let Some(next) = change.restart(due) {
         due &= !next.servers;

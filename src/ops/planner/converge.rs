@@ -12,12 +12,13 @@ use super::preparation::DatabaseChoices;
 use super::step::{PasswordSwitch, Update};
 use super::{Action, Observation, Plan, Step, admission, first_on_each_host, notes, reconfig_obstacles};
 use crate::base::advice::advice;
+use crate::base::claim::Claim;
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Verdict};
 use crate::hosts::facts::Standing;
 use crate::hosts::facts::{NodeView, live_members};
 use crate::identity::survivors::{self, Histories};
-use crate::identity::{attributes, behind, databases};
+use crate::identity::{attributes, behind, databases, older};
 use crate::planner::releases;
 use zkctl_proto::config::{Member, MemberList, Role};
 use zkctl_proto::ids::Sid;
@@ -193,7 +194,11 @@ impl<'a> Draft<'a> {
         };
         self.plan.initialize = !self.views.iter().any(may_have_data);
         if self.plan.initialize && self.goal.ensemble.leaving.is_empty() {
-            self.plan.notes.push("no node has data, so this command creates a new, empty ensemble".into());
+            self.plan.notes.push(
+                Claim::NoData
+                    .worded("no node has data, so this command creates a new, empty ensemble")
+                    .into(),
+            );
         }
     }
 
@@ -408,7 +413,7 @@ impl<'a> Draft<'a> {
     }
 
     fn add_notes(&mut self) {
-        self.plan.notes.extend(identity::older::notes(&self.goal.ensemble, self.views));
+        self.plan.notes.extend(older::notes(&self.goal.ensemble, self.views));
         if let Some(live) = &self.seen.live {
             self.plan.notes.extend(notes::changed_by_clients(self.goal, self.views, live));
         }

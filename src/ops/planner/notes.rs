@@ -6,6 +6,7 @@ use super::membership::Change;
 use super::model::Effect;
 use super::render::{STANDALONE, needs_ensemble_mode};
 use super::{Plan, Step, arithmetic, differences, split};
+use crate::base::claim::Claim;
 use crate::hosts::facts::{NodeView, Service, live_members};
 use crate::identity::{DeployedList, MemberHistory};
 use crate::inventory::Node;
@@ -217,7 +218,11 @@ pub(super) fn add_consequences(goal: &Goal, views: &[NodeView], members: &Member
     let together = |step: &Step| step.nodes.len() > 1 && step.starts();
     let may_serve = views.iter().any(|view| view.facts.is_err() || matches!(view.service(), Service::As(_)));
     if runs && !may_serve && plan.steps.iter().any(|step| together(step) && step.writes == Effect::None) {
-        plan.notes.push("no writes are served now, so these nodes are started at the same time".into());
+        plan.notes.push(
+            Claim::NoQuorum
+                .worded("no writes are served now, so these nodes are started at the same time")
+                .into(),
+        );
     } else if plan.steps.iter().any(|step| together(step) && step.writes != Effect::None) {
         plan.notes.push(
             "these nodes are restarted at the same time, because a rolling restart could not keep a \

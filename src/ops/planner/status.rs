@@ -4,6 +4,7 @@ use super::connections::{self, Adoption};
 use super::preparation::is_given_up;
 use super::{several_leaders, shortage_of_databases, split};
 use crate::base::advice::{Advice, Arguments, advice, zkctl};
+use crate::base::claim::Claim;
 use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::{Answer, NodeFacts};
 use crate::hosts::agent::{Mode, Srvr};
@@ -235,17 +236,18 @@ fn summary(health: Health, views: &[NodeView], nodes: &[Row], list: &MemberList)
                 .iter()
                 .any(|view| view.is_half_restored() && !databases::can_rejoin(view, list, views)) =>
         {
-            return advice!(
+            return Claim::NoQuorum.worded(advice!(
                 "NO QUORUM: a restore was interrupted; run the same `{}` again to complete the restore",
                 zkctl!("restore"; "FILE")
-            );
+            ));
         }
         Health::NoQuorum => {
             let is_misplaced = views.iter().any(|view| view.judgement.standing == Standing::Misplaced);
-            return match shortage_of_databases(views).filter(|_| !is_misplaced) {
+            let summary = match shortage_of_databases(views).filter(|_| !is_misplaced) {
                 Some(Finding { what, fix, .. }) => advice!("NO QUORUM: {what}{}", fix),
                 None => no_quorum(nodes, up, list, list.is_quorum(serves), &unasked),
             };
+            return Claim::NoQuorum.worded(summary);
         }
     };
     text.into()
@@ -390,7 +392,7 @@ fn problems(
     }
     if facts.unit_alone {
         out.push(Finding::warning(
-            "systemd keeps starting the server, but it does not stay up",
+            Claim::CrashLoop.worded("systemd keeps starting the server, but it does not stay up"),
             advice!("`{}` shows why, and `{}` stops the attempts", zkctl!("logs"), zkctl!("stop")),
         ));
     }
@@ -436,7 +438,8 @@ fn no_quorum(nodes: &[Row], up: usize, list: &MemberList, is_quorum: bool, unask
     let voters = list.voters().count();
     let all = |state: NodeState| nodes.iter().all(|r| r.state == state);
     if all(NodeState::NotDeployed) {
-        return advice!("NO QUORUM: nothing is deployed yet; run `{}`", zkctl!("deploy"));
+        return Claim::NotDeployed
+            .worded(advice!("NO QUORUM: nothing is deployed yet; run `{}`", zkctl!("deploy")));
     }
     if all(NodeState::Stopped) {
         return advice!("NO QUORUM: every node is stopped; `{}` starts them", zkctl!("start"));

@@ -2,6 +2,7 @@
 
 use super::{Deploy, Situation};
 use crate::base::advice::{advice, zkctl};
+use crate::base::claim::Claim;
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Finding;
 use crate::hosts::facts::{Lack, NodeView};
@@ -65,12 +66,12 @@ pub(super) fn vanished_databases(situation: &Situation<'_>) -> Vec<Finding> {
         return Vec::new();
     }
     let node = if views.iter().all(|view| view.facts.is_ok()) { "node" } else { "reachable node" };
-    let fix = advice!(
+    let fix = Claim::NoData.worded(advice!(
         "no {node} has data, so an empty ensemble would be created. If disks are not \
          mounted, mount them and run `{}`. {}",
         zkctl!("restart"),
         databases::without_survivors(views, &recovery.attempt())
-    );
+    ));
     let finding = |view: &NodeView| {
         let lack = Lack::of(view).filter(|lack| lack.is_loss())?;
         let what = [lack.describe(view)]

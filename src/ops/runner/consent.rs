@@ -1,6 +1,7 @@
 //! Whether the operator's consent to a plan extends to the plans that are made later, from fresh facts.
 
 use crate::base::advice::{advice, zkctl};
+use crate::base::claim::Claim;
 use crate::base::failure::{Failure, exit};
 use crate::planner::{Action, Plan, Step};
 use crate::runner::event::Question;
@@ -80,13 +81,15 @@ fn not_agreed(agreed: &Plan, step: &Step) -> Failure {
             zkctl!("status")
         ));
     }
-    let what =
-        format!("something changed on the hosts since the plan was made: there is now a step to {title}");
+    let what = Claim::HostsHaveChanged.worded(format!(
+        "something changed on the hosts since the plan was made: there is now a step to {title}"
+    ));
     Failure::new(exit::FAILED, what).next("run the command again to see the new plan")
 }
 
 /// The failure when the facts gathered under the locks lead to another plan than was agreed to.
 pub(crate) fn changed_since() -> Failure {
-    let what = "something changed on the hosts since the plan was made; nothing was done";
+    let what = Claim::HostsHaveChanged
+        .worded("something changed on the hosts since the plan was made; nothing was done");
     Failure::new(exit::FAILED, what).next("run the command again to see the new plan")
 }

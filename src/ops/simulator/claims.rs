@@ -1,57 +1,95 @@
-//! What messages state about the hosts, and whether the model agrees.
+//! Whether the model agrees with what messages state about the hosts.
 
 use super::network::{CLUSTER, Network};
 use super::rules::Run;
 use super::world::Relation;
+use crate::base::claim::Claim;
 
-type Holds = fn(&Run<'_>, &Network) -> bool;
-
-/// Phrases of messages, each with the fact that it states.
-const CLAIMS: &[(&[&str], Holds)] = &[
-    (&["no node has data", "no node has any data", "no reachable node has data"], |run, network| {
+fn holds(claim: Claim, run: &Run<'_>, network: &Network) -> bool {
+    let deployed_subjects = || {
+        let is_named = |dir: &str| run.line.operands.iter().any(|name| dir.ends_with(name));
+        run.deployed(network)
+            .into_iter()
+            .filter(move |(_, dir)| run.line.operands.is_empty() || is_named(dir))
+    };
+    match claim {
         // A plan is about the state after databases are set aside.
-        run.line.has("--set-aside") || run.available(network).is_disjoint(&network.kept)
-    }),
-    (
-        &["nothing is deployed", "none of these nodes is deployed", "none of these nodes runs"],
-        |run, network| {
-            let is_about_processes = run.ran.said.contains("none of these nodes runs");
-            let is_named = |dir: &str| run.line.operands.iter().any(|name| dir.ends_with(name));
-            run.deployed(network)
-                .iter()
-                .filter(|(_, dir)| run.line.operands.is_empty() || is_named(dir))
-                .all(|(machine, dir)| is_about_processes && machine.server_in(dir).is_none())
-        },
-    ),
-    (&["leads a second ensemble", "formed a second ensemble"], |_, network| {
-        let rightful = network.rightful_leader().map(|(_, leader)| leader.pid);
-        network.leaders().any(|(_, leader)| leader.cluster == CLUSTER && Some(leader.pid) != rightful)
-    }),
-    (&["no writes are served now", "NO QUORUM", "the ensemble has no quorum"], |run, network| {
-        let is_about_old_nodes = run.line.verb == "status" && run.ran.said.contains("a move of cluster");
-        is_about_old_nodes || !network.leaders().any(|(_, leader)| run.lists_member_of(network, leader.pid))
-    }),
-    (&["it does not stay up"], |run, network| {
-        run.reachable(network).iter().any(|machine| machine.crash_loops().next().is_some())
-    }),
-    // In the model, nothing but a command changes the hosts while it runs.
-    (&["something changed on the hosts since the plan was made"], |run, _| run.ran.was_interrupted),
-    (&["this inventory is older than the ensemble"], |run, _| {
-        run.before.relation != Relation::Current || run.before.checkout.has_record("move-of-prod")
-    }),
-    // An error of the operating system does not say what a file is for.
-    (&["(os error"], |_, _| false),
-];
-
-/// Fails with the phrase that was true neither before the command nor after it.
-pub(super) fn check(run: &Run<'_>, after: &Network) -> Result<(), String> {
-    for (phrases, holds) in CLAIMS {
-        if let Some(phrase) = phrases.iter().find(|phrase| run.ran.said.contains(**phrase))
-            && !holds(run, &run.before.network)
-            && !holds(run, after)
-        {
-            return Err(format!("it says \"{phrase}\""));
+        Claim::NoData => run.line.has("--set-aside") || run.available(network).is_disjoint(&network.kept),
+        Claim::NotDeployed => deployed_subjects().next().is_none(),
+        Claim::NotRunning => deployed_subjects().all(|(machine, dir)| machine.server_in(&dir).is_none()),
+        Claim::SecondEnsemble => {
+            let rightful = network.rightful_leader().map(|(_, leader)| leader.pid);
+            network.leaders().any(|(_, leader)| leader.cluster == CLUSTER && Some(leader.pid) != rightful)
+        }
+        Claim::NoQuorum => {
+            let is_about_old_nodes = run.line.verb == "status" && run.ran.said.contains("a move of cluster");
+            is_about_old_nodes
+                || !network.leaders().any(|(_, leader)| run.lists_member_of(network, leader.pid))
+        }
+        Claim::CrashLoop => {
+            run.reachable(network).iter().any(|machine| machine.crash_loops().next().is_some())
+        }
+        // In the model, nothing but an interruption changes the hosts beside a command.
+        Claim::HostsHaveChanged => run.ran.was_interrupted,
+        Claim::OlderInventory => {
+            run.before.relation != Relation::Current || run.before.checkout.has_record("move-of-prod")
         }
     }
-    Ok(())
+}
+
+/// Fails with a claim that was true neither before the command nor after it.
+pub(super) fn check(run: &Run<'_>, after: &Network) -> Result<(), String> {
+    // An error of the operating system does not say what a file is for.
+    if run.ran.said.contains("(os error") {
+        return Err("it shows a raw error of the operating system".into());
+    }
+    let is_false = |claim: &&Claim| !holds(**claim, run, &run.before.network) && !holds(**claim, run, after);
+    run.ran.claims.iter().find(is_false).map_or(Ok(()), |claim| Err(format!("it claims {claim:?}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::simulator::checkout::MAIN;
+    use crate::simulator::commands::{Line, Ran};
+    use crate::simulator::edits::Edit;
+    use crate::simulator::events::Event;
+    use crate::simulator::moves::Move::{Deploys, Edits, Happens, Runs, StaleBranch};
+    use crate::simulator::moves::Start::{Healthy, Recovered};
+    use crate::simulator::samples::after;
+
+    #[test]
+    fn commands_make_their_claims() {
+        for (claim, start, story, command) in [
+            (Claim::NoData, Healthy, &[Happens(Event::Reinstall(&[1, 2, 3]))][..], "deploy"),
+            (Claim::NotDeployed, Healthy, &[Runs("destroy")], "status"),
+            (Claim::NotRunning, Healthy, &[Runs("stop")], "stop"),
+            (Claim::SecondEnsemble, Recovered, &[Happens(Event::Reboot(&[2, 3]))], "check"),
+            (Claim::NoQuorum, Healthy, &[Runs("stop")], "status"),
+            (
+                Claim::CrashLoop,
+                Healthy,
+                &[Happens(Event::SwapAddresses(2, 3)), Edits(Edit::FollowMachines)],
+                "status",
+            ),
+            (Claim::OlderInventory, Healthy, &[Deploys(Edit::AddObserver), StaleBranch], "deploy"),
+        ] {
+            let mut world = after(start, story);
+            let ran = world.run(&Line::parse(command)).unwrap();
+            assert!(ran.claims.contains(&claim), "{claim:?} in\n{}", world.transcript());
+        }
+    }
+
+    #[test]
+    fn a_false_claim_is_found_in_any_wording_if_it_is_shown() {
+        let (before, line) = (&Healthy.world(), &Line::parse("status"));
+        for claim in [Claim::NoData, Claim::NoQuorum, Claim::HostsHaveChanged] {
+            for (output, is_found) in [("note: some new words.", true), ("healthy", false)] {
+                claim.worded("some new words");
+                let ran = &Ran { claims: Claim::take_shown_in(output), ..Ran::default() };
+                let run = Run { before, line, ran, ensemble: before.checkout.ensemble(MAIN).unwrap() };
+                assert_eq!(check(&run, &before.network).is_err(), is_found, "{claim:?}");
+            }
+        }
+    }
 }

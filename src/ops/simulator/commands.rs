@@ -12,6 +12,7 @@ use super::machine::{Txn, Writes, writes_in};
 use super::network::Network;
 use super::transport::{Interruption, Session, SimulatedSsh};
 use crate::base::advice::Arguments;
+use crate::base::claim::Claim;
 use crate::base::failure::{Failure, advised_commands, exit};
 use crate::base::support::{locked, names_in};
 use crate::base::{git, scratch};
@@ -30,6 +31,7 @@ use crate::planner::status::Status;
 use crate::runner::event::{Approval, Approver, Event, Question, Reporter};
 use zkctl_proto::config::Role;
 use zkctl_proto::format::contents::Contents;
+use zkctl_proto::ids::Sid;
 
 /// The flags that take no value.
 const SWITCHES: [&str; 5] = ["--allow-older", "--adopt", "--keep-old", "--data", "--force"];
@@ -61,6 +63,8 @@ pub(super) struct Ran {
     pub(super) was_interrupted: bool,
     /// All that it has printed, but for the differences of files.
     pub(super) said: String,
+    /// What its output states as facts.
+    pub(super) claims: Vec<Claim>,
     /// The commands that its failure advises.
     pub(super) advised: Vec<Arguments>,
     /// The titles of the steps that have begun.
@@ -226,6 +230,7 @@ pub(super) fn run(
     network.pass_minute();
     checkout.read_from(&directory);
     let mut ran = terminal.ran.lock().unwrap().clone();
+    ran.claims = Claim::take_shown_in(&ran.said);
     ran.said = ran.said.replace(&format!("{}/", directory.display()), "");
     ran.was_interrupted = session.was_interrupted();
     ran.vain_waits.clone_from(&session.vain_waits.lock().unwrap());
@@ -271,7 +276,8 @@ async fn change(line: &Line, context: &Context) -> Result<Outcome, Failure> {
     let gone: Vec<String> = line.values("--gone").filter(|value| !value.is_empty()).collect();
     let gone = features::gone_ids(context, &gone, from.as_deref()).await?;
     let (moves, keep_old) = (line.values("--allow-move").collect(), line.has("--keep-old"));
-    let allowed = AllowedChanges { moves, gone, keep_old, forget: BTreeSet::new() };
+    let forget = line.values("--forget").map(|id| Sid(id.parse().unwrap())).collect();
+    let allowed = AllowedChanges { moves, gone, keep_old, forget };
     let options = &ConvergeOptions { allowed, ..ConvergeOptions::default() };
     let choices = &DatabaseChoices {
         set_aside: Some(line.values("--set-aside").collect()),

@@ -1,6 +1,7 @@
 //! `start`, `stop`, `restart` and `lead`: of all nodes, or of some.
 
 use crate::base::advice::{advice, zkctl};
+use crate::base::claim::Claim;
 use crate::base::failure::{Failure, exit};
 use crate::engine::Engine;
 use crate::hosts::facts::{NodeView, acknowledges_writes};
@@ -76,7 +77,7 @@ impl Operation for Controlling {
     /// Each step is reported when it begins.
     fn announce(&self, context: &Context, plan: &Plan) {
         let why = match self.wanted.verb {
-            Verb::Stop => "none of these nodes runs",
+            Verb::Stop => Claim::NotRunning.worded("none of these nodes runs"),
             Verb::Lead => "this node leads already",
             _ => "all these nodes run",
         };

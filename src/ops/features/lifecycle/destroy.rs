@@ -1,5 +1,6 @@
 //! `destroy`: stops an ensemble and removes what `deploy` made.
 
+use crate::base::claim::Claim;
 use crate::base::failure::Failure;
 use crate::hosts::facts::NodeView;
 use crate::identity::Intent;
@@ -80,8 +81,8 @@ impl Operation for Destroy<'_> {
     fn announce(&self, context: &Context, plan: &Plan) {
         if plan.has_nothing_to_do() {
             let nor_data = if self.data { ", and none has a database" } else { "" };
-            context
-                .note(format!("nothing to remove from the hosts: none of these nodes is deployed{nor_data}"));
+            let why = Claim::NotDeployed.worded("none of these nodes is deployed");
+            context.note(format!("nothing to remove from the hosts: {why}{nor_data}"));
         }
     }
 

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use super::deploy::old_server::OldServer;
 use super::deploy::{ConvergeOptions, Deployment, converge};
 use crate::base::advice::{advice, zkctl};
+use crate::base::claim::Claim;
 use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
 use crate::hosts::facts::{NodeView, acknowledges_writes};
@@ -405,7 +406,8 @@ fn no_majority(views: &[NodeView], so: &str) -> Failure {
     }
     let flags = gone.iter().flat_map(|view| ["--gone".to_owned(), view.node.sid.to_string()]);
     let left = names(&left);
-    let what = format!("the ensemble has no quorum without {}, so {so}", names(&gone));
+    let what =
+        Claim::NoQuorum.worded(format!("the ensemble has no quorum without {}, so {so}", names(&gone)));
     let next = advice!(
         "bring one of them back. If they are permanently lost, let {left} continue alone, which loses \
          the writes that only the lost nodes had: remove the lost nodes from the inventory and run \

@@ -2,6 +2,7 @@
 
 use super::descent::Doubt;
 use super::undone::Change;
+use crate::base::claim::Claim;
 use crate::base::finding::Finding;
 use crate::base::git::{Gap, VERSIONS_MAX};
 use crate::hosts::facts::content_record::Commit;
@@ -31,8 +32,11 @@ pub(crate) struct Outdated {
 }
 
 impl Outdated {
-    fn statement(&self) -> String {
-        format!("this inventory {} older than the ensemble", if self.is_certain { "is" } else { "may be" })
+    fn statement(&self) -> &'static str {
+        match self.is_certain {
+            true => Claim::OlderInventory.worded("this inventory is older than the ensemble"),
+            false => "this inventory may be older than the ensemble",
+        }
     }
 
     /// The statement, with the last change.
