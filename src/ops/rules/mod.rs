@@ -10,6 +10,8 @@
 
 mod deploys;
 mod earlier_readings;
+#[cfg(test)]
+mod manual;
 pub(crate) mod plans;
 mod recoveries;
 mod removals;

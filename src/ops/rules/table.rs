@@ -13,7 +13,7 @@ use crate::identity::{attributes, gone, unfinished_move, unreadable};
 pub(super) struct Rule {
     /// What the rule finds, as in the manual.
     pub(super) name: &'static str,
-    intents: &'static [Intent],
+    pub(super) intents: &'static [Intent],
     /// The exit code of its refusals, and then any other with which it can fail. A rule without one only warns.
     pub(super) exits: &'static [u8],
     pub(super) rank: Rank,

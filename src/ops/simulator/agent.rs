@@ -54,6 +54,8 @@ pub(super) fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_se
     let attempt = machine.attempt_of(spec).map(|it| ProcessFacts { up_ms: 1000, ..process_facts(it) });
     let process = server.map(process_facts).or(attempt);
     let zoo_cfg = text(&spec.zoo_cfg());
+    let is_stuck = server.is_some_and(|server| !network.acknowledges_writes(server));
+    let session = if is_stuck { Err("no write was acknowledged".into()) } else { Ok(1) };
     let pem = text(&spec.certificate());
     let mut facts = NodeFacts {
         name: spec.name.clone(),
@@ -84,7 +86,7 @@ pub(super) fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_se
             .filter(is_taken)
             .map(|port| TakenPort { port, by: None })
             .collect(),
-        session: (opens_session && matches!(answer, Answer::Serving(_))).then_some(Ok(1)),
+        session: (opens_session && matches!(answer, Answer::Serving(_))).then_some(session),
         answer,
         ..NodeFacts::default()
     };

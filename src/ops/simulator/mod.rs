@@ -10,7 +10,7 @@
 //! | `checkout`, `edits`, `commands` | the operator's machine |
 //! | `events`, `moves`, `world`, `operator` | what happens in a story, and how advice is followed |
 //! | `rules`, `claims` | what must hold |
-//! | `search`, `samples`, `evidence`, `faulty_records`, `findings`, `comparison` | the tests |
+//! | `search`, `samples`, `evidence`, `faulty_records`, `findings`, `rule_stories`, `comparison` | the tests |
 
 mod agent;
 mod checkout;
@@ -30,6 +30,7 @@ mod machine;
 mod moves;
 mod network;
 mod operator;
+mod rule_stories;
 mod rules;
 mod samples;
 mod scripts;

@@ -108,6 +108,13 @@ impl Network {
         })
     }
 
+    /// Whether the server's leader has a quorum. A leader that has lost it steps down when the network settles.
+    pub(super) fn acknowledges_writes(&self, server: &Server) -> bool {
+        let has_quorum =
+            |(_, leader): Placed<'_>| Network::is_quorum(&leader.members, self.ensemble_of(leader.pid));
+        self.leader_of(server).is_some_and(has_quorum)
+    }
+
     /// A server that serves does not notice that its database is marked as untrusted.
     pub(super) fn history(&self, (at, server): Placed<'_>) -> Option<Vec<Txn>> {
         let (machine, NodeSpec { data, txlog, .. }) = (&self.machines[at], &*server.spec);

@@ -124,7 +124,7 @@ impl World {
         Ok(())
     }
 
-    fn run_unchecked(&mut self, line: &Line, interruption: Option<Interruption>) -> Ran {
+    pub(super) fn run_unchecked(&mut self, line: &Line, interruption: Option<Interruption>) -> Ran {
         self.time += 60;
         clock::simulate(self.time);
         let World { network, checkout, backups, .. } = self;
