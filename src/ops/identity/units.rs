@@ -26,7 +26,7 @@ pub(super) fn correct_facts(view: &mut NodeView) {
 fn is_attempt(view: &NodeView) -> bool {
     let Some((facts, process)) = view.facts.as_ref().ok().zip(view.process()) else { return false };
     let is_starting = facts.answer == Answer::Refused || process.up_ms < ATTEMPT_MS;
-    facts.unit.is_some() && is_starting && view.service() == Service::No && lost_address(view).is_some()
+    view.under_systemd() && is_starting && view.service() == Service::No && lost_address(view).is_some()
 }
 
 /// A warning for each unit that starts a copy of a node, as on a host that was cloned from that node's.

@@ -17,7 +17,7 @@ use crate::base::finding::{Finding, Refusal};
 use crate::hosts::agent::server_release::without_control_socket;
 use crate::hosts::agent::{Mode, Owner};
 use crate::hosts::facts::Standing;
-use crate::hosts::facts::{NodeView, Service};
+use crate::hosts::facts::{NodeView, Service, live_members};
 use crate::identity::databases::{self, can_rejoin};
 use crate::identity::{Intent, cluster_id};
 use crate::inventory::{Ensemble, Node};
@@ -210,8 +210,15 @@ fn start(seen: &Observation, views: &[NodeView], due: Set) -> Step {
 fn stop(wanted: &Control, seen: &Observation, views: &[NodeView], due: Set, plan: &mut Plan) {
     let mut model = seen.change.model.clone();
     let names = seen.names(views, due);
-    // A node whose host cannot be reached may well run.
-    let others = (model.running() | seen.change.unreachable) & !due != 0;
+    // A node whose host cannot be reached may well run, and so may one that the members know at another address.
+    let live = live_members(views).unwrap_or_default();
+    let is_elsewhere = |view: &&NodeView| {
+        let has_other_address =
+            live.get(view.node.sid).is_some_and(|it| it.address().host != view.node.address);
+        has_other_address && !view.is_deployed() && !wanted.nodes.contains(&view.node.name)
+    };
+    let unseen = seen.change.unreachable | seen.set_of(views.iter().filter(is_elsewhere));
+    let others = (model.running() | unseen) & !due != 0;
     if others
         && model.leader().is_some()
         && let Some((up, needed)) = model.missing_without(due)

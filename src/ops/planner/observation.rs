@@ -7,7 +7,7 @@ use super::model::{Life, List, Model, Registry, Set, bit, each, set_of};
 use super::reconfig_obstacles;
 use super::step::{Action, Reconfig, Step, Update};
 use crate::hosts::agent::Mode;
-use crate::hosts::facts::{NodeView, Service};
+use crate::hosts::facts::{NodeView, Service, acknowledges_writes};
 use crate::identity::{attributes, behind};
 use crate::inventory::Node;
 use zkctl_proto::config::{Member, MemberList};
@@ -66,6 +66,9 @@ impl Observation {
         model.doubt(silent.filter_map(|view| registry.index(view.node.sid)).fold(0, |set, i| set | bit(i)));
         // A reachable host without the node's files was reinstalled, so it may be declared lost too.
         let gone = set_of(gone.iter().filter_map(|sid| registry.index(*sid))) & !model.configured();
+        if acknowledges_writes(views) {
+            complete_quorum(&mut model, unreachable & !gone);
+        }
         let alone = views.iter().any(|view| view.service() == Service::As(Mode::Standalone));
         let apache = views.iter().any(|view| view.runs(|engine| !engine.counts_joining_observers));
         let change = Change {
@@ -236,6 +239,16 @@ fn assume_leader(model: &mut Model, registry: &Registry, views: &[NodeView]) {
         && let Some(list) = model.list(one).cloned()
     {
         model.set(one, list, Life::Leading);
+    }
+}
+
+/// A leader that acknowledges writes has a quorum. So each of the `unseen` voters follows without which there would be none.
+fn complete_quorum(model: &mut Model, unseen: Set) {
+    let Some(list) = model.leader().and_then(|leader| model.list(leader)).cloned() else { return };
+    let possible = model.running() | unseen;
+    let is_needed = |voter: &usize| list.is_quorum(possible) && !list.is_quorum(possible & !bit(*voter));
+    for voter in each(unseen & list.voters).filter(is_needed) {
+        model.set(voter, list.clone(), Life::Following);
     }
 }
 

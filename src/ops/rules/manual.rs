@@ -33,6 +33,7 @@ fn row(rule: &Rule) -> String {
         Rank::Cause => "cause",
         Rank::Detail => "detail",
         Rank::Always => "always",
+        Rank::Postponement => "postponement",
     };
     format!("| {} | {intents} | {exits} | {rank} |\n", rule.name)
 }

@@ -59,7 +59,8 @@ pub(super) fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_se
             .any(|other| Some(other.pid) != server.map(|it| it.pid) && other.spec.ports.contains(port))
     };
     let unit = text(&unit_file(spec)).filter(|_| !spec.is_foreign());
-    let unit_dir = unit.as_deref().and_then(working_directory);
+    let unit_dir =
+        if spec.is_foreign() { Some(dir.as_str()) } else { unit.as_deref().and_then(working_directory) };
     let attempt = machine.attempt_of(spec).map(|it| ProcessFacts { up_ms: 1000, ..process_facts(it) });
     let process = server.map(process_facts).or(attempt);
     let zoo_cfg = text(&spec.zoo_cfg());

@@ -26,9 +26,7 @@ fn holds(claim: Claim, run: &Run<'_>, network: &Network) -> bool {
             is_about_old_nodes
                 || !network.leaders().any(|(_, leader)| run.lists_member_of(network, leader.pid))
         }
-        Claim::CrashLoop => {
-            run.reachable(network).iter().any(|machine| machine.crash_loops().next().is_some())
-        }
+        Claim::CrashLoop => network.machines.iter().any(|machine| machine.crash_loops().next().is_some()),
         // In the model, nothing but an interruption changes the hosts beside a command.
         Claim::HostsHaveChanged => run.ran.was_interrupted,
         Claim::OlderInventory => {

@@ -126,6 +126,24 @@ fn two_members_can_get_new_hosts_before_they_are_deployed() {
     keeps_the_rules(Start::Mixed, &[Edits(Edit::AddTwoVoters), Happens(Event::Readdress(&[5, 6]))]);
 }
 
+#[test]
+fn a_partial_stop_counts_a_voter_that_runs_on_another_host() {
+    let mut world = after(Start::HalfReplaced, &[Move::Relocates, Move::StaleBranch]);
+    world.expect("stop zk1 zk2", 5);
+}
+
+#[test]
+fn a_plan_counts_on_the_unreachable_voter_that_the_leader_needs() {
+    keeps_the_rules(Start::HalfReplaced, &[Happens(Event::BlockSsh(1))]);
+}
+
+#[test]
+fn stop_ends_the_crash_loop_of_an_imported_server() {
+    let mut world = after(Start::Mixed, &[Edits(Edit::RespellHosts), Happens(Event::CrashLoop(&[1, 2, 3]))]);
+    world.expect("stop", 0);
+    assert!(world.network.machines[..3].iter().all(|machine| machine.active.is_empty()));
+}
+
 /// Seed 584. Nothing on the old hosts says any longer that the ensemble has moved on.
 #[test]
 #[ignore = "red: the old nodes start with the data from before the move"]

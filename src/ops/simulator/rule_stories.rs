@@ -6,8 +6,8 @@ use super::edits::Edit::{self, AddObserver, AddTwoVoters, FollowMachines, Remove
 use super::edits::Level::Node;
 use super::events::Disks::{Both, Data};
 use super::events::Event::{
-    Away, BlockSsh, Crash, Leftovers, Lose, Mend, MoveFiles, Readdress, Reboot, Reinstall, SwapAddresses,
-    Unreadable,
+    Away, BlockSsh, CloneWithUnits, Crash, Leftovers, Lose, Mend, MoveFiles, Readdress, Reboot, Reinstall,
+    SwapAddresses, Unreadable,
 };
 use super::moves::Move::{Deploys, Edits, FreshClone, Happens, Interrupts, Runs, StaleBranch};
 use super::moves::Start::{HalfMoved, HalfReplaced, Healthy, Recovered};
@@ -52,11 +52,15 @@ const STORIES: &[Story] = &[
         || after(Healthy, &[Edits(RemoveLast)])),
     ("a node's server runs on another host", "stop",
         || after(Healthy, &[Edits(SpareHosts(&[2]))])),
+    ("a node's former host cannot be asked", "stop",
+        || after(Healthy, &[Happens(BlockSsh(3)), Edits(SpareHosts(&[2]))])),
     ("a replaced server that ssh cannot reach may be alive", REPLACE,
         || after(Healthy, &[Happens(BlockSsh(3))])),
 
     ("a server that is declared lost, or that moves, may be alive", "deploy --gone 3",
         || after(Healthy, &[Edits(RemoveLast)])),
+    ("the data that the ensemble would go on with cannot be read", "deploy",
+        || after(Healthy, &[Runs("stop"), Happens(Unreadable(ALL))])),
     ("the host of a new node does not answer", ADD,
         || after(Healthy, &[Happens(Away(&[6]))])),
     ("a replacement has no database to copy", REPLACE,
@@ -111,6 +115,10 @@ const STORIES: &[Story] = &[
         || after(Healthy, &[0, 1, 2].map(|at| Edits(Edit::Set(Node(at), "joined", "20200101000000"))))),
     ("a node would get the address of a member that leaves", "deploy --allow-move zk2",
         || after(Healthy, &[Edits(RemoveLast), Happens(SwapAddresses(2, 3)), Edits(FollowMachines)])),
+    ("a new node would share its ports with a member that leaves later", "check",
+        || after(Healthy, &[Happens(Reinstall(&[3])), Edits(Edit::Set(Node(2), "id", "9"))])),
+    ("a unit starts a copy of a node", REPLACE,
+        || after(Healthy, &[Happens(CloneWithUnits(1))])),
     ("a node that cannot be asked may have the only data", "deploy",
         || after(Healthy, &[Runs("destroy --data"), Happens(Away(&[3]))])),
     ("a new ensemble would begin on a disk that is not mounted", "deploy",

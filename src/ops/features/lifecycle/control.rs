@@ -68,7 +68,14 @@ impl Operation for Controlling<'_> {
             Verb::Stop if running().all(|view| wanted.nodes.contains(&view.node.name)) => {
                 Some(Question::typed(format!("This stops the whole cluster {cluster}."), cluster))
             }
-            Verb::Stop => Some(Question::plain(format!("Stop {names} of cluster {cluster}?"))),
+            Verb::Stop => {
+                let stopped =
+                    views.iter().filter(|view| wanted.is_due(view)).map(|view| view.node.name.as_str());
+                Some(Question::plain(format!(
+                    "Stop {} of cluster {cluster}?",
+                    Vec::from_iter(stopped).join(", ")
+                )))
+            }
             Verb::Restart | Verb::Upgrade => {
                 let together =
                     plan.steps.iter().any(|step| step.starts() && step.nodes.len() > 1) && !names.is_empty();

@@ -157,7 +157,7 @@ fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
         certificate_sha256: pem.map(|pem| sha256(pem.as_bytes())),
         authority,
         enabled: if is_foreign || unit.is_some() { units::is_enabled(node) } else { None },
-        unit_alone: unit.is_some() && state.is_none() && units::is_active(&units::of_node(node)),
+        unit_alone: state.is_none() && units::keeps_starting(node, unit.is_some()),
         unit,
         node_file: accounts::read_record(node, &node.node_file()).ok(),
         cluster_file: accounts::read_record(node, &node.cluster_file()).ok(),

@@ -67,6 +67,14 @@ pub(super) fn is_active(unit: &Unit) -> bool {
     query_state(unit, "is-active").is_some_and(|word| word == "active" || word == "activating")
 }
 
+/// Whether the unit of a node without a server will start one. The unit of an init script stays active when its server has died.
+pub(super) fn keeps_starting(node: &NodeSpec, has_unit_file: bool) -> bool {
+    if node.is_foreign() && !node.unit.is_empty() {
+        return query_state(&of_node(node), "is-active").is_some_and(|word| word == "activating");
+    }
+    has_unit_file && is_active(&of_node(node))
+}
+
 /// Whether systemd has restarted the unit more than once since it was started. Before version 235, systemd does not count that.
 pub(super) fn has_failed_repeatedly(unit: &Unit) -> bool {
     ask(unit, "property", "NRestarts").parse().is_ok_and(|restarts: u32| restarts > 1)
