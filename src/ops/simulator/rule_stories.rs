@@ -115,7 +115,7 @@ const STORIES: &[Story] = &[
         || after(Healthy, &[0, 1, 2].map(|at| Edits(Edit::Set(Node(at), "joined", "20200101000000"))))),
     ("a node would get the address of a member that leaves", "deploy --allow-move zk2",
         || after(Healthy, &[Edits(RemoveLast), Happens(SwapAddresses(2, 3)), Edits(FollowMachines)])),
-    ("a new node would share its ports with a member that leaves later", "check",
+    ("a new node would share its ports with a member that leaves later", "deploy",
         || after(Healthy, &[Happens(Reinstall(&[3])), Edits(Edit::Set(Node(2), "id", "9"))])),
     ("a unit starts a copy of a node", REPLACE,
         || after(Healthy, &[Happens(CloneWithUnits(1))])),
