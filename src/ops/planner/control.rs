@@ -11,12 +11,13 @@ use super::preparation::{Preparation, as_if_set_aside, note_on_setting_aside};
 use super::step::{Backup, Update};
 use super::{Action, Observation, Plan, Step, first_on_each_host};
 use crate::base::advice::{advice, zkctl};
+use crate::base::claim::Claim;
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Refusal};
 use crate::hosts::agent::server_release::without_control_socket;
 use crate::hosts::agent::{Mode, Owner};
 use crate::hosts::facts::Standing;
-use crate::hosts::facts::{NodeView, Service};
+use crate::hosts::facts::{NodeView, Service, live_members};
 use crate::identity::databases::{self, can_rejoin};
 use crate::identity::{Intent, cluster_id};
 use crate::inventory::{Ensemble, Node};
@@ -209,8 +210,15 @@ fn start(seen: &Observation, views: &[NodeView], due: Set) -> Step {
 fn stop(wanted: &Control, seen: &Observation, views: &[NodeView], due: Set, plan: &mut Plan) {
     let mut model = seen.change.model.clone();
     let names = seen.names(views, due);
-    // A node whose host cannot be reached may well run.
-    let others = (model.running() | seen.change.unreachable) & !due != 0;
+    // A node whose host cannot be reached may well run, and so may one that the members know at another address.
+    let live = live_members(views).unwrap_or_default();
+    let is_elsewhere = |view: &&NodeView| {
+        let has_other_address =
+            live.get(view.node.sid).is_some_and(|it| it.address().host != view.node.address);
+        has_other_address && !view.is_deployed() && !wanted.nodes.contains(&view.node.name)
+    };
+    let unseen = seen.change.unreachable | seen.set_of(views.iter().filter(is_elsewhere));
+    let others = (model.running() | unseen) & !due != 0;
     if others
         && model.leader().is_some()
         && let Some((up, needed)) = model.missing_without(due)
@@ -261,7 +269,11 @@ fn unasked(views: &[NodeView]) -> String {
 fn restart(wanted: &Control, seen: &Observation, views: &[NodeView], mut due: Set, plan: &mut Plan) {
     let mut change = seen.change.clone();
     if change.model.leader().is_none() && change.model.running() & due != 0 {
-        plan.notes.push("no writes are served now, so these nodes are restarted at the same time".into());
+        plan.notes.push(
+            Claim::NoQuorum
+                .worded("no writes are served now, so these nodes are restarted at the same time")
+                .into(),
+        );
     }
     while let Some(next) = change.restart(due) {
         due &= !next.servers;

@@ -12,6 +12,7 @@ use super::preparation::DatabaseChoices;
 use super::step::{PasswordSwitch, Update};
 use super::{Action, Observation, Plan, Step, admission, first_on_each_host, notes, reconfig_obstacles};
 use crate::base::advice::advice;
+use crate::base::claim::Claim;
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Verdict};
 use crate::hosts::facts::Standing;
@@ -193,7 +194,11 @@ impl<'a> Draft<'a> {
         };
         self.plan.initialize = !self.views.iter().any(may_have_data);
         if self.plan.initialize && self.goal.ensemble.leaving.is_empty() {
-            self.plan.notes.push("no node has data, so this command creates a new, empty ensemble".into());
+            self.plan.notes.push(
+                Claim::NoData
+                    .worded("no node has data, so this command creates a new, empty ensemble")
+                    .into(),
+            );
         }
     }
 

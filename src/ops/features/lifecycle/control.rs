@@ -1,6 +1,7 @@
 //! `start`, `stop`, `restart` and `lead`: of all nodes, or of some.
 
 use crate::base::advice::{advice, zkctl};
+use crate::base::claim::Claim;
 use crate::base::failure::{Failure, exit};
 use crate::engine::Engine;
 use crate::hosts::facts::{NodeView, acknowledges_writes};
@@ -67,7 +68,14 @@ impl Operation for Controlling<'_> {
             Verb::Stop if running().all(|view| wanted.nodes.contains(&view.node.name)) => {
                 Some(Question::typed(format!("This stops the whole cluster {cluster}."), cluster))
             }
-            Verb::Stop => Some(Question::plain(format!("Stop {names} of cluster {cluster}?"))),
+            Verb::Stop => {
+                let stopped =
+                    views.iter().filter(|view| wanted.is_due(view)).map(|view| view.node.name.as_str());
+                Some(Question::plain(format!(
+                    "Stop {} of cluster {cluster}?",
+                    Vec::from_iter(stopped).join(", ")
+                )))
+            }
             Verb::Restart | Verb::Upgrade => {
                 let together =
                     plan.steps.iter().any(|step| step.starts() && step.nodes.len() > 1) && !names.is_empty();
@@ -80,7 +88,7 @@ impl Operation for Controlling<'_> {
     /// Each step is reported when it begins.
     fn announce(&self, context: &Context, plan: &Plan) {
         let why = match self.wanted.verb {
-            Verb::Stop => "none of these nodes runs",
+            Verb::Stop => Claim::NotRunning.worded("none of these nodes runs"),
             Verb::Lead => "this node leads already",
             _ => "all these nodes run",
         };
