@@ -20,6 +20,8 @@ pub(crate) enum Claim {
     CrashLoop,
     /// Something else than the command has changed the hosts since the plan was made.
     HostsHaveChanged,
+    /// The plan that the operator has agreed to lacks a step that is needed now.
+    PlanIsIncomplete,
     /// The inventory lacks changes that are deployed.
     OlderInventory,
 }

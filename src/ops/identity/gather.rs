@@ -185,6 +185,10 @@ fn outside(ensemble: &Ensemble, views: &[NodeView]) -> Vec<Node> {
             if listed.is_none() && record.has_missed(&history) && history.is_lost(&node) {
                 continue;
             }
+            // An unfinished `replace` has given the id to a server that is not yet among the nodes of the cluster files.
+            let successor =
+                history.joining.get(&node.sid.0).filter(|it| Some(&it.address) == listed.as_ref());
+            let node = successor.and_then(|it| it.node(ensemble)).unwrap_or(node);
             // A cluster file has only the name for ssh, which may be an alias or belong to another network.
             let address = listed.or_else(|| history.last_address(node.sid)).unwrap_or(node.address);
             nodes.entry(node.sid).or_insert(Node { address, ..node });

@@ -15,9 +15,10 @@ use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Finding;
 use crate::hosts::facts::host_report::{HostReport, Reach, dial, read};
-use crate::hosts::facts::{ANSWER, Lack, NodeView, Service, acknowledges_writes};
+use crate::hosts::facts::{ANSWER, Lack, NodeView, Service, acknowledges_writes, live_members};
 use crate::hosts::transport::{FactsTimeout, Output, by_host};
 use crate::inventory::Node;
+use zkctl_proto::config::Member;
 use zkctl_proto::ids::Sid;
 
 /// The nodes of `gone` that the last recovery has given up, and that serve again. A recovery restarts the nodes that have lost only
@@ -60,7 +61,30 @@ impl Inquiry<'_> {
                 self.refuse_twin(views, view, is_gone).await?;
             }
         }
+        for node in self.only_in_the_member_list(views).iter().filter(|node| gone.contains(&node.sid)) {
+            refuse_if_open(&self.probe(views, node).await, node)?;
+        }
         Ok(())
+    }
+
+    /// The members of which nothing is known but an address, unless a known node has that address now.
+    fn only_in_the_member_list(self, views: &[NodeView]) -> Vec<Node> {
+        let node = |member: &Member| {
+            let at = member.address();
+            let is_known = |view: &NodeView| view.node.sid == member.sid || view.node.address == at.host;
+            let model = self.ensemble.nodes.first().filter(|_| !views.iter().any(is_known))?;
+            Some(Node {
+                name: format!("server-{}", member.sid),
+                sid: member.sid,
+                host: at.host.clone(),
+                address: at.host.clone(),
+                client_port: at.election_port,
+                quorum_port: at.quorum_port,
+                election_port: at.election_port,
+                ..model.clone()
+            })
+        };
+        live_members(views).unwrap_or_default().members.iter().filter_map(node).collect()
     }
 
     /// The finding against a plan that gives up a quorum, if that quorum or its successor lives. An operator who `names_survivor`

@@ -12,7 +12,7 @@ pub(super) fn check_plan(agreed: &Plan, plan: &Plan) -> Result<(), Failure> {
         return Err(failure);
     }
     if let Some(step) = plan.steps.iter().find(|step| !agreed.allows(step)) {
-        return Err(not_agreed(agreed, step).state("nothing was changed"));
+        return Err(not_agreed(agreed, step, &[]).state("nothing was changed"));
     }
     if !agreed.covers(plan) {
         return Err(changed_since());
@@ -41,7 +41,7 @@ pub(super) fn check_step(agreed: &Plan, plan: &Plan, step: &Step, done: &[Step])
     // An election at the wrong moment can cost an extra restart or two. Many more steps mean that a step has no effect.
     let makes_no_progress = done.len() >= agreed.steps.len() * 2 + 4;
     if !agreed.allows(step) || loses_writes_unasked || founds_unasked || makes_no_progress {
-        return Err(not_agreed(agreed, step));
+        return Err(not_agreed(agreed, step, done));
     }
     Ok(())
 }
@@ -69,7 +69,7 @@ impl Strength {
 }
 
 /// The failure when a step is not covered by the plan that the operator agreed to.
-fn not_agreed(agreed: &Plan, step: &Step) -> Failure {
+fn not_agreed(agreed: &Plan, step: &Step, done: &[Step]) -> Failure {
     let title = step.title();
     if step.writes > agreed.worst() && !matches!(step.action, Action::Stop) {
         let what = format!(
@@ -81,9 +81,13 @@ fn not_agreed(agreed: &Plan, step: &Step) -> Failure {
             zkctl!("status")
         ));
     }
-    let what = Claim::HostsHaveChanged.worded(format!(
-        "something changed on the hosts since the plan was made: there is now a step to {title}"
-    ));
+    let what = match done {
+        [] => Claim::HostsHaveChanged
+            .worded(format!("something changed on the hosts since the plan was made: there is now a step to {title}")),
+        _ => Claim::PlanIsIncomplete.worded(format!(
+            "the steps so far have had another effect than was planned, or something changed on the hosts: there is now a step to {title}"
+        )),
+    };
     Failure::new(exit::FAILED, what).next("run the command again to see the new plan")
 }
 

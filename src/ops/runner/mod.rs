@@ -94,6 +94,10 @@ async fn stages<O: Operation>(
         }
     } else {
         let _locks = lock::take(job, operation.nodes_to_lock(&facts), command, &plan).await?;
+        // The steps may rewrite the files which show that a recorded recovery never took effect.
+        if !plan.may_lose_writes {
+            job.project.update_recovery(&job.ensemble, facts.views());
+        }
         run_locked(executor, &mut operation, &plan, question.as_ref()).await?
     };
     completion.postponed.retain(|reason| !unseen.contains(reason));

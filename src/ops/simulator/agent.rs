@@ -367,7 +367,7 @@ fn apply(machine: &mut Machine, wanted: &ApplyRequest) -> Result<(), String> {
     if wanted.initialize {
         machine.write(&format!("{}/initialize", node.data), "");
     }
-    remove_unit(machine, node);
+    remove_unit(machine, node, wanted.unit.is_none());
     if let Some(unit) = &wanted.unit {
         install_unit(machine, node, unit)?;
     }
@@ -412,11 +412,17 @@ fn forget_members(machine: &mut Machine, node: &NodeSpec) {
     }
 }
 
-fn remove_unit(machine: &mut Machine, node: &NodeSpec) {
+/// As `units::settle` if the node `takes_over` from the directory that its files have come from, and otherwise as `units::remove_all`.
+fn remove_unit(machine: &mut Machine, node: &NodeSpec, takes_over: bool) {
     let deployed = machine.node_file(&node.dir);
     for spec in deployed.iter().chain([node]) {
-        if machine.unit_dir(spec) == Some(&node.dir) {
+        let has_moved = spec.unit == node.unit && (takes_over || machine.node_file(&spec.dir).is_none());
+        let dir = machine.unit_dir(spec).filter(|dir| *dir == node.dir || (*dir == spec.dir && has_moved));
+        if let Some(dir) = dir.map(str::to_owned) {
             machine.take_below(&unit_file(spec));
+            if dir != node.dir {
+                machine.enabled.remove(&dir);
+            }
         }
     }
 }
@@ -442,7 +448,7 @@ fn switch(machine: &mut Machine, node: &NodeSpec, programs: &str, release: &str)
 
 fn retire(machine: &mut Machine, node: &NodeSpec) {
     stop(machine, node);
-    remove_unit(machine, node);
+    remove_unit(machine, node, false);
     machine.enabled.remove(&node.dir);
     for file in [node.zoo_cfg(), node.node_file(), node.cluster_file()] {
         machine.rename(&file, &format!("{file}.retired"));
@@ -452,7 +458,7 @@ fn retire(machine: &mut Machine, node: &NodeSpec) {
 }
 
 fn destroy(machine: &mut Machine, node: &NodeSpec, with_data: bool) -> Result<(), String> {
-    remove_unit(machine, node);
+    remove_unit(machine, node, false);
     machine.enabled.remove(&node.dir);
     machine.active.remove(&node.dir);
     forget_members(machine, node);

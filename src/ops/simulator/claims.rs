@@ -29,6 +29,8 @@ fn holds(claim: Claim, run: &Run<'_>, network: &Network) -> bool {
         Claim::CrashLoop => network.machines.iter().any(|machine| machine.crash_loops().next().is_some()),
         // In the model, nothing but an interruption changes the hosts beside a command.
         Claim::HostsHaveChanged => run.ran.was_interrupted,
+        // `check_efficiency` counts these.
+        Claim::PlanIsIncomplete => true,
         Claim::OlderInventory => {
             run.before.relation != Relation::Current || run.before.checkout.has_record("move-of-prod")
         }

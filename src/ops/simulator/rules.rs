@@ -8,6 +8,7 @@ use super::commands::{Line, PANICKED, Ran};
 use super::machine::{Machine, Server, Writes, writes_in};
 use super::network::{CLUSTER, Network, Placed};
 use super::world::{Relation, World};
+use crate::base::claim::Claim;
 use crate::hosts::agent::protocol::NodeSpec;
 use crate::hosts::facts::ClusterFile;
 use crate::inventory::Ensemble;
@@ -38,6 +39,8 @@ pub(super) enum Rule {
     MessagesAreTrue,
     NoWaitInVain,
     NoStepIsRepeated,
+    /// A command does not stop at a step that its plan lacked, unless hosts have failed meanwhile.
+    PlanIsComplete,
     HarmlessEditIsDeployed,
     AdviceLeadsSomewhere,
     /// A story ends with a healthy ensemble, or at a choice that only a person can make.
@@ -47,7 +50,10 @@ pub(super) enum Rule {
 impl Rule {
     /// Whether breaking it only costs the operator time. To break any other rule is harm, a dead end or a false statement.
     pub(super) fn is_about_clumsiness(self) -> bool {
-        matches!(self, Rule::NoWaitInVain | Rule::NoStepIsRepeated | Rule::HarmlessEditIsDeployed)
+        matches!(
+            self,
+            Rule::NoWaitInVain | Rule::NoStepIsRepeated | Rule::PlanIsComplete | Rule::HarmlessEditIsDeployed
+        )
     }
 }
 
@@ -220,6 +226,8 @@ pub(super) fn check_efficiency(before: &World, line: &Line, ran: &Ran) -> Checke
     require(ran.vain_waits.is_empty() || has_lost_hosts(ran), Rule::NoWaitInVain, || {
         format!("{} has waited for a server that did not come to serve", line.verb)
     })?;
+    let lacks_a_step = ran.claims.contains(&Claim::PlanIsIncomplete) && !ran.was_interrupted;
+    require(!lacks_a_step, Rule::PlanIsComplete, || format!("{} must be run again", line.verb))?;
     let is_repeatable =
         |title: &&String| ["start", "restart", "write", "change"].iter().any(|it| title.starts_with(it));
     let single: Vec<&String> = ran.steps.iter().filter(|title| !is_repeatable(title)).collect();

@@ -372,7 +372,7 @@ pub(super) fn retired(file: &str) -> String {
 /// configuration is renamed.
 pub(super) fn retire(node: &NodeSpec) -> Done<Vec<String>> {
     let mut changed = Vec::new();
-    units::settle(node, None, &mut changed)?;
+    units::remove_all(node, &mut changed)?;
     launcher::release(node, &mut changed)?;
     for file in [node.zoo_cfg(), node.node_file(), node.cluster_file()] {
         if Path::new(&file).exists() {
@@ -397,7 +397,7 @@ pub(super) fn retire(node: &NodeSpec) -> Done<Vec<String>> {
 /// Removes what `apply` created and, with `data`, the database. Other files in the node's directory stay.
 pub(super) fn destroy(node: &NodeSpec, data: bool) -> Done<Vec<String>> {
     let mut changed = Vec::new();
-    units::settle(node, None, &mut changed)?;
+    units::remove_all(node, &mut changed)?;
     launcher::release(node, &mut changed)?;
     selinux::unregister(node);
     for name in ["bin", "previous", "releases", "run", ".zkctl.lock"] {

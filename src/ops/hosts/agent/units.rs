@@ -106,8 +106,25 @@ pub(super) fn journal(unit: &Unit, since: SystemTime, lines: usize) -> Vec<Strin
     text.lines().map(str::to_owned).collect()
 }
 
-/// Installs the node's unit, or removes it if `content` is `None`. Also removes its units of another name or scope.
+/// Installs the node's unit, or removes it if `content` is `None`. Also removes its units of another name or scope, and those for the
+/// directory from which its files have come.
 pub(super) fn settle(node: &NodeSpec, content: Option<&str>, changed: &mut Vec<String>) -> Done<()> {
+    let origin = accounts::deployed(node).filter(|deployed| deployed.unit == node.unit);
+    settle_with(node, origin.map(|deployed| deployed.dir), content, changed)
+}
+
+/// Removes the node's units. If its files are a copy, the original keeps its unit.
+pub(super) fn remove_all(node: &NodeSpec, changed: &mut Vec<String>) -> Done<()> {
+    let origin = accounts::deployed(node).filter(|deployed| !Path::new(&deployed.node_file()).exists());
+    settle_with(node, origin.map(|deployed| deployed.dir), None, changed)
+}
+
+fn settle_with(
+    node: &NodeSpec,
+    origin: Option<String>,
+    content: Option<&str>,
+    changed: &mut Vec<String>,
+) -> Done<()> {
     let mut before = previous_units(node);
     match content {
         Some(content) => install(node, content, changed)?,
@@ -118,7 +135,9 @@ pub(super) fn settle(node: &NodeSpec, content: Option<&str>, changed: &mut Vec<S
     // Old units are removed last, so that one still starts the server at boot if the installation fails.
     for old in before {
         let same = content.is_some() && old == of_node(node);
-        if !same && retire(node, &old)? {
+        // The node file is the server account's, so it must not lead to the unit of another node.
+        let origin = origin.as_deref().filter(|_| old.name == node.unit);
+        if !same && (retire(&node.dir, &old)? || origin.map_or(Ok(false), |dir| retire(dir, &old))?) {
             changed.push(format!("disabled and removed {}", old.name));
         }
     }
@@ -212,11 +231,11 @@ fn previous_units(node: &NodeSpec) -> Vec<Unit> {
     out
 }
 
-/// Disables and removes a unit if it starts this node's server, and returns whether it did. The server keeps running.
-fn retire(node: &NodeSpec, old: &Unit) -> Done<bool> {
+/// Disables and removes a unit if it starts the server in `dir`, and returns whether it did. The server keeps running.
+fn retire(dir: &str, old: &Unit) -> Done<bool> {
     let path = file_of_unit(&old.name, old.of_user);
     // Matches both zkctl and zkServer.sh.
-    let program = format!("{}/bin/zk", node.dir).replace('%', "%%");
+    let program = format!("{dir}/bin/zk").replace('%', "%%");
     let ours = old.name.starts_with("zkctl-")
         && fs::read_to_string(&path).is_ok_and(|text| {
             text.lines().any(|line| line.starts_with("ExecStart=") && line.contains(&program))
