@@ -46,6 +46,25 @@ impl Inquiry<'_> {
         same.map(|it| it.dir.clone()).filter(is_within_reach).collect()
     }
 
+    /// For a node whose configuration is gone from the inventory's paths, while its database is still there: drops the claims of the
+    /// directories from which it had moved on before.
+    pub(super) async fn drop_outdated_claims(self, view: &mut NodeView, timeout: FactsTimeout) {
+        let Some(owner) = view.storage().and_then(|storage| storage.data.owner.clone()) else { return };
+        if owner.node != view.node.name || owner.node_dir != view.node.paths.dir {
+            return;
+        }
+        let mut claims = Vec::new();
+        for found in std::mem::take(&mut view.whereabouts.claims) {
+            let is_beside = found.host == view.node.host && found.cluster_id == owner.cluster_id;
+            let node = Node { paths: found.paths(), ..view.node.clone() };
+            let copy = if is_beside { self.survey(&[node], false, timeout).await.pop() } else { None };
+            if copy.is_none_or(|copy| copy.storage().is_none() || Weight::of(&copy) >= Weight::of(view)) {
+                claims.push(found);
+            }
+        }
+        view.whereabouts.claims = claims;
+    }
+
     /// For a node that is deployed at the inventory's paths: lets the other directories claim it that have more evidence. Otherwise
     /// notes one whose database may still be newer.
     pub(super) async fn weigh_copies(self, view: &mut NodeView, timeout: FactsTimeout) {

@@ -55,6 +55,7 @@ impl Inquiry<'_> {
                 claims = found.iter().filter(claims_it).collect();
             }
             view.whereabouts.claims = claims.into_iter().cloned().collect();
+            self.drop_outdated_claims(view, timeout).await;
         }
         for view in views.iter_mut().filter(|view| !found.is_empty() && is_at_home(view)) {
             self.weigh_copies(view, timeout).await;

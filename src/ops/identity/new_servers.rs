@@ -53,6 +53,13 @@ impl Inquiry<'_> {
         Ok(compare(views, &new, gone, unfinished, files).await.or_else(|| unreachable(views, &new)))
     }
 
+    /// Whether the project's unfinished move has, or may have, deployed other nodes than those of these facts.
+    pub(crate) async fn has_begun_to_move(self, views: &[NodeView]) -> bool {
+        let nodes =
+            nodes_of_move(unfinished_move::find(self.project, self.ensemble).as_ref()).unwrap_or_default();
+        !nodes.is_empty() && !self.new_servers(views, &nodes).await.is_empty()
+    }
+
     /// The facts of the new servers that `views` lack, and that are or may be deployed. The hosts have a record of them, unless those
     /// hosts were away when the servers started. So the nodes of an unfinished move count too.
     async fn new_servers(self, views: &[NodeView], of_move: &[Node]) -> Vec<NodeView> {

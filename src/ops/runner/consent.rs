@@ -3,6 +3,7 @@
 use crate::base::advice::{advice, zkctl};
 use crate::base::claim::Claim;
 use crate::base::failure::{Failure, exit};
+use crate::planner::model::Effect;
 use crate::planner::{Action, Plan, Step};
 use crate::runner::event::Question;
 
@@ -80,6 +81,14 @@ fn not_agreed(agreed: &Plan, step: &Step, done: &[Step]) -> Failure {
             "`{}` shows which voter is unavailable; bring that voter back, then run the command again",
             zkctl!("status")
         ));
+    }
+    if step.writes == Effect::Stuck {
+        let what = format!(
+            "the step to {} would leave a server without a leader, because the member lists differ",
+            step.task()
+        );
+        return Failure::new(exit::FAILED, what)
+            .advise(advice!("`{}` shows the servers that disagree", zkctl!("status")));
     }
     let what = match done {
         [] => Claim::HostsHaveChanged

@@ -14,7 +14,10 @@ fn holds(claim: Claim, run: &Run<'_>, network: &Network) -> bool {
     };
     match claim {
         // A plan is about the state after databases are set aside.
-        Claim::NoData => run.line.has("--set-aside") || run.available(network).is_disjoint(&network.kept),
+        Claim::NoData if run.line.has("--set-aside") => true,
+        // After `destroy --data`, a clone may still have writes that the operator has given up.
+        Claim::NoData if network.owed.is_empty() && run.ran.steps.is_empty() => true,
+        Claim::NoData => run.available(network).is_disjoint(&network.kept),
         Claim::NotDeployed => deployed_subjects().next().is_none(),
         Claim::NotRunning => deployed_subjects().all(|(machine, dir)| machine.server_in(&dir).is_none()),
         Claim::SecondEnsemble => {

@@ -171,6 +171,25 @@ fn the_new_server_of_an_unfinished_replace_is_found_outside_the_inventory() {
     keeps_the_rules(Start::Healthy, &[Interrupts(REPLACE, 23), Edits(Edit::RemoveLast), Runs("stop zk2")]);
 }
 
+#[test]
+fn the_directory_that_a_move_has_left_behind_does_not_take_the_place_of_a_removed_node() {
+    keeps_the_rules(Start::Healthy, &[Move::Relocates, Runs("destroy")]);
+    keeps_the_rules(Start::Healthy, &[Move::Relocates, Runs(MOVE_AND_KEEP)]);
+}
+
+#[test]
+fn destroying_the_old_nodes_keeps_the_record_of_an_unfinished_move() {
+    let files = Happens(Event::MoveFiles("/data/server", "/srv/zk"));
+    keeps_the_rules(Start::HalfMoved, &[Edits(Edit::SpareHosts(&[1, 2])), files, Runs("destroy")]);
+}
+
+#[test]
+fn a_step_that_would_strand_a_server_is_not_blamed_on_the_hosts() {
+    let mut world =
+        after(Start::Healthy, &[Runs(MOVE_AND_KEEP), Happens(Event::Revert(3)), Happens(Event::Snapshot(1))]);
+    world.try_once("upgrade").unwrap();
+}
+
 /// Asserts that a story does this harm, and that it takes more than two mishaps. No host and no project has the evidence that a rule
 /// would need.
 #[track_caller]

@@ -6,8 +6,8 @@ use super::edits::Edit::{self, AddObserver, AddTwoVoters, FollowMachines, Remove
 use super::edits::Level::Node;
 use super::events::Disks::{Both, Data};
 use super::events::Event::{
-    Away, BlockSsh, CloneWithUnits, Crash, Leftovers, Lose, Mend, MoveFiles, Readdress, Reboot, Reinstall,
-    SwapAddresses, Unreadable,
+    Away, BlockSsh, CloneWithUnits, Crash, Lag, Leftovers, Lose, Mend, MoveFiles, Readdress, Reboot,
+    Reinstall, SwapAddresses, Unreadable,
 };
 use super::moves::Move::{Deploys, Edits, FreshClone, Happens, Interrupts, Runs, StaleBranch};
 use super::moves::Start::{HalfMoved, HalfReplaced, Healthy, Recovered};
@@ -139,7 +139,7 @@ const STORIES: &[Story] = &[
     ("the leader has not noticed that its quorum is lost", "give-up",
         with_a_leader_that_has_just_lost_its_followers),
     ("a recovery would go on beside a quorum, or without newer data", "deploy --gone 15 --gone 16 --gone 17",
-        || after(HalfMoved, &[FreshClone])),
+        || after(HalfMoved, &[FreshClone, Happens(Lag(5)), Happens(Lag(6)), Happens(Lag(7))])),
     ("a repeated recovery finds its lost servers running", RECOVERY,
         || after(Recovered, &[Happens(Reboot(&[2, 3]))])),
     ("lost servers have formed a second ensemble", "deploy",

@@ -42,7 +42,8 @@ pub(super) struct World {
     pub(super) backups: Vec<Backup>,
     pub(super) nature: Nature,
     /// How many faults the story has had: events that `Event::is_mishap`, and commands that were interrupted. The fault that
-    /// has led to its prepared state is among them. Edits, commands and checkouts are no mishaps, however mistaken or outdated.
+    /// has led to its prepared state is among them. Edits, commands and checkouts are no mishaps, however mistaken or outdated,
+    /// except for a `destroy` that removes every record of a recovery.
     pub(super) mishaps: usize,
     /// In a search, the violations that are only clumsy. The story goes on after them, so that they hide nothing worse. With
     /// `None`, they end the story like any other violation.
@@ -127,9 +128,12 @@ impl World {
     pub(super) fn run_unchecked(&mut self, line: &Line, interruption: Option<Interruption>) -> Ran {
         self.time += 60;
         clock::simulate(self.time);
+        let had_recovery = self.checkout.has_record("recovery-of");
         let World { network, checkout, backups, .. } = self;
         let ran = commands::run(line, interruption, Surroundings { network, checkout, backups });
-        self.mishaps += usize::from(ran.was_interrupted);
+        let loses_a_recovery =
+            had_recovery && line.verb == "destroy" && !self.checkout.has_record("recovery-of");
+        self.mishaps += usize::from(ran.was_interrupted || loses_a_recovery);
         self.tell(format!("$ zkctl {line}\n{}exit {:?}", ran.said, ran.code));
         ran
     }

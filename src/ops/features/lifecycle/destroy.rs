@@ -27,7 +27,11 @@ pub async fn destroy(context: &Context, data: bool, dry_run: bool) -> Result<Out
     });
     let outcome = outcome.await?;
     // Also without a step: an earlier run may have been interrupted after it removed everything.
-    let ends_cluster = is_whole_cluster && outcome.refused.is_none() && outcome.plan.later.is_empty();
+    let mut ends_cluster = is_whole_cluster && outcome.refused.is_none() && outcome.plan.later.is_empty();
+    if ends_cluster {
+        ends_cluster = !job.inquiry().has_begun_to_move(&first_facts).await;
+        job.fleet.close().await;
+    }
     if ends_cluster && outcome.plan.is_empty() && was_deployed(&context.directory, cluster, None) {
         context.warning(format!(
             "if this command removes the project's record of cluster {cluster}, the next deploy creates a new, \
