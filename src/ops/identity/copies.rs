@@ -1,11 +1,13 @@
-//! Chooses among the directories of one host in which a node is deployed. A move with `cp -a` leaves the old one complete.
+//! Chooses among the directories of one host in which a node is deployed. A move with `cp -a` leaves the old one complete, apart from a
+//! record of the new paths.
 
 use super::Inquiry;
 use super::survivors::has_database;
+use crate::hosts::agent::Owner;
 use crate::hosts::facts::NodeView;
 use crate::hosts::facts::search::FoundNode;
 use crate::hosts::transport::FactsTimeout;
-use crate::inventory::{Connection, Node};
+use crate::inventory::{Connection, Node, Paths};
 
 /// The evidence that a directory is the node's present one. The fields are in the order of their weight.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,10 +28,33 @@ impl Weight {
     }
 }
 
+fn owner(view: &NodeView) -> Option<&Owner> {
+    view.storage()?.data.owner.as_ref()
+}
+
+/// Whether the node has moved on from the `old` directory to the `new` one, which has lost its configuration since.
+fn has_superseded(new: &NodeView, old: &NodeView, cluster_id: &str) -> bool {
+    let Weight { runs, has_the_unit, epoch } = Weight::of(old);
+    if runs || has_the_unit || old.storage().is_none() {
+        return false;
+    }
+    let is_nodes_own = |owner: &Owner| {
+        owner.cluster_id == cluster_id && owner.node == new.node.name && owner.node_dir == new.node.paths.dir
+    };
+    let is_newer = owner(new).is_some_and(is_nodes_own) && Weight::of(new).epoch > epoch;
+    let is_empty = !new.has_data() && !new.is_deployed();
+    is_newer || (is_empty && moved_to(old).is_some_and(|paths| paths.dir == new.node.paths.dir))
+}
+
+fn moved_to(view: &NodeView) -> Option<Paths> {
+    view.storage()?.moved_to(&view.node.paths)
+}
+
 impl Inquiry<'_> {
     /// The other directories in which the host has a node of this name and cluster. None matters while the node's own server runs.
     pub(super) fn other_directories(self, view: &NodeView) -> Vec<String> {
-        if view.is_running() || view.extra.siblings.is_empty() {
+        let recorded = moved_to(view).map(|paths| paths.dir);
+        if view.is_running() || (view.extra.siblings.is_empty() && recorded.is_none()) {
             return Vec::new();
         }
         let Some(own) = view.cluster_file() else { return Vec::new() };
@@ -43,22 +68,21 @@ impl Inquiry<'_> {
         };
         let same =
             view.extra.siblings.iter().filter(|it| it.cluster_id == own.id && it.name == view.node.name);
-        same.map(|it| it.dir.clone()).filter(is_within_reach).collect()
+        same.map(|it| it.dir.clone()).filter(is_within_reach).chain(recorded).collect()
     }
 
-    /// For a node whose configuration is gone from the inventory's paths, while its database is still there: drops the claims of the
-    /// directories from which it had moved on before.
+    /// For a node that is not deployed at the inventory's paths, as after a `destroy`: drops the claims of the directories from which it
+    /// had moved there.
     pub(super) async fn drop_outdated_claims(self, view: &mut NodeView, timeout: FactsTimeout) {
-        let Some(owner) = view.storage().and_then(|storage| storage.data.owner.clone()) else { return };
-        if owner.node != view.node.name || owner.node_dir != view.node.paths.dir {
-            return;
-        }
         let mut claims = Vec::new();
         for found in std::mem::take(&mut view.whereabouts.claims) {
-            let is_beside = found.host == view.node.host && found.cluster_id == owner.cluster_id;
             let node = Node { paths: found.paths(), ..view.node.clone() };
-            let copy = if is_beside { self.survey(&[node], false, timeout).await.pop() } else { None };
-            if copy.is_none_or(|copy| copy.storage().is_none() || Weight::of(&copy) >= Weight::of(view)) {
+            let old = if found.host == view.node.host {
+                self.survey(&[node], false, timeout).await.pop()
+            } else {
+                None
+            };
+            if !old.is_some_and(|old| has_superseded(view, &old, &found.cluster_id)) {
                 claims.push(found);
             }
         }
@@ -69,8 +93,10 @@ impl Inquiry<'_> {
     /// notes one whose database may still be newer.
     pub(super) async fn weigh_copies(self, view: &mut NodeView, timeout: FactsTimeout) {
         let dirs = self.other_directories(view);
+        let own_id = view.cluster_file().map(|file| file.id);
         let is_copy = |found: &&FoundNode| {
-            dirs.contains(&found.spec.dir) && found.sid == view.node.sid && found.joined >= view.node.joined
+            let is_same_member = found.sid == view.node.sid && found.joined >= view.node.joined;
+            dirs.contains(&found.spec.dir) && Some(&found.cluster_id) == own_id.as_ref() && is_same_member
         };
         let mut copies = Vec::new();
         for found in view.whereabouts.neighbours.iter().filter(is_copy) {
@@ -78,12 +104,22 @@ impl Inquiry<'_> {
             copies.extend(self.survey(&[node], false, timeout).await.pop().map(|copy| (found.clone(), copy)));
         }
         let own = Weight::of(view);
-        let Some(best) = copies.iter().map(|(_, copy)| Weight::of(copy)).max() else { return };
-        if best > own {
+        let best = copies.iter().map(|(_, copy)| Weight::of(copy)).max();
+        if let Some(best) = best.filter(|best| *best > own) {
             copies.retain(|(_, copy)| Weight::of(copy) == best);
             view.whereabouts.claims = copies.into_iter().map(|(found, _)| found).collect();
             view.whereabouts.has_outdated_copy = true;
             return;
+        }
+        let mut others: Vec<NodeView> = copies.into_iter().map(|(_, copy)| copy).collect();
+        // `destroy` leaves the database of the new directory.
+        let is_unseen =
+            |paths: &Paths| !view.is_running() && others.iter().all(|copy| copy.node.paths.dir != paths.dir);
+        if let Some(paths) = moved_to(view).filter(is_unseen) {
+            let found = self.survey(&[Node { paths, ..view.node.clone() }], false, timeout).await;
+            others.extend(
+                found.into_iter().filter(|copy| owner(copy).map(|it| &it.cluster_id) == own_id.as_ref()),
+            );
         }
         // A standalone server keeps its epoch.
         let may_be_newer = |copy: &&NodeView| {
@@ -91,7 +127,7 @@ impl Inquiry<'_> {
             let is_apart = other.data != own_paths.data || other.txlog != own_paths.txlog;
             is_apart && has_database(copy) && Weight::of(copy).epoch >= own.epoch
         };
-        let newer = copies.iter().map(|(_, copy)| copy).find(may_be_newer);
+        let newer = others.iter().find(may_be_newer);
         view.whereabouts.left_behind = newer.map(|copy| copy.node.paths.clone());
     }
 }

@@ -14,7 +14,7 @@ pub(crate) struct Evidence {
     /// The cluster id that the project has last deployed from this inventory.
     pub(super) deployed_id: Option<String>,
     /// Only if a node is not at the inventory's paths.
-    pub(super) other_inventory: Option<OtherInventory>,
+    pub(super) other_inventories: Vec<OtherInventory>,
     /// Only if the inventory has no pin.
     pub(super) earlier_hosts: Option<EarlierHosts>,
     pub(super) recoveries: Vec<RecoveryRecord>,

@@ -53,10 +53,9 @@ pub(super) fn judge(
     if view.whereabouts.has_outdated_copy {
         what += ", where the node's files are an outdated copy";
     }
-    if let Some(other) = evidence.other_inventory.as_ref().filter(|other| other.describes(node)) {
+    if let Some(other) = evidence.other_inventories.iter().find(|other| other.describes(node)) {
         let file = other.file.display();
-        let what =
-            format!("{what}. This project has deployed the node from {file}, which still describes it");
+        let what = format!("{what}. The node is deployed as {file} describes it");
         let fix = format!(
             "to operate that ensemble, use {file}. If this inventory is for another ensemble, choose another `cluster`, and \
              remove `cluster_id`"

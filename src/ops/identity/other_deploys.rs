@@ -1,13 +1,15 @@
 //! What follows if the project's last deploy of a cluster was from another inventory, or to other hosts.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::Project;
+use crate::base::durable;
 use crate::base::finding::Finding;
+use crate::base::support::names_in;
 use crate::hosts::facts::{Judgement, NodeView, Standing};
 use crate::inventory::{self, Ensemble, Node, deployed_hosts};
 
-/// Another file, from which the project has last deployed a cluster of this name.
+/// Another file with a cluster of this name.
 pub(super) struct OtherInventory {
     pub(super) file: PathBuf,
     nodes: Vec<Node>,
@@ -47,11 +49,32 @@ impl EarlierHosts {
     }
 }
 
+fn inventories_beside(own: &Path) -> Vec<PathBuf> {
+    let dir = durable::directory(own);
+    let mut files: Vec<PathBuf> =
+        names_in(dir).unwrap_or_default().iter().map(|name| dir.join(name)).collect();
+    let is_yaml = |file: &Path| file.extension().is_some_and(|it| it == "yaml" || it == "yml");
+    files.retain(|file| is_yaml(file) && file.is_file() && file.file_name() != own.file_name());
+    files.sort();
+    files
+}
+
 impl Project {
-    pub(super) fn other_inventory(&self, ensemble: &Ensemble) -> Option<OtherInventory> {
-        let file = self.other_deployed_file(ensemble)?;
-        let other = inventory::load(&file).ok()?.ensemble;
-        (other.name == ensemble.name).then_some(OtherInventory { file, nodes: other.nodes })
+    /// The file from which the project has last deployed the cluster, unless that is this one. In a fresh clone, or after that file was
+    /// renamed, it may be any inventory beside this one.
+    pub(super) fn other_inventories(&self, ensemble: &Ensemble) -> Vec<OtherInventory> {
+        if self.directory.is_none() || self.last_deploy(ensemble).is_some() {
+            return Vec::new();
+        }
+        let files = match self.other_deployed_file(ensemble).filter(|file| file.is_file()) {
+            Some(file) => vec![file],
+            None => inventories_beside(&ensemble.file),
+        };
+        let read = |file: PathBuf| {
+            let other = inventory::load(&file).ok()?.ensemble;
+            (other.name == ensemble.name).then_some(OtherInventory { file, nodes: other.nodes })
+        };
+        files.into_iter().filter_map(read).collect()
     }
 
     pub(super) fn earlier_hosts(&self, ensemble: &Ensemble) -> Option<EarlierHosts> {

@@ -80,7 +80,7 @@ impl Project {
         Evidence {
             pin: self.pin.clone(),
             deployed_id,
-            other_inventory: is_misplaced.then(|| self.other_inventory(ensemble)).flatten(),
+            other_inventories: if is_misplaced { self.other_inventories(ensemble) } else { Vec::new() },
             earlier_hosts: self.pin.is_none().then(|| self.earlier_hosts(ensemble)).flatten(),
             recoveries: self.recoveries(ensemble, views),
         }

@@ -106,6 +106,7 @@ pub(super) fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_se
         }
     }
     facts.apache_files.remove("zkctl-marked");
+    facts.apache_files.remove("zkctl-moved");
     ExtraFacts { storage: Some(storage(machine, spec)), ..ExtraFacts::default() }.encode_into(&mut facts);
     facts
 }
@@ -179,6 +180,7 @@ fn storage(machine: &Machine, spec: &NodeSpec) -> Storage {
             .and_then(|all| all.last()?.as_str())
             .map(str::to_owned),
         told_joined: told.collect(),
+        moved: machine.text(&format!("{}/conf/zkctl-moved", spec.dir)).unwrap_or_default().to_owned(),
     }
 }
 

@@ -4,9 +4,12 @@ use super::checkout::{MAIN, MOVED};
 use super::commands::{Line, Ran};
 use super::edits::{Edit, Level};
 use super::events::Event;
-use super::moves::Move::{Copies, Deploys, Edits, Happens, Relocates, Reverts, Runs, StaleBranch};
-use super::moves::{MOVE, PINNED_COPY, REPLACE, Start};
+use super::moves::Move::{
+    Copies, Deploys, Edits, FreshClone, Happens, Relocates, Reverts, Runs, StaleBranch,
+};
+use super::moves::{MOVE, PINNED_COPY, REPLACE, Start, set};
 use super::samples::after;
+use super::scripts::INDEX;
 use super::world::World;
 use crate::base::failure::exit;
 
@@ -56,6 +59,37 @@ fn a_reverted_relocation_does_not_start_the_stale_copies() {
     // The operator follows the advice.
     world.finish().unwrap();
     assert_serves_all_writes(&world, 3);
+}
+
+#[test]
+fn a_stale_copy_does_not_start_after_the_new_directory_was_destroyed() {
+    let mut world = after(Start::Healthy, &[Relocates, Runs("destroy"), FreshClone, StaleBranch]);
+    for line in ["deploy", "start"] {
+        assert!(refuses(&mut world, line).contains("/srv/copy/disk1/zk1"), "{}", world.transcript());
+    }
+}
+
+#[test]
+fn a_stale_copy_is_known_without_a_unit_an_index_or_the_projects_record() {
+    let mut world = after(
+        Start::Healthy,
+        &[Deploys(set("service/manager", "process")), Relocates, Runs("stop"), Reverts, FreshClone],
+    );
+    world.network.machines.iter_mut().for_each(|machine| drop(machine.take_below(INDEX)));
+    assert!(refuses(&mut world, "deploy").contains("outdated copy"), "{}", world.transcript());
+    world.expect("start", 0);
+    assert_serves_all_writes(&world, 3);
+}
+
+#[test]
+fn destroy_with_data_succeeds_beside_the_directories_that_a_move_has_left() {
+    after(Start::Healthy, &[Relocates]).expect("destroy --data", 0);
+}
+
+#[test]
+fn a_pinned_copy_stops_nothing_in_a_fresh_clone_either() {
+    let mut world = after(Start::Healthy, &[Deploys(Edit::Pin), FreshClone, Copies(PINNED_COPY)]);
+    assert!(refuses(&mut world, "stop").contains(MAIN), "{}", world.transcript());
 }
 
 #[test]

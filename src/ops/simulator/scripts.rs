@@ -36,6 +36,7 @@ const SCRIPTS: &[(&str, Script)] = &[
     (include_str!("../hosts/facts/network.sh"), Script::Reads(resolve_and_dial)),
     (include_str!("../identity/ports.sh"), Script::Reads(try_ports)),
     (include_str!("../hosts/facts/search.sh"), Script::Reads(search)),
+    (include_str!("../hosts/facts/moved.sh"), Script::Changes(note_move)),
     (include_str!("../hosts/facts/index.sh"), Script::Changes(update_index)),
     (include_str!("../features/backup/fetch/list.sh"), Script::Reads(list_database)),
     (include_str!("../features/backup/fetch/read.sh"), Script::SendsFile),
@@ -148,6 +149,11 @@ fn read_file(_: &Network, _: usize, values: &[String]) -> Printed {
 }
 
 pub(super) const INDEX: &str = "/var/lib/zkctl/nodes";
+
+fn note_move(machine: &mut Machine, values: &[String]) -> Result<(), String> {
+    machine.write(&format!("{}/conf/zkctl-moved", values[0]), &values[1]);
+    Ok(())
+}
 
 fn update_index(machine: &mut Machine, values: &[String]) -> Result<(), String> {
     for dir in &values[1..] {

@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::support::keyed_lines;
-use crate::inventory::Node;
+use crate::inventory::{Node, Paths};
 
 /// The content of `zkctl-owner`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -115,6 +115,9 @@ pub(crate) struct Storage {
     pub(crate) left_after_recovery: Option<String>,
     /// The ids and `joined` times that the running server was told before a reconfig. Its zoo.cfg gets them later.
     pub(crate) told_joined: Vec<(i64, i64)>,
+    /// The text of `conf/zkctl-moved`.
+    #[serde(default)]
+    pub(crate) moved: String,
 }
 
 impl Storage {
@@ -136,6 +139,7 @@ impl Storage {
                 left_cluster,
                 left_after_recovery,
                 told_joined,
+                moved,
             } = storage.get_or_insert_default();
             let (directory, mark) =
                 if kind == "data" { (data, &mut marks[0]) } else { (txlog, &mut marks[1]) };
@@ -148,6 +152,7 @@ impl Storage {
                     let (sid, time) = value.split_once(' ')?;
                     told_joined.extend(sid.parse().ok().zip(time.parse().ok()));
                 }
+                "moved" => *moved += &format!("{value}\n"),
                 "owner" => {
                     *mark += &format!("{value}\n");
                     directory.owner = Owner::read(mark);
@@ -156,6 +161,16 @@ impl Storage {
             }
         }
         storage
+    }
+
+    /// The paths to which a deploy has moved the node from its `own`. A copy of the directory has the original's record.
+    pub(crate) fn moved_to(&self, own: &Paths) -> Option<Paths> {
+        let path = |name: &str| {
+            let (_, value) = keyed_lines(&self.moved).find(|(key, _)| *key == name)?;
+            value.starts_with('/').then(|| value.to_owned())
+        };
+        path("from").filter(|from| *from == own.dir)?;
+        Some(Paths { dir: path("dir")?, data: path("data")?, txlog: path("txlog")?, ..own.clone() })
     }
 
     /// Whether the logs can be those of the snapshots. A database of Apache ZooKeeper 3.4 may have an epoch and no snapshot.

@@ -40,6 +40,8 @@ pub(crate) struct Whereabouts {
     pub(crate) listed_paths: Option<Paths>,
     /// Whether the node is deployed at the inventory's paths too, but has moved on from there.
     pub(crate) has_outdated_copy: bool,
+    /// The directory in which a node that may move is still deployed.
+    pub(crate) old_dir: Option<String>,
     /// Other paths at which the node has a database, which may be newer than that at the inventory's paths.
     pub(crate) left_behind: Option<Paths>,
     /// Which of its earlier and new addresses provably lead to its host.
@@ -64,6 +66,12 @@ pub(crate) fn command(
 pub(crate) fn update_index<'a>(is_deployed: bool, dirs: impl IntoIterator<Item = &'a str>) -> Command {
     let verb = if is_deployed { "add" } else { "remove" };
     Command::host_script(include_str!("index.sh"), [verb].into_iter().chain(dirs))
+}
+
+/// Writes `conf/zkctl-moved` in the directory `from`, which the node leaves for these paths.
+pub(crate) fn note_move(from: &str, to: &Paths) -> Command {
+    let text = format!("from {from}\ndir {}\ndata {}\ntxlog {}\n", to.dir, to.data, to.txlog);
+    Command::host_script(include_str!("moved.sh"), [from.to_owned(), text])
 }
 
 /// The output of `command`.

@@ -192,6 +192,9 @@ print_storage() {
     print_presence "$1 my_id" "$3/myid"
     subject="storage $1 data"
     is_record "$2/conf/zkctl-marked" && read -r marked <"$2/conf/zkctl-marked" && echo "$subject marked_as $marked"
+    if is_record "$2/conf/zkctl-moved"; then
+      while IFS= read -r line; do echo "$subject moved $line"; done <"$2/conf/zkctl-moved"
+    fi
     print_directory "$3" "$2" "$server"
     left=$2/conf/zkctl-cluster.json.retired
     if is_record "$left"; then

@@ -53,7 +53,18 @@ impl Executor {
     pub(crate) async fn index_directories(&self, views: &[NodeView]) {
         let nodes =
             views.iter().filter(|view| self.goal.is_some() && view.in_inventory && view.facts.is_ok());
-        self.update_index(&Vec::from_iter(nodes.map(|view| view.node.clone())), true).await;
+        self.update_index(&Vec::from_iter(nodes.clone().map(|view| view.node.clone())), true).await;
+        for view in nodes {
+            let Some(old) = &view.whereabouts.old_dir else { continue };
+            if let Err(why) = self.run_script(view, search::note_move(old, &view.node.paths)).await {
+                let text = format!(
+                    "{}: its new paths could not be recorded in {old} ({why}); remove that directory, so that no older inventory \
+                     starts the node there",
+                    view.node.name
+                );
+                self.reporter.report(&Event::Warning(text));
+            }
+        }
     }
 
     /// The index is one of several ways to a node, so a host that cannot write it keeps no command from running. On this machine, the
