@@ -1,13 +1,13 @@
 //! `destroy`: stops an ensemble and removes what `deploy` made.
 
 use crate::base::claim::Claim;
-use crate::base::failure::Failure;
+use crate::base::failure::{Failure, exit};
 use crate::hosts::facts::NodeView;
 use crate::identity::Intent;
 use crate::identity::attributes::has_unknown_voters;
 use crate::inventory::was_deployed;
-use crate::planner::Plan;
 use crate::planner::destroy::{destroy as plan_for, remaining};
+use crate::planner::{Action, Plan, Step};
 use crate::rules::Situation;
 use crate::runner::event::Question;
 use crate::runner::job::{Context, Job, Outcome, confirm};
@@ -23,7 +23,7 @@ pub async fn destroy(context: &Context, data: bool, dry_run: bool) -> Result<Out
     let outcome = runner::run(&job, "destroy", dry_run, |views: &Vec<NodeView>| {
         first_facts.clone_from(views);
         is_whole_cluster = !remaining(views).any(NodeView::is_deployed) && !goes_on_elsewhere(&job, views);
-        Ok(Destroy { job: &job, data })
+        Ok(Destroy { job: &job, data, pending: Vec::new() })
     });
     let outcome = outcome.await?;
     // Also without a step: an earlier run may have been interrupted after it removed everything.
@@ -59,6 +59,8 @@ fn goes_on_elsewhere(job: &Job<'_>, views: &[NodeView]) -> bool {
 struct Destroy<'a> {
     job: &'a Job<'a>,
     data: bool,
+    /// The nodes whose files were found under the locks, and have not been removed yet.
+    pending: Vec<String>,
 }
 
 impl Operation for Destroy<'_> {
@@ -93,8 +95,29 @@ impl Operation for Destroy<'_> {
         }
     }
 
-    /// The plan has steps for as long as a server runs or one of its files is there.
-    fn verify(&self, _: &Vec<NodeView>) -> Result<(), Failure> {
+    fn begin(&mut self, views: &Vec<NodeView>) -> Result<(), Failure> {
+        self.pending = self.plan(views).steps.pop().map(|removal| removal.nodes).unwrap_or_default();
         Ok(())
+    }
+
+    fn after_step(&mut self, step: &Step) -> Result<(), Failure> {
+        if matches!(step.action, Action::Destroy | Action::DestroyData) {
+            self.pending.retain(|name| !step.nodes.contains(name));
+        }
+        Ok(())
+    }
+
+    /// The plan has steps for as long as a server runs or one of its files is found. A node outside the inventory's paths may have been
+    /// found only by its process.
+    fn verify(&self, views: &Vec<NodeView>) -> Result<(), Failure> {
+        let is_lost_from_sight =
+            |view: &&NodeView| view.facts.is_ok() && self.pending.contains(&view.node.name);
+        let Some(view) = views.iter().find(is_lost_from_sight) else { return Ok(()) };
+        let what = format!(
+            "{} has stopped, but its files were not removed, because they are no longer found",
+            view.node.name
+        );
+        Err(Failure::new(exit::FAILED, what)
+            .next("correct the node's paths in the inventory, and run the command again"))
     }
 }

@@ -88,7 +88,7 @@ pub struct NodeView {
     /// The host's facts, without `nodes`.
     pub host: HostFacts,
     pub facts: Result<Facts, Unreachable>,
-    /// If `facts` are unknown, it has at most `stranger`, which is then the reason.
+    /// If `facts` are unknown, it has at most the reason: `stranger`, or `storage` with an unreadable path.
     pub(crate) extra: ExtraFacts,
     pub(crate) whereabouts: Whereabouts,
     pub(crate) judgement: Judgement,
@@ -118,13 +118,21 @@ impl NodeView {
     pub(crate) fn new(node: Node, host: HostFacts, mut facts: Result<NodeFacts, Unreachable>) -> NodeView {
         let mut extra = ExtraFacts::default();
         if let Ok(sent) = &mut facts {
-            match ExtraFacts::take_from(sent) {
-                Ok(ExtraFacts { stranger: Some(stranger), .. }) => {
+            match (ExtraFacts::take_from(sent), sent.unknown.clone()) {
+                (decoded, Some(mut why)) => {
+                    extra.storage =
+                        decoded.ok().and_then(|it| it.storage).filter(|it| it.unreadable.is_some());
+                    if extra.storage.is_some() {
+                        why += "; set `ssh.become: sudo`, or give the ssh user access";
+                    }
+                    facts = Err(Unreachable::without_answer(why));
+                }
+                (Ok(ExtraFacts { stranger: Some(stranger), .. }), None) => {
                     facts = Err(Unreachable::without_answer(stranger.finding().to_string()));
                     extra.stranger = Some(stranger);
                 }
-                Ok(decoded) => extra = decoded,
-                Err(why) => facts = Err(Unreachable::without_answer(why)),
+                (Ok(decoded), None) => extra = decoded,
+                (Err(why), None) => facts = Err(Unreachable::without_answer(why)),
             }
         }
         let facts = facts.map(|sent| Facts::new(sent, extra.unreadable_files.clone()));
@@ -415,11 +423,10 @@ pub(crate) fn views(ensemble: &Ensemble, nodes: &[Node], found: &Found, in_inven
             Some(Ok(host)) => {
                 let missing = || format!("{}: no facts about {}", node.host, node.name);
                 let facts = host.nodes.iter().find(|facts| facts.name == node.name).ok_or_else(missing);
-                let facts = facts.and_then(|facts| match &facts.unknown {
-                    Some(why) => Err(why.clone()),
-                    None => Ok(facts.clone()),
-                });
-                (HostFacts { nodes: Vec::new(), ..host.clone() }, facts.map_err(Unreachable::without_answer))
+                (
+                    HostFacts { nodes: Vec::new(), ..host.clone() },
+                    facts.cloned().map_err(Unreachable::without_answer),
+                )
             }
             Some(Err(NoFacts::Unanswered(reason))) => unknown(Unreachable::without_answer(reason.clone())),
             Some(Err(NoFacts::Unreachable(reason))) => unknown(Unreachable::new(reason.clone())),

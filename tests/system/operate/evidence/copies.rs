@@ -1,6 +1,7 @@
 //! The base directory is moved with `cp -a`, clients write, and then the inventory has the old base again.
 
 use super::{HOSTS, Hosts, fails, with_sshd, with_systemd};
+use crate::rigs::load::Operator;
 
 fn names(nodes: usize) -> Vec<&'static str> {
     HOSTS[..nodes].iter().map(|(name, _)| *name).collect()
@@ -94,4 +95,45 @@ fn a_reverted_move_of_one_unit_loses_no_write() {
 #[ignore = "boots hosts with systemd: make gate-slow"]
 fn a_reverted_move_of_three_units_loses_no_write() {
     the_later_write_is_kept(&with_systemd(3), 3);
+}
+
+/// Neither a unit nor an index leads to the new directory then, as with `connection: local`.
+#[test]
+#[ignore = "deploys to hosts with sshd: make gate-slow"]
+fn the_old_directory_itself_leads_to_the_new_one() {
+    let world = with_sshd(1, "");
+    move_and_revert(&world, &["zk1"]);
+    world.on("zk1", "rm -r /var/lib/zkctl/nodes");
+    stale_copies_do_not_start(&world, &["zk1"]);
+}
+
+#[test]
+#[ignore = "boots hosts with systemd: make gate-slow"]
+fn a_stale_copy_does_not_start_after_the_new_directory_was_destroyed() {
+    let world = with_systemd(1);
+    move_and_revert(&world, &["zk1"]);
+    world.edit("/data/server", "/data/copy");
+    world.zkctl("destroy --confirm prod").expect(0);
+    world.edit("/data/copy", "/data/server");
+    for line in ["deploy --yes", "start"] {
+        fails(&world, line).says("/data/copy/zk1/data");
+    }
+    world.edit("/data/server", "/data/copy");
+    world.zkctl("deploy --yes").expect(0);
+    world.zkctl("shell get /after").expect(0).says("later");
+}
+
+#[test]
+#[ignore = "deploys to hosts with sshd: make gate-slow"]
+fn destroy_fails_if_it_loses_sight_of_a_node_that_only_its_process_has_shown() {
+    let world = with_sshd(1, "");
+    world.edit("/data/server", "/data/one/base");
+    world.zkctl("deploy --yes").expect(0);
+    world.on("zk1", "rm -r /var/lib/zkctl/nodes");
+    let file = world.on("zk1", "cat /data/one/base/zk1/conf/zkctl-cluster.json");
+    let id = &serde_json::from_str::<serde_json::Value>(&file).unwrap()["id"];
+    world.edit("cluster: prod\n", &format!("cluster: prod\ncluster_id: {id}\n"));
+    world.edit("/data/one/base", "/data/other/base");
+    std::fs::remove_file(world.path(".zkctl/deploy-of-prod")).unwrap();
+    fails(&world, "destroy --confirm prod").says("its files were not removed");
 }

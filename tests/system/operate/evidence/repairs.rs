@@ -43,6 +43,8 @@ fn data_that_the_ssh_user_cannot_read_is_not_taken_for_absent() {
         world.zkctl("deploy --yes").expect(0);
         world.zkctl("shell get /kept").expect(0).says("value");
     }
+    world.on("zk1", "chown root /data/server/zk1 /data/disk && chmod 700 /data/server/zk1 /data/disk");
+    fails(&world, "check").says("ssh.become: sudo");
 }
 
 #[test]
