@@ -32,7 +32,7 @@ fn a_pinned_copy_stops_nothing(world: &SshHosts) {
         &(world.read(INVENTORY).replace("/data/server", "/data/test") + ports),
     );
     for line in ["stop --yes", "destroy --confirm prod"] {
-        fails(world, &format!("{line} -i inventories/test.yaml")).says("prod.yaml, which still describes it");
+        fails(world, &format!("{line} -i inventories/test.yaml")).says("prod.yaml describes it");
     }
     fs::remove_file(world.path("inventories/test.yaml")).unwrap();
     world.write(INVENTORY, &original);
