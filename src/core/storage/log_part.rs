@@ -18,8 +18,8 @@ pub struct LogPosition {
     /// The last txn that the learner has.
     after: Zxid,
     last: Option<Zxid>,
-    /// The segment being read, and the offset of its next record.
-    segment: Option<(Zxid, u64)>,
+    /// The segment being read. Its reader keeps the bytes that it has read ahead for the next part.
+    segment: Option<(Zxid, Box<LogReader>)>,
     /// That segment is zkctl's.
     is_own: bool,
     /// The last txn up to `after` that this log holds.
@@ -123,15 +123,16 @@ fn read_txns(
     let logs = names::all(&disk.list(Dir::Log).map_err(text)?, "log");
     let file = |first: Zxid| FileRef::log(names::log_name(first));
     let mut segment_after = None;
-    let mut reader = position.segment.map(|(first, offset)| LogReader::resume(file(first), offset));
     let (mut txns, mut read) = (Vec::new(), 0);
     while read < bytes && !position.has_reached(upto) {
-        let record = match &mut reader {
-            Some(reader) => reader.next(disk).map_err(text)?,
+        let record = match &mut position.segment {
+            Some((_, reader)) => reader.next(disk).map_err(text)?,
             None => None,
         };
         let Some(record) = record else {
-            if let Some(damage) = reader.as_ref().and_then(|r| r.end()?.damage.clone()) {
+            if let Some(damage) =
+                position.segment.as_ref().and_then(|(_, reader)| reader.end()?.damage.clone())
+            {
                 return Err(format!(
                     "the log is corrupt after {}: {damage}",
                     position.last.unwrap_or_default()
@@ -144,11 +145,10 @@ fn read_txns(
             let first = *next.ok_or_else(|| {
                 format!("the log has no continuous sequence of txns from {} to {upto}", position.after)
             })?;
-            let opened = LogReader::open(disk, file(first)).map_err(text)?;
-            position.segment = Some((first, opened.offset()));
+            let opened = LogReader::open_for_slices(disk, file(first), bytes).map_err(text)?;
             position.is_own = opened.is_own();
             segment_after = Some(opened.after());
-            reader = Some(opened);
+            position.segment = Some((first, Box::new(opened)));
             continue;
         };
         read += record.bytes.len();
@@ -166,7 +166,6 @@ fn read_txns(
             position.common = Some(CommonTxn::of(record.zxid, &record.bytes));
         }
         position.last = Some(record.zxid);
-        position.segment = position.segment.zip(reader.as_ref()).map(|((first, _), r)| (first, r.offset()));
     }
     if position.last > Some(upto) {
         return Err(format!("the log does not hold {upto}"));

@@ -45,7 +45,7 @@ pub(super) struct Span {
 }
 
 /// Reads the records of one segment. Holds only a part of the file in memory.
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogReader {
     file: FileRef,
     /// The zxid in the file name, which the first record must have. `None` after the first record.
@@ -57,6 +57,8 @@ pub struct LogReader {
     base: u64,
     /// Offset of the next record in `buffer`.
     at: usize,
+    /// The most bytes of one read from the file.
+    read_max: usize,
     eof: bool,
     end: Option<End>,
 }
@@ -77,8 +79,17 @@ fn are_written(bytes: &[u8], offset: u64) -> bool {
 impl LogReader {
     /// Opens a segment. If the file header is damaged, the segment has no records and `end` reports the damage.
     pub fn open(disk: &mut dyn Disk, file: FileRef) -> Result<LogReader, DiskError> {
+        LogReader::open_for_slices(disk, file, usize::MAX)
+    }
+
+    /// Like `open`, for a caller that takes about `slice` bytes at a time. No more is read ahead.
+    pub(super) fn open_for_slices(
+        disk: &mut dyn Disk,
+        file: FileRef,
+        slice: usize,
+    ) -> Result<LogReader, DiskError> {
         let first = names::parse(&file.name, "log");
-        let mut reader = LogReader { first, ..LogReader::resume(file, 0) };
+        let mut reader = LogReader { first, read_max: slice.max(SECTOR), ..LogReader::resume(file, 0) };
         reader.fill(disk)?;
         if reader.end.is_some() {
             return Ok(reader);
@@ -104,6 +115,7 @@ impl LogReader {
             buffer: Vec::new(),
             base: offset,
             at: 0,
+            read_max: usize::MAX,
             eof: false,
             end: None,
         }
@@ -135,7 +147,7 @@ impl LogReader {
         self.at = 0;
         let had = self.buffer.len();
         let offset = self.base + had as u64;
-        self.buffer.resize(had + read_size(disk, &self.file, offset)?, 0);
+        self.buffer.resize(had + read_size(disk, &self.file, offset)?.min(self.read_max), 0);
         let read = match disk.read(&self.file, offset, &mut self.buffer[had..]) {
             Err(DiskError::Unreadable { why, .. }) => {
                 self.end = Some(End::unreadable(self.offset(), &why));

@@ -144,6 +144,8 @@ pub struct SimDisk {
     volumes: Volumes,
     /// It tells a file from its copy. The mutants' seeds were found without that.
     pub has_identities: bool,
+    /// The sum of all reads.
+    pub bytes_read: usize,
     pub fuse: Option<Fuse>,
     /// The power went in the middle of something.
     pub dead: bool,
@@ -175,6 +177,7 @@ impl SimDisk {
             next_file: 1,
             volumes: Volumes::default(),
             has_identities: true,
+            bytes_read: 0,
             fuse: None,
             dead: false,
             fault: None,
@@ -565,6 +568,7 @@ impl Disk for SimDisk {
         let from = (offset as usize).min(bytes.len());
         let n = buffer.len().min(bytes.len() - from);
         buffer[..n].copy_from_slice(&bytes[from..from + n]);
+        self.bytes_read += n;
         Ok(n)
     }
 

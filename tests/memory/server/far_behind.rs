@@ -85,6 +85,25 @@ fn write_more_than(stage: &mut MemoryCluster, sid: i64, bytes: usize) -> usize {
     rounds * AT_ONCE
 }
 
+/// A small server reads its log in slices of 64 KB. It first checks that no txn is missing, and then sends the txns.
+#[test]
+fn no_part_of_the_log_is_read_again_for_the_next_slice() {
+    let mut stage = MemoryCluster::ensemble_made(&[1, LEADER], None, |mut parts| {
+        parts.settings.slice = 64 << 10;
+        parts.settings.snapshot_size_factor = Some(0.0);
+        parts.settings.zab.window = (3, 1 << 20);
+        Server::new(parts)
+    });
+    stage.pass(3000);
+    connect(&mut stage, LEADER, 1);
+    write_more_than(&mut stage, LEADER, 3 << 20);
+    stage.disk(LEADER).bytes_read = 0;
+    let link = join(&mut stage);
+    assert!(told(&stage, link).contains(&"NEWLEADER"));
+    let (sent, read) = (stage.outside[&(LEADER, link)].bytes.len(), stage.disk(LEADER).bytes_read);
+    assert!(sent > 3 << 20 && read <= 2 * sent, "{read} bytes were read to send {sent}");
+}
+
 fn writes_follow_the_transfer_in_order(bytes: usize) {
     let mut stage = MemoryCluster::ensemble_made(&[1, LEADER], None, |parts| {
         let mut server = with_a_short_memory(parts);
