@@ -351,6 +351,8 @@ mutants! {
     FrontTouchesLost = "front_touches_lost" from "fronts, session liveness",
     /// A front checks ACLs against the identities that a connection had before its addauth.
     FrontKeepsIdentities = "front_keeps_identities" from "fronts, ACLs",
+    /// A request that waits gets the identities that its connection adds meanwhile.
+    RequestGetsLaterIdentity = "request_gets_later_identity" from "pipelines, ACLs",
     ;
     // Retired: the code that they broke is gone, and only `released_mutants` names them.
     RefusingMembersAreDown = "refusing_members_are_down" from "failover, one holder of a lock",

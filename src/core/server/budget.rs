@@ -36,7 +36,7 @@ pub fn note_unsent(server: &mut Server, unsent: Unsent) -> usize {
 
 /// How many bytes the caller should read from a client before it asks `Server::intake` again. `None` stands for any client.
 pub fn read_max(server: &Server, conn: Option<ConnId>) -> usize {
-    server.connections.read_max(conn)
+    server.connections.read_max(server.db.budget(), conn)
 }
 
 /// The memory of the server's tree in bytes, as its limit counts it.

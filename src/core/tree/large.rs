@@ -1,6 +1,7 @@
 //! The large values, long child lists and high sequence counters, kept with each change, so that finding the largest needs no
 //! walk of the tree.
 
+use super::Tree;
 use std::collections::{BTreeMap, BTreeSet};
 use zkctl_proto::vitals::LargeKind;
 
@@ -85,5 +86,11 @@ impl LargeZnodes {
     pub(super) fn iter(&self) -> impl Iterator<Item = (u64, LargeKind, u32)> {
         let values = self.values.iter().map(|(index, bytes)| (*bytes, LargeKind::Value, *index));
         values.chain(self.lists.iter().map(|(index, bytes)| (*bytes, LargeKind::ChildList, *index)))
+    }
+}
+
+impl Tree {
+    pub(crate) fn has_large_values(&self) -> bool {
+        !self.arena.large.values.is_empty()
     }
 }

@@ -310,7 +310,8 @@ fn real_time(history: &History) -> Result<(), String> {
     let mut floors: BTreeMap<u64, i64> = BTreeMap::new();
     for record in &history.records {
         let Some(back) = &record.returned else { continue };
-        if is_refused(&back.outcome) {
+        // The answer to an addauth waits for no earlier request, and shows nothing of the tree.
+        if is_refused(&back.outcome) || matches!(record.op, Op::AddAuth { .. }) {
             continue;
         }
         let floor = before(record.invoked);

@@ -6,6 +6,7 @@ use harness::memory::cluster::MemoryCluster;
 use zkctl_core::server::{Event, Intake, Server, ServerParts, Settings};
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::jute;
+use zkctl_proto::limits;
 use zkctl_proto::wire::acl::{AclBuf, AclEntry, AclList, perms};
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::opcode::OpCode;
@@ -196,16 +197,19 @@ fn shared_events_are_those_that_would_be_copied() {
     }
 }
 
-/// These reads cannot wait: the write behind them is proposed already.
 #[test]
 fn reads_between_two_writes_do_not_outgrow_the_budget() {
     let mut stage = with_identities(0);
     connect(&mut stage, 1, 2);
     ask(&mut stage, 1, &create(2, "/a", &[7; 1_000_000]));
     let reads = request(2, OpCode::GetData, &get_body("/a")).repeat(20);
+    stage.not_reading.insert((1, 1));
     let got = ask(&mut stage, 1, &[create(2, "/b", b""), reads, create(2, "/c", b"")].concat());
-    assert!(got.len() <= 8 << 20 && stage.clients[&(1, 1)].closed, "{} bytes", got.len());
-    assert!(stage.log.iter().any(|line| line.contains("zkctl.clientOutputMb")));
+    assert!(got.len() <= 8 << 20, "{} bytes", got.len());
+    stage.not_reading.clear();
+    stage.give(1, Event::ClientDrained(ConnId(1)));
+    stage.pass(0);
+    assert!(got.len() + take(&mut stage, 1, 1).len() > 20_000_000 && !stage.clients[&(1, 1)].closed);
     assert!(error(&ask(&mut stage, 2, &exists(2, "/c", false))).is_ok());
 }
 
@@ -228,6 +232,8 @@ fn the_events_of_many_txns_in_one_turn_do_not_outgrow_the_budget() {
 #[test]
 fn a_short_read_overtakes_the_long_multi_reads_of_other_clients() {
     let mut stage = with_identities(0);
+    // With less room for output, the answers would be sent in pieces.
+    stage.server_mut(1).limit_output(limits::CLIENT_OUTPUT_BYTES);
     ask(&mut stage, 1, &create(2, "/a", &[7; 1_000_000]));
     (2..=4).for_each(|conn| connect(&mut stage, 1, conn));
     let long = [multi(OpCode::MultiRead, std::iter::repeat_n(get("/a"), 9)), exists(3, "/b", false)].concat();

@@ -18,6 +18,7 @@ mod far_behind;
 mod file_copies;
 mod formats;
 mod full_disk;
+mod identities;
 mod io_threads;
 mod kerberos;
 mod long_answers;

@@ -1,104 +1,238 @@
-//! Clients that stop in the middle of a large write.
+//! Clients that send a large write slowly, or stop in the middle of it.
 
-use crate::client::{connect, create, take};
+use crate::client::{connect, request};
+use harness::client::set_body;
 use harness::memory::cluster::MemoryCluster;
-use zkctl_core::server::{Intake, MemoryLimit, Server, ServerParts, limit_memory};
+use std::rc::Rc;
+use zkctl_core::server::{Intake, MemoryLimit, Server, ServerParts, limit_memory, read_max};
 use zkctl_proto::ids::ConnId;
+use zkctl_proto::jute::Reader;
+use zkctl_proto::wire::frame;
+use zkctl_proto::wire::opcode::{OpCode, xid};
 
-/// The capacity of a container of 256 MB.
+/// The capacity of a container of 256 MB. A quarter of it is for arriving requests.
 const CAPACITY: u64 = 157 << 20;
 /// What the runtime reads at once.
 const READ_BYTES: usize = 64 << 10;
-const HEALTHY: u64 = 1;
+const STEP_MS: u64 = 100;
+const UPLOAD_BYTES: usize = 800_000;
+
+fn with_capacity(server: &mut Server, bytes: u64) {
+    limit_memory(server, MemoryLimit { capacity: Some(bytes), ..MemoryLimit::default() });
+}
 
 fn in_a_container(mut parts: ServerParts) -> Server {
     (parts.settings.frame_max, parts.settings.txn_max) = (1 << 20, 2 << 20);
+    parts.settings.session_ms = (40_000, 40_000);
+    // The disk in memory copies a whole file at each sync.
+    parts.settings.storage.force_sync = false;
     let mut server = Server::new(parts);
-    limit_memory(&mut server, MemoryLimit { capacity: Some(CAPACITY), ..MemoryLimit::default() });
+    with_capacity(&mut server, CAPACITY);
     server
 }
 
-/// A connection, and the bytes that wait in its socket.
-struct Sender<'a> {
+/// A connection with one write, of which `sent` bytes have reached its socket, and the server has `read` some.
+struct Sender {
     conn: u64,
-    unread: &'a [u8],
+    write: Rc<[u8]>,
+    sent: usize,
+    read: usize,
+    bytes_per_second: usize,
 }
 
-impl Sender<'_> {
-    /// Passes on what the server takes now.
-    fn send(&mut self, stage: &mut MemoryCluster) {
-        while !self.unread.is_empty() && stage.server(1).intake(ConnId(self.conn)) == Intake::Open {
-            let (piece, rest) = self.unread.split_at(self.unread.len().min(READ_BYTES));
-            stage.client_says(1, self.conn, piece);
-            self.unread = rest;
+/// A server, and the clients that upload to it.
+struct Uploads {
+    stage: MemoryCluster,
+    senders: Vec<Sender>,
+}
+
+impl Uploads {
+    fn new() -> Uploads {
+        Uploads { stage: MemoryCluster::standalone_made(in_a_container), senders: Vec::new() }
+    }
+
+    /// Connects `count` clients that write a value of `len` bytes. Each sends up to `at_once` bytes, and then goes on at this rate.
+    fn add(&mut self, count: usize, len: usize, at_once: usize, bytes_per_second: usize) {
+        // The znode does not exist, so the disk gets only an error txn.
+        let write: Rc<[u8]> = request(2, OpCode::SetData, &set_body("/s", &vec![7; len])).into();
+        for _ in 0..count {
+            let (conn, sent) = (10 + self.senders.len() as u64, at_once.min(write.len()));
+            connect(&mut self.stage, 1, conn);
+            self.senders.push(Sender { conn, write: write.clone(), sent, read: 0, bytes_per_second });
+        }
+        self.read();
+    }
+
+    /// Reads the sockets in rotation, as far as the server takes their bytes.
+    fn read(&mut self) {
+        let mut has_read = true;
+        while std::mem::take(&mut has_read) {
+            for sender in self.senders.iter_mut().filter(|sender| sender.read < sender.sent) {
+                let (server, conn) = (self.stage.server(1), ConnId(sender.conn));
+                if server.intake(conn) == Intake::Open {
+                    let end = sender.sent.min(sender.read + read_max(server, Some(conn)).min(READ_BYTES));
+                    self.stage.client_says(1, sender.conn, &sender.write[sender.read..end]);
+                    (sender.read, has_read) = (end, true);
+                }
+            }
         }
     }
-}
 
-/// Connects `count` clients, which send `bytes` as far as the server takes them.
-fn senders<'a>(stage: &mut MemoryCluster, count: u64, bytes: &'a [u8]) -> Vec<Sender<'a>> {
-    let mut senders = Vec::from_iter((10..10 + count).map(|conn| Sender { conn, unread: bytes }));
-    for sender in &mut senders {
-        connect(stage, 1, sender.conn);
-        sender.send(stage);
-    }
-    senders
-}
-
-/// The milliseconds that a write of 500 KB takes beside `count` stalled ones, and how many of those were closed for it.
-fn write_beside_stalled(count: u64) -> (u64, usize) {
-    let mut stage = MemoryCluster::standalone_made(in_a_container);
-    let (stalled, healthy) = (create(1, "/s", &vec![7; 800_000]), create(1, "/h", &vec![7; 500_000]));
-    let mut senders = senders(&mut stage, count, &stalled[..790_000]);
-    connect(&mut stage, 1, HEALTHY);
-    senders.push(Sender { conn: HEALTHY, unread: &healthy });
-    for waited_ms in (0..7000).step_by(100) {
-        senders.iter_mut().for_each(|sender| sender.send(&mut stage));
-        if !take(&mut stage, 1, HEALTHY).is_empty() {
-            return (waited_ms, stage.clients.values().filter(|client| client.closed).count());
+    fn pass(&mut self, ms: u64) {
+        for _ in 0..ms / STEP_MS {
+            self.stage.pass(STEP_MS);
+            for sender in &mut self.senders {
+                let more = sender.bytes_per_second * STEP_MS as usize / 1000;
+                sender.sent = sender.write.len().min(sender.sent + more);
+            }
+            self.read();
         }
-        stage.pass(100);
     }
-    panic!("the write was not served within the session timeout of the stalled clients");
+
+    fn set_rate(&mut self, bytes_per_second: usize) {
+        self.senders.iter_mut().for_each(|sender| sender.bytes_per_second = bytes_per_second);
+    }
+
+    /// The xids of the replies that a sender has got.
+    fn replies(&self, sender: &Sender) -> Vec<i32> {
+        let (mut rest, mut xids) = (&self.stage.clients[&(1, sender.conn)].bytes[..], Vec::new());
+        while let Ok((payload, len)) = frame::next(rest, rest.len()) {
+            xids.push(Reader::new(payload).i32().unwrap());
+            rest = &rest[len..];
+        }
+        xids
+    }
+
+    fn answered(&self) -> usize {
+        self.senders.iter().filter(|sender| self.replies(sender).contains(&2)).count()
+    }
+
+    fn closed(&self) -> usize {
+        self.stage.clients.values().filter(|client| client.closed).count()
+    }
+
+    /// The bytes that the server holds of incomplete writes.
+    fn held_bytes(&self) -> usize {
+        let is_held = |it: &&Sender| it.read < it.write.len() && !self.stage.clients[&(1, it.conn)].closed;
+        self.senders.iter().filter(is_held).map(|sender| sender.read).sum()
+    }
+
+    /// The milliseconds that a write of 500 KB takes, from a new client with a fast link.
+    fn healthy_write_ms(&mut self) -> u64 {
+        self.add(1, 500_000, usize::MAX, 0);
+        for waited_ms in (0..10_000).step_by(STEP_MS as usize) {
+            if self.replies(self.senders.last().unwrap()).contains(&2) {
+                return waited_ms;
+            }
+            self.pass(STEP_MS);
+        }
+        panic!("the write was not served within a usual session timeout");
+    }
 }
 
 #[test]
 fn thirty_stalled_senders_neither_delay_a_write_nor_are_closed() {
-    assert_eq!(write_beside_stalled(30), (0, 0));
+    let mut uploads = Uploads::new();
+    uploads.add(30, UPLOAD_BYTES, 790_000, 0);
+    uploads.pass(20_000);
+    assert_eq!((uploads.healthy_write_ms(), uploads.closed()), (0, 0));
 }
 
 #[test]
-fn stalled_senders_that_fill_the_room_give_way_to_those_that_wait() {
-    let (waited_ms, closed) = write_beside_stalled(70);
-    assert!(waited_ms <= 3000 && (1..40).contains(&closed), "{waited_ms} ms, {closed} closed");
-}
-
-#[test]
-fn slow_senders_are_not_closed_for_those_that_wait() {
-    let mut stage = MemoryCluster::standalone_made(in_a_container);
-    let write = create(1, "/s", &vec![7; 800_000]);
-    let mut senders = senders(&mut stage, 70, &write[..200_000]);
-    for from in (200_000..210_000).step_by(1000) {
-        stage.pass(500);
-        for sender in senders.iter_mut().filter(|sender| sender.unread.is_empty()) {
-            sender.unread = &write[from..from + 1000];
-            sender.send(&mut stage);
-        }
+fn slow_senders_take_room_only_for_what_has_arrived() {
+    let mut uploads = Uploads::new();
+    uploads.add(70, UPLOAD_BYTES, 200_000, 2000);
+    for _ in 0..3 {
+        assert_eq!((uploads.healthy_write_ms(), uploads.closed()), (0, 0));
+        uploads.pass(4000);
     }
-    assert!(senders.iter().any(|sender| !sender.unread.is_empty()), "some wait");
-    assert!(stage.clients.values().all(|client| !client.closed));
+    assert!(uploads.senders.iter().all(|sender| sender.read == sender.sent), "no sender waits");
+}
+
+#[test]
+fn slow_senders_that_fill_the_room_leave_the_last_of_it_and_all_complete() {
+    let mut uploads = Uploads::new();
+    uploads.add(100, UPLOAD_BYTES, 0, 40_000);
+    let mut has_waited = false;
+    for _ in 0..35 {
+        uploads.pass(1000);
+        has_waited |= uploads.senders.iter().any(|sender| sender.read < sender.sent);
+        assert!(uploads.held_bytes() < CAPACITY as usize / 3, "{}", uploads.held_bytes());
+        assert_eq!(uploads.healthy_write_ms(), 0);
+    }
+    assert!(has_waited);
+    assert_eq!((uploads.answered(), uploads.closed()), (135, 0));
+}
+
+/// After an outage of 3 s, TCP may take as long again to send the lost segments.
+#[test]
+fn an_outage_closes_no_sender() {
+    for (at_once, outage_ms) in [(200_000, 2500), (790_000, 2500), (790_000, 6200)] {
+        let mut uploads = Uploads::new();
+        uploads.add(70, UPLOAD_BYTES, at_once, 2000);
+        uploads.pass(1000);
+        uploads.set_rate(0);
+        uploads.pass(outage_ms);
+        uploads.set_rate(10 * UPLOAD_BYTES);
+        uploads.pass(STEP_MS);
+        assert_eq!((uploads.answered(), uploads.closed()), (70, 0), "{at_once} bytes, {outage_ms} ms");
+    }
+}
+
+#[test]
+fn senders_that_use_up_all_room_and_stall_are_closed_for_a_write_that_waits() {
+    let mut uploads = Uploads::new();
+    uploads.add(200, UPLOAD_BYTES, 790_000, 0);
+    assert!(uploads.held_bytes() < CAPACITY as usize * 2 / 5, "{}", uploads.held_bytes());
+    let waited_ms = uploads.healthy_write_ms();
+    assert!(waited_ms <= 8000 && uploads.closed() > 0, "{waited_ms} ms, {} closed", uploads.closed());
+    let replies = uploads.replies(uploads.senders.last().unwrap());
+    assert_eq!(replies[0], xid::PING, "its client must not give up the connection meanwhile");
+    assert!(uploads.stage.log.iter().any(|line| line.contains("in the middle of a request")));
+    for _ in 0..10 {
+        uploads.pass(1000);
+        assert_eq!(uploads.healthy_write_ms(), 0, "the stalled senders that wait leave the last room");
+    }
+}
+
+#[test]
+fn senders_that_slow_down_in_the_last_room_are_closed_only_for_a_later_write() {
+    let mut uploads = Uploads::new();
+    uploads.add(100, UPLOAD_BYTES, 700_000, 1000);
+    uploads.pass(10_000);
+    assert_eq!(uploads.closed(), 0);
+    let waited_ms = uploads.healthy_write_ms();
+    assert!(waited_ms <= 1000 && uploads.closed() < 20, "{waited_ms} ms, {} closed", uploads.closed());
+}
+
+#[test]
+fn short_requests_are_not_blocked_by_stalled_large_ones() {
+    let mut uploads = Uploads::new();
+    // With little memory and many connections, a request of 50 KB needs room too.
+    with_capacity(uploads.stage.server_mut(1), 8 << 20);
+    uploads.add(100, UPLOAD_BYTES, 790_000, 0);
+    uploads.add(1, 50_000, usize::MAX, 0);
+    assert_eq!(uploads.answered(), 1);
+}
+
+#[test]
+fn requests_that_are_larger_than_the_room_complete_one_after_the_other() {
+    let mut uploads = Uploads::new();
+    uploads.add(40, UPLOAD_BYTES, 300_000, 0);
+    with_capacity(uploads.stage.server_mut(1), 1 << 20);
+    uploads.pass(3000);
+    uploads.set_rate(10 * UPLOAD_BYTES);
+    uploads.pass(STEP_MS);
+    assert_eq!((uploads.answered(), uploads.closed()), (40, 0));
 }
 
 #[test]
 fn senders_are_not_closed_while_the_server_does_not_read_them() {
-    let mut stage = MemoryCluster::standalone_made(in_a_container);
-    let write = create(1, "/s", &vec![7; 800_000]);
-    let mut senders = senders(&mut stage, 100, &write[..200_000]);
-    stage.stalled_disk = Some(1);
-    for sender in &mut senders {
-        sender.unread = &write[200_000 - sender.unread.len()..];
-        sender.send(&mut stage);
-    }
-    stage.pass(5000);
-    assert!(stage.clients.values().all(|client| !client.closed));
+    let mut uploads = Uploads::new();
+    uploads.add(100, UPLOAD_BYTES, 200_000, 0);
+    uploads.stage.stalled_disk = Some(1);
+    uploads.set_rate(10 * UPLOAD_BYTES);
+    uploads.pass(15_000);
+    assert!(uploads.senders.iter().any(|sender| sender.read < sender.sent), "some wait");
+    assert_eq!(uploads.closed(), 0);
 }

@@ -151,3 +151,47 @@ fn a_client_is_closed_when_too_much_has_to_be_kept_for_its_answer() {
     stage.pass(0);
     assert!(take(&mut stage, 1, WRITER).len() > 32_000);
 }
+
+/// Sends a pipeline in one piece, and reads slowly. Returns the lengths of the answers, which must all come.
+fn answer_lengths(stage: &mut MemoryCluster, requests: &[Vec<u8>]) -> Vec<usize> {
+    stage.client_says(1, READER, &requests.concat());
+    let frames = read_slowly(stage, |_, _| {});
+    assert_eq!(frames.len(), requests.len(), "{:#?}", stage.log);
+    frames.iter().map(Vec::len).collect()
+}
+
+#[test]
+fn reads_of_a_value_that_their_session_is_about_to_enlarge_cost_no_connection() {
+    for len in [10_000, 400_000] {
+        let mut stage = stage(with_megabytes::<8>);
+        let set = |len| request(2, OpCode::SetData, &set_body("/q", &vec![7; len]));
+        let reads = vec![request(3, OpCode::GetData, &get_body("/q")); 12_000_000 / len];
+        let lengths = answer_lengths(&mut stage, &[&[set(len)], &reads[..], &[set(0)]].concat());
+        assert!(lengths[1..=reads.len()].iter().all(|answer| *answer > len));
+    }
+}
+
+#[test]
+fn reads_of_a_value_that_another_session_is_about_to_enlarge_cost_no_connection() {
+    let mut stage = stage(with_megabytes::<8>);
+    let set = |len| request(2, OpCode::SetData, &set_body("/q", &vec![7; len]));
+    stage.stalled_disk = Some(1);
+    stage.client_says(1, WRITER, &set(10_000));
+    let reads = request(3, OpCode::GetData, &get_body("/q")).repeat(1200);
+    stage.client_says(1, READER, &[create(2, "/a", b""), reads, set(0)].concat());
+    stage.stalled_disk = None;
+    while stage.release_bulk() {}
+    let frames = read_slowly(&mut stage, |_, _| {});
+    assert_eq!(frames.iter().filter(|frame| frame.len() > 10_000).count(), 1200, "{:#?}", stage.log);
+}
+
+#[test]
+fn a_few_reads_of_large_values_before_their_deletion_cost_no_connection() {
+    let mut stage = stage(with_megabytes::<8>);
+    let paths = Vec::from_iter((0..30).map(|n| format!("/q/{n}")));
+    paths.iter().for_each(|path| stage.client_says(1, WRITER, &create(1, path, &vec![7; 200_000])));
+    let mut requests = vec![create(2, "/a", b"")];
+    requests.extend(paths.iter().map(|path| request(3, OpCode::GetData, &get_body(path))));
+    requests.extend(paths.iter().map(|path| request(4, OpCode::Delete, &delete_body(path))));
+    assert!(answer_lengths(&mut stage, &requests)[1..=30].iter().all(|answer| *answer > 200_000));
+}

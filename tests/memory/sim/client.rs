@@ -67,6 +67,7 @@ pub(crate) struct SimClient {
     reads_only: bool,
     /// It asks for what is not for everybody, too.
     auth: bool,
+    auth_in_pipelines: bool,
     /// It makes containers and TTL znodes.
     expiring: bool,
     reconfig_enabled: bool,
@@ -114,6 +115,7 @@ impl SimClient {
             is_deep: options.deep_session && id == 1,
             reads_only,
             auth: options.auth,
+            auth_in_pipelines: options.auth && options.auth_in_pipelines,
             expiring: options.expiring,
             reconfig_enabled: options.reconfig_enabled,
             quotas: options.quotas,
@@ -202,10 +204,15 @@ impl SimClient {
             out.extend(self.ask(op, history, now));
         }
         let most = if self.is_deep && self.prng.chance(1, 8) { DEPTH_MAX } else { 4 };
+        let mut may_add_auth = self.auth_in_pipelines && self.registered.is_empty() && !self.turned_away;
         for _ in 0..self.prng.between(1, most) {
             let op = self.draw();
             let last = op == Op::CloseSession;
+            may_add_auth &= !last && !sets_watch(&op);
             out.extend(self.ask(op, history, now));
+            if may_add_auth && let Some(op) = self.next_identity() {
+                out.extend(self.ask(op, history, now));
+            }
             if last {
                 // Behind a close nothing of the session may come into being.
                 let late = Op::Create {
@@ -408,6 +415,14 @@ impl SimClient {
         Op::AddAuth { scheme: scheme.into(), proof: proof.into() }
     }
 
+    /// Now and then an identity that it lacks, behind requests that are unanswered.
+    fn next_identity(&mut self) -> Option<Op> {
+        let is_due = self.doing.len() > 1 && self.prng.chance(1, 4);
+        let proof = PROOFS.into_iter().find(|proof| !self.proofs.contains(proof)).filter(|_| is_due)?;
+        self.proofs.push(proof);
+        Some(Op::AddAuth { scheme: "digest".into(), proof: proof.into() })
+    }
+
     /// Mostly about watches that there are.
     fn draw_about_watches(&mut self) -> Op {
         let mut path = self.path();
@@ -473,6 +488,10 @@ impl SimClient {
         history.arrived(self.id, Arrival::Connected);
         let login = self.login.as_mut();
         let mut out = login.map_or_else(Vec::new, |login| login.begin(self.id, self.prng.chance(1, 2)));
+        if self.auth_in_pipelines && self.registered.is_empty() && self.prng.chance(1, 2) {
+            // It adds them again later.
+            self.proofs.clear();
+        }
         for proof in self.proofs.clone() {
             let op = Op::AddAuth { scheme: "digest".into(), proof: proof.into() };
             out.extend(self.ask(op, history, now));
@@ -519,10 +538,13 @@ impl SimClient {
             // A server whose disk stalls keeps its clients waiting with such answers. They tell nothing about the tree.
             return Ok(());
         }
-        let place = self.doing.front().copied();
+        // The answer to an addauth waits for no earlier request.
+        let is_auth = |place: &usize| matches!(history.records[*place].op, Op::AddAuth { .. });
+        let at = if header.xid == xid::AUTH { self.doing.iter().position(is_auth).unwrap_or(0) } else { 0 };
+        let place = self.doing.get(at).copied();
         let due = place.map(|p| &history.records[p]).map(|r| codec::answered_xid(&r.op, r.xid));
         client_fifo::check(self.id, &header, due, self.last_zxid)?;
-        let Some(place) = self.doing.pop_front() else { return Ok(()) };
+        let Some(place) = self.doing.remove(at) else { return Ok(()) };
         self.last_zxid = header.zxid;
         self.operations += 1;
         let op = history.records[place].op.clone();
@@ -541,4 +563,15 @@ impl SimClient {
             _ => self.registered.learn(op, outcome),
         }
     }
+}
+
+fn sets_watch(op: &Op) -> bool {
+    use Op::{AddWatch, Exists, GetChildren, GetData};
+    matches!(
+        op,
+        AddWatch { .. }
+            | GetData { watch: true, .. }
+            | Exists { watch: true, .. }
+            | GetChildren { watch: true, .. }
+    )
 }

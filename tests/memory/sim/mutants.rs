@@ -210,6 +210,7 @@ fn world_for(mutant: Option<Mutant>, seed: u64) -> World {
         options.stranger_every = 0;
         options.compression = None;
         options.deep_session &= mutant.is_none();
+        options.auth_in_pipelines = is_among(&[Mutant::RequestGetsLaterIdentity]);
         options.watches_files = mutant.is_none();
         (options.local_sessions, options.read_only) = (false, false);
         options.quotas &= is_among(&OF_QUOTAS);

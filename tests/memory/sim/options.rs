@@ -20,6 +20,8 @@ pub(crate) struct Options {
     pub(crate) one_writer: bool,
     /// The first client sometimes sends hundreds of requests at once.
     pub(crate) deep_session: bool,
+    /// With `auth`, clients also add identities while their earlier requests are unanswered.
+    pub(crate) auth_in_pipelines: bool,
     /// Events before everything heals.
     pub(crate) steps: u64,
     /// Events between two faults of a kind, on average; 0 is none.
@@ -177,6 +179,7 @@ impl Options {
             observers,
             clients: if one_writer { prng.between(2, 4) } else { prng.between(1, 4) },
             one_writer,
+            auth_in_pipelines: true,
             deep_session: !big && depths.chance(1, 4),
             steps: prng.between(2_000, if big { STEPS_MAX / 2 } else { STEPS_MAX }),
             crash_every: one_of(prng, &[0, 100, 300, 300, 1000, 1000]),

@@ -12,6 +12,7 @@ use std::fmt::Write;
 use zkctl_proto::ids::SessionId;
 use zkctl_proto::wire::acl::{AclList, perms};
 use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::quorum::AuthInfo;
 use zkctl_proto::wire::request::{CreateRequest, MultiOp, MultiOps, SetAclRequest, path_of};
 use zkctl_proto::wire::txn::{Txn, TxnRecord};
 
@@ -119,14 +120,13 @@ impl Audit {
     /// Records a client's write whose txn was applied.
     pub(super) fn write(
         &mut self,
-        client: &Client,
+        (client, identities): (&Client, &[AuthInfo]),
         rules: &AuthRules,
         request: &AnsweredRequest<'_>,
         record: &TxnRecord<'_>,
         outcome: &Outcome,
     ) {
-        let users: Vec<_> =
-            client.identities.iter().map(|i| rules.user_of(i)).filter(|u| !u.is_empty()).collect();
+        let users: Vec<_> = identities.iter().map(|i| rules.user_of(i)).filter(|u| !u.is_empty()).collect();
         let (user, ip) = (users.join(","), client.ip.to_string());
         let common = Fields {
             session: client.session.to_string(),

@@ -20,15 +20,14 @@ impl Client {
             return self.refuse(ctx, "its addauth request cannot be decoded");
         };
         let mut proven =
-            ctx.settings.rules.add_auth(&mut self.identities, self.ip, packet.scheme, packet.auth);
+            self.identities.add(|all| ctx.settings.rules.add_auth(all, self.ip, packet.scheme, packet.auth));
         if proven == Err(ErrorCode::BADARGUMENTS) {
             return self.refuse(
                 ctx,
                 "Unexpected ensemble name: the client asked for a different ensemble (ensembleAuthName)",
             );
         }
-        self.encode_identities();
-        let has_too_many = self.identities_wire.len() > limits::IDENTITIES_BYTES_MAX;
+        let has_too_many = self.identities.encoded().len() > limits::IDENTITIES_BYTES_MAX;
         if has_too_many {
             proven = Err(ErrorCode::AUTHFAILED);
         }
@@ -64,8 +63,7 @@ impl Client {
             None => self.answer_sasl(ctx, xid, None),
             Some(Ok(Reply::Challenge(challenge))) => self.answer_sasl(ctx, xid, Some(&challenge)),
             Some(Ok(Reply::Proven { user, proof })) => {
-                ctx.settings.rules.add_sasl_user(&mut self.identities, user);
-                self.encode_identities();
+                self.identities.add(|all| ctx.settings.rules.add_sasl_user(all, user));
                 self.answer_sasl(ctx, xid, Some(&proof))
             }
             Some(Err(reason)) => self.fail_sasl(ctx, xid, "sasl", reason),

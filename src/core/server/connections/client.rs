@@ -1,5 +1,7 @@
 //! One client connection: buffers, session, and unanswered requests in order.
 
+use super::identities::{Identities, IdentityCount};
+use super::large_requests::{LARGE_FRAME_BYTES, UploadId};
 use super::read_window::ReadWindow;
 use crate::auth::AuthRules;
 use crate::auth::digest_md5::Login;
@@ -9,7 +11,7 @@ use crate::server::front::AtFront;
 use crate::server::metrics::{Failures, Metrics, Operation, SampleSequence, Stats, Traffic};
 use crate::server::writes::Ctx;
 use bytes::Bytes;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use zkctl_proto::ids::{ConnId, SessionId};
@@ -22,14 +24,11 @@ use zkctl_proto::wire::connect::PASSWORD_LEN;
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::frame;
 use zkctl_proto::wire::opcode::OpCode;
-use zkctl_proto::wire::quorum::{self, AuthInfo};
+use zkctl_proto::wire::quorum::AuthInfo;
 use zkctl_proto::wire::reply::{ReplyHeader, put_header_only};
 use zkctl_proto::wire::request::{RequestHeader, path_of};
 use zkctl_proto::wire::words::{ClientLine, SessionPart};
 use zkctl_proto::zxid::Zxid;
-
-/// A longer request is read only while there is memory for it, and its buffer is not kept.
-pub(super) const LARGE_FRAME_BYTES: usize = 128 << 10;
 
 /// `zkctl top` shows so many identities of a client, and so many characters of each.
 const SHOWN_IDENTITIES: usize = 4;
@@ -66,6 +65,7 @@ pub(super) struct PendingRequest {
     pub(super) op: OpCode,
     /// When the request arrived, in microseconds.
     pub(super) since: u64,
+    pub(super) identities: IdentityCount,
     pub(super) state: RequestState,
     /// Its size, if it is a large one (`largeRequestThreshold`).
     pub(super) large: usize,
@@ -74,6 +74,16 @@ pub(super) struct PendingRequest {
     pub(super) expected_bytes: usize,
     /// The request's body, kept for syncs, for multis, and for writes that may have to be submitted again.
     pub(super) body: Bytes,
+}
+
+/// What is fixed about a request when it arrives.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Arrival {
+    pub(super) xid: i32,
+    pub(super) op: OpCode,
+    /// In microseconds.
+    pub(super) since: u64,
+    pub(super) identities: IdentityCount,
 }
 
 #[derive(Debug)]
@@ -100,6 +110,8 @@ pub(crate) struct Client {
     /// It is postponed because its first request has a long answer.
     pub(super) has_long_read: bool,
     pub(super) inbound: Vec<u8>,
+    /// `Some` while `inbound` begins with a large request.
+    pub(super) upload: Option<UploadId>,
     pub(super) out: Vec<u8>,
     /// How many bytes were sent in the last turn that sent any.
     pub(super) last_out: u32,
@@ -124,10 +136,8 @@ pub(crate) struct Client {
     pub(super) waits_for_leader: bool,
     /// The response's field `readOnly`; `None` if the ConnectRequest does not have it.
     pub(super) read_only: Option<bool>,
-    pub(super) identities: Vec<AuthInfo>,
+    pub(super) identities: Identities,
     pub(super) login: Login,
-    /// The identities as they are sent in a REQUEST to the leader.
-    pub(super) identities_wire: Bytes,
     pub(super) pending: VecDeque<PendingRequest>,
     pub(super) window: ReadWindow,
     /// How many of `pending` count as requests in flight; 0 while the connection is paused.
@@ -149,7 +159,7 @@ impl Client {
     pub(crate) fn new(ip: IpAddr, port: u16, is_secure: bool, opened: Millis) -> Client {
         // A client that comes by IPv4 to an IPv6 socket has an IPv4 address.
         let ip = ip.to_canonical();
-        let mut client = Client {
+        Client {
             ip,
             port,
             is_secure,
@@ -163,6 +173,7 @@ impl Client {
             awaits_gss: false,
             has_long_read: false,
             inbound: Vec::new(),
+            upload: None,
             out: Vec::new(),
             last_out: 0,
             events: 0,
@@ -178,18 +189,15 @@ impl Client {
             cxid_offset: 0,
             waits_for_leader: false,
             read_only: None,
-            identities: crate::auth::identities_of(ip),
+            identities: Identities::of(ip),
             login: Login::default(),
-            identities_wire: Bytes::new(),
             pending: VecDeque::new(),
             window: ReadWindow::default(),
             counted: 0,
             established: WallMillis(0),
             traffic: Traffic::default(),
             draws: SampleSequence::default(),
-        };
-        client.encode_identities();
-        client
+        }
     }
 
     pub(crate) fn address(&self) -> SocketAddr {
@@ -202,7 +210,8 @@ impl Client {
     }
 
     pub(crate) fn name(&self, rules: &AuthRules) -> ClientName {
-        let users = self.identities.iter().filter(|identity| identity.scheme != "ip").take(SHOWN_IDENTITIES);
+        let users =
+            self.identities().iter().filter(|identity| identity.scheme != "ip").take(SHOWN_IDENTITIES);
         let users = users.map(|identity| {
             let user = if identity.scheme == "sasl" { &identity.id } else { rules.user_of(identity) };
             format!("{}:{user:.SHOWN_CHARS$}", identity.scheme).trim_end_matches(':').to_owned()
@@ -238,7 +247,7 @@ impl Client {
     }
 
     pub(crate) fn identities(&self) -> &[AuthInfo] {
-        &self.identities
+        self.identities.all()
     }
 
     pub(crate) fn is_secure(&self) -> bool {
@@ -327,8 +336,8 @@ impl Client {
         let is_answered = mutant!(self.pending.is_empty(), PermitBeforeAnswer => true);
         let is_ready =
             self.stage == ClientStage::Open && !self.paused && !self.awaits_gss && self.inbound.is_empty();
-        (is_answered && is_ready && rules.admits(&self.identities))
-            .then(|| at_front.issue(conn, (self.session, self.scope, self.timeout_ms), &self.identities))
+        (is_answered && is_ready && rules.admits(self.identities.all()))
+            .then(|| at_front.issue(conn, (self.session, self.scope, self.timeout_ms), self.identities.all()))
     }
 
     pub(super) fn revoke_permit(&self) {
@@ -371,30 +380,11 @@ impl Client {
     pub(super) fn keep_rest(&mut self, mut held: Vec<u8>, bytes: &[u8], used: usize, share: usize) {
         if !held.is_empty() {
             held.drain(..used);
-            let is_oversized = held.capacity() > share.min(LARGE_FRAME_BYTES).max(4 * held.len());
+            let is_oversized = used > 0 && held.capacity() > share.min(LARGE_FRAME_BYTES).max(4 * held.len());
             self.inbound = if is_oversized { held.as_slice().into() } else { held };
         } else if used < bytes.len() {
             self.inbound = bytes[used..].to_vec();
         }
-    }
-
-    /// The length of the next request, if it has begun to arrive and is large, or longer than the client's `share` of input.
-    pub(super) fn large_frame(&self, share: usize) -> Option<usize> {
-        Some(u32::from_be_bytes(*self.inbound.first_chunk()?) as usize)
-            .filter(|len| *len > share.min(LARGE_FRAME_BYTES))
-    }
-
-    /// Keeps this client among the `senders` for as long as a large request of its own takes memory.
-    pub(super) fn note_large_frame(&self, conn: ConnId, share: usize, senders: &mut BTreeMap<ConnId, usize>) {
-        match self.large_frame(share).filter(|_| self.inbound.len() > share.min(LARGE_FRAME_BYTES)) {
-            Some(len) => senders.insert(conn, len),
-            None => senders.remove(&conn),
-        };
-    }
-
-    /// Must be called when `identities` has changed.
-    pub(super) fn encode_identities(&mut self) {
-        self.identities_wire = quorum::encode_auth(&self.identities).into();
     }
 
     /// Whether the first request can be answered: it does not wait for the leader or for a request before it.
@@ -446,6 +436,10 @@ impl Client {
 }
 
 impl PendingRequest {
+    pub(super) fn arrival(&self) -> Arrival {
+        Arrival { xid: self.xid, op: self.op, since: self.since, identities: self.identities }
+    }
+
     pub(super) fn is_submitted(&self) -> bool {
         matches!(self.state, RequestState::Submitted)
     }

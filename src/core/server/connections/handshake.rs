@@ -227,7 +227,7 @@ impl Client {
 
     fn propose_session(&self, ctx: &mut Ctx<'_>, writes: &mut WritePath) {
         let body = Bytes::copy_from_slice(&self.timeout_ms.to_be_bytes());
-        writes.submit(ctx, (self.session, 0, OpCode::CreateSession), body, self.identities_wire.clone());
+        writes.submit(ctx, (self.session, 0, OpCode::CreateSession), body, self.identities.encoded().clone());
     }
 
     /// Makes the session global if it is local and the write needs that. Without `localSessionsUpgradingEnabled` the leader

@@ -121,8 +121,7 @@ impl Connections {
                         identity.escape_debug()
                     )
                 });
-                ctx.settings.rules.add_sasl_user(&mut client.identities, identity);
-                client.encode_identities();
+                client.identities.add(|all| ctx.settings.rules.add_sasl_user(all, identity));
                 // Java's client knows the end only by the null token.
                 client.answer_sasl(ctx, xid, None)
             }

@@ -32,10 +32,10 @@ impl Connections {
             let Some(client) = self.clients.get_mut(&conn) else { continue };
             client.cancel_upgrade(ctx);
             let syncs = client.pending.iter().filter(|p| p.op == OpCode::Sync && p.is_submitted());
-            let syncs: Vec<_> = syncs.map(|p| (p.xid, p.body.clone())).collect();
+            let syncs: Vec<_> = syncs.map(|p| (p.arrival(), p.body.clone())).collect();
             self.release(ctx, writes, conn);
-            for (xid, body) in syncs {
-                if let AfterFrame::Close(_) = self.sync(ctx, writes, (conn, xid), &body) {
+            for (arrival, body) in syncs {
+                if let AfterFrame::Close(_) = self.sync(ctx, writes, conn, arrival, &body) {
                     self.close(ctx, conn);
                 }
             }

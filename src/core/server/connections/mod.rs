@@ -9,6 +9,7 @@ mod client;
 mod cut_off;
 mod handshake;
 mod hold;
+mod identities;
 mod kerberos;
 mod large_requests;
 mod leader_transfer;
@@ -35,6 +36,7 @@ use crate::zab::TxnBlocks;
 use audit::Audit;
 use client::ClientStage;
 use hold::Hold;
+use large_requests::Uploads;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::RangeBounds;
@@ -73,10 +75,7 @@ pub(crate) struct Connections {
     window_bytes: usize,
     /// How many of the unanswered requests are syncs.
     syncs: usize,
-    /// The connections whose next request is large and has got room, and its length.
-    large_senders: BTreeMap<ConnId, usize>,
-    /// Whether large requests were being read at the last search for stalled senders.
-    read_large_requests: bool,
+    uploads: Uploads,
     /// Holds the bodies of unanswered writes.
     bodies: TxnBlocks,
     watches: WatchTable,
@@ -118,8 +117,7 @@ impl Connections {
             large_bytes: 0,
             window_bytes: 0,
             syncs: 0,
-            large_senders: BTreeMap::new(),
-            read_large_requests: true,
+            uploads: Uploads::default(),
             bodies: TxnBlocks::default(),
             watches: WatchTable::new(seed),
             has_all_watches: true,
@@ -174,8 +172,7 @@ impl Connections {
 
     pub(crate) fn on_certificate(&mut self, settings: &Settings, conn: ConnId, subject: &str) {
         if let Some(client) = self.clients.get_mut(&conn) {
-            settings.rules.add_certificate(&mut client.identities, subject);
-            client.encode_identities();
+            client.identities.add(|all| settings.rules.add_certificate(all, subject));
         }
     }
 
@@ -252,7 +249,7 @@ impl Connections {
         client.note_departure(ctx);
         self.outstanding -= client.counted;
         self.outstanding_bytes -= client.counted_bytes();
-        self.large_senders.remove(&conn);
+        client.upload.into_iter().for_each(|id| self.uploads.end(id, ctx.now.mono));
         self.large_bytes -= client.pending.iter().map(|p| p.large).sum::<usize>();
         self.window_bytes -= client.window.bytes();
         self.syncs -= client.pending.iter().filter(|p| p.op == OpCode::Sync).count();
@@ -312,10 +309,9 @@ impl Connections {
         self.next_idle_check = now.mono + IDLE_CHECK_MS;
         // After a pause much of what clients have sent is still unread, so they only seem idle.
         if ctx.sessions.is_expiry_postponed(now) || self.hold.is_some() {
-            self.read_large_requests = false;
             return;
         }
-        self.close_stalled_senders(ctx);
+        self.review_uploads(ctx);
         let silent = self.range(..).filter(|(_, c)| match c.stage {
             ClientStage::AwaitingHandshake => now.mono - c.opened > limit,
             // The client may have sent something that is not read at the moment.
@@ -397,7 +393,7 @@ impl Connections {
             Intake::Paused
         } else if client.postponed || self.budget.is_spent() || self.has_held_enough(client, bytes_max) {
             Intake::Throttled
-        } else if (is_full && !client.pending.is_empty()) || self.lacks_room_for_frame(conn, client, budget) {
+        } else if (is_full && !client.pending.is_empty()) || self.lacks_room_for_frame(client, budget) {
             // Other connections are still read: their pings keep sessions alive (`shouldThrottle` in Apache ZooKeeper).
             Intake::Throttled
         } else {
@@ -406,10 +402,8 @@ impl Connections {
     }
 
     /// How many bytes may be read at once from a connection, or with `None` from any.
-    pub(crate) fn read_max(&self, conn: Option<ConnId>) -> usize {
-        let missing = conn.and_then(|conn| {
-            Some(self.large_senders.get(&conn)?.saturating_sub(self.get(conn)?.inbound.len()))
-        });
+    pub(crate) fn read_max(&self, budget: &Budget, conn: Option<ConnId>) -> usize {
+        let missing = conn.and_then(|conn| self.admitted_bytes(self.get(conn)?, budget));
         self.budget.input_share.saturating_add(missing.unwrap_or(0))
     }
 

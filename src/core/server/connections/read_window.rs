@@ -4,17 +4,20 @@
 //! its txn is applied, even if the client has too much to read or the turn has cost enough. These reads form the connection's
 //! window. A write is held while the answers that the window is expected to produce exceed the client's share of the memory. The
 //! window slides: each answer makes room for the writes behind it.
+//!
+//! The estimate is too low if writes enlarge a znode before it is read. The answers beyond the client's share then stay in the tree
+//! until the client reads them (`streaming`). An answer that cannot stay there counts with its maximum size.
 
 use super::Connections;
-use super::client::{Client, PendingRequest, RequestState};
+use super::client::{Arrival, Client, PendingRequest, RequestState};
 use crate::tree::{Tree, Znode};
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::limits;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::request::{MultiOp, MultiOps, path_of};
 
-/// Among so many requests of a connection, the answers to reads of one znode are not estimated, unless a write is held already. Most
-/// sessions have fewer requests in flight, and are spared a second look at each znode.
+/// Among so many requests of a connection, the answers to reads of one znode are not estimated, unless a write is held already or the
+/// tree has large values. Most sessions have fewer requests in flight, and are spared a second look at each znode.
 const UNESTIMATED_REQUESTS: usize = 64;
 /// The bytes of an answer beside its data: a header and a stat, rounded up.
 const ANSWER_BYTES: usize = 128;
@@ -59,14 +62,12 @@ fn bytes_of_znode(tree: &Tree, op: OpCode, path: &str) -> usize {
     let content: fn(Znode<'_>) -> usize = match op {
         OpCode::GetData => |node| node.data().map_or(0, <[u8]>::len),
         OpCode::GetChildren | OpCode::GetChildren2 => |node| node.child_count() * CHILD_BYTES,
-        OpCode::GetAcl => |node| node.acl().raw().len(),
         _ => return ANSWER_BYTES,
     };
     ANSWER_BYTES + tree.find(path).map_or(0, content)
 }
 
-/// The size of a read's answer, going by the present tree. If earlier writes make the answer much longer, it is sent in pieces
-/// (`streaming`).
+/// The size of a read's answer, going by the present tree.
 fn estimate(tree: &Tree, op: OpCode, body: &[u8]) -> usize {
     if op != OpCode::MultiRead {
         return body.len() + bytes_of_znode(tree, op, path_of(op, body).unwrap_or_default());
@@ -90,11 +91,14 @@ impl Client {
             let Some(request) = self.pending.get_mut(window.len) else { return true };
             let is_estimated = window.has_held_writes()
                 || window.len >= UNESTIMATED_REQUESTS
-                || request.op == OpCode::MultiRead;
+                || request.op == OpCode::MultiRead
+                || tree.has_large_values();
             request.expected_bytes = match (&request.state, request.op) {
                 (RequestState::HeldWrite(_), _) => return true,
                 // The cost of this read is not known until it is answered.
                 (_, OpCode::GetEphemerals) => return false,
+                (_, OpCode::GetAcl) => limits::ACL_BYTES_MAX,
+                (_, OpCode::WhoAmI) => limits::IDENTITIES_BYTES_MAX,
                 (RequestState::WaitingRead(body), op) if is_estimated => estimate(tree, op, body),
                 (RequestState::WaitingRead(_), _) => 1,
                 (RequestState::Submitted | RequestState::Answered(..), _) => 0,
@@ -117,9 +121,8 @@ impl Connections {
         fits
     }
 
-    /// Takes a connection's first held write if it may be submitted now, and marks it as submitted. Returns its xid, operation and
-    /// body.
-    pub(super) fn release_next_write(&mut self, tree: &Tree, conn: ConnId) -> Option<(i32, OpCode, Vec<u8>)> {
+    /// Takes a connection's first held write if it may be submitted now, and marks it as submitted. Returns it with its body.
+    pub(super) fn release_next_write(&mut self, tree: &Tree, conn: ConnId) -> Option<(Arrival, Vec<u8>)> {
         // A reply that is due waits for the next turn or for the socket. A write behind it would end that wait.
         self.clients.get(&conn).filter(|client| client.window.has_held_writes() && !client.is_reply_due())?;
         let fits = self.has_room_before_write(tree, conn);
@@ -137,7 +140,7 @@ impl Connections {
             unreachable!("the window ends at the first held write");
         };
         client.window.held_writes -= 1;
-        Some((request.xid, request.op, body))
+        Some((request.arrival(), body))
     }
 
     /// Takes back the writes that a connection has sent to the last leader.

@@ -8,7 +8,6 @@ use super::client::{Client, ClientStage, PendingRequest, RequestState};
 use super::handshake::error_for_client;
 use crate::pipeline::{After, AnsweredRequest, answer};
 use crate::server::common::{AfterFrame, SessionScope, session_pairs};
-use crate::server::memory::Cause;
 use crate::server::metrics::{Counter, error_of};
 use crate::server::writes::{Answer, Ctx, SessionMove, WritePath};
 use crate::tree::Outcome;
@@ -102,7 +101,7 @@ impl Connections {
         if at == 0 {
             client.make_room();
         }
-        let PendingRequest { op, since, ref body, .. } = client.pending[at];
+        let PendingRequest { op, since, identities, ref body, .. } = client.pending[at];
         if !is_txn_of(op, record.header.op) {
             return;
         }
@@ -110,7 +109,13 @@ impl Connections {
         let request = AnsweredRequest { xid, op, body };
         outcome.err = error_for_client(outcome.err, client.scope, op, body);
         if self.audit.is_on() {
-            self.audit.write(client, &ctx.settings.rules, &request, record, outcome);
+            self.audit.write(
+                (client, client.identities.at(identities)),
+                &ctx.settings.rules,
+                &request,
+                record,
+                outcome,
+            );
         }
         if at > 0 {
             let mut bytes = Vec::new();
@@ -217,12 +222,6 @@ impl Connections {
     pub(super) fn write_due_replies(&mut self, ctx: &mut Ctx<'_>, writes: &mut WritePath, conn: ConnId) {
         loop {
             while let Some(request) = self.take_due_request(conn) {
-                let bytes = self.clients.get(&conn).map_or(0, |client| client.out.len());
-                let is_read = matches!(request.state, RequestState::WaitingRead(_));
-                if is_read && self.budget.is_spent() && self.budget.is_above_share(bytes, self.clients.len())
-                {
-                    return self.cut_off(ctx, conn, Cause::OneTurn);
-                }
                 if self.write_reply(ctx, conn, request) == After::Close {
                     return self.close(ctx, conn);
                 }
@@ -230,13 +229,13 @@ impl Connections {
             if ctx.replica.holds_writes() {
                 break;
             }
-            let Some((xid, op, body)) = self.release_next_write(ctx.db.tree(), conn) else { break };
+            let Some((arrival, body)) = self.release_next_write(ctx.db.tree(), conn) else { break };
             let Some(client) = self.clients.get_mut(&conn) else { break };
             // If the write is refused, its reply is due at once.
-            if client.has_waited_too_long(ctx, xid) {
+            if client.has_waited_too_long(ctx, arrival.xid) {
                 ctx.metrics.tally().count(Counter::Throttled, 1);
-                client.refuse_write(ctx, xid, ErrorCode::THROTTLEDOP);
-            } else if let AfterFrame::Close(_) = self.submit(ctx, writes, conn, (xid, op), &body) {
+                client.refuse_write(ctx, arrival.xid, ErrorCode::THROTTLEDOP);
+            } else if let AfterFrame::Close(_) = self.submit(ctx, writes, conn, arrival, &body) {
                 return self.close(ctx, conn);
             }
         }
@@ -261,11 +260,12 @@ impl Connections {
     }
 
     fn write_reply(&mut self, ctx: &mut Ctx<'_>, conn: ConnId, request: PendingRequest) -> After {
+        let arrival = request.arrival();
         match request.state {
             RequestState::Submitted | RequestState::HeldWrite(_) => After::Keep,
-            RequestState::WaitingRead(body) => self
-                .answer_read(ctx, conn, (request.xid, request.since), request.op, &body, false)
-                .unwrap_or(After::Keep),
+            RequestState::WaitingRead(body) => {
+                self.answer_read(ctx, conn, arrival, &body, false).unwrap_or(After::Keep)
+            }
             RequestState::Answered(mut bytes, after) => {
                 // Replies before this one may have a later zxid. A client must never see the zxid decrease.
                 let zxid = ctx.last_zxid();

@@ -1,7 +1,7 @@
 //! What clients send: splits their bytes into frames, answers reads, and passes writes and syncs to the write path.
 
 use super::Connections;
-use super::client::{Client, ClientStage, PendingRequest, RequestState};
+use super::client::{Arrival, Client, ClientStage, PendingRequest, RequestState};
 use crate::pipeline::{After, ReadRequest, Reading, WriteRequest};
 use crate::server::common::{AfterFrame, Level, SessionScope, shown_path};
 use crate::server::metrics::{Counter, error_of};
@@ -23,6 +23,9 @@ use zkctl_proto::wire::words::{self, Word};
 
 /// After the disk has stalled for so many milliseconds, the clients that wait for it get answers to pings (`Client::keep_waiting`).
 const STALLED_DISK_MS: u64 = 1000;
+
+/// Behind an answer that is sent in pieces, only answers of up to so many bytes are copied. A gap would take as much memory.
+const COPIED_BEHIND_STREAM: usize = 256;
 
 /// A four-letter word that a client has sent instead of a ConnectRequest.
 pub(crate) struct WordRequest {
@@ -119,12 +122,15 @@ impl Connections {
             AfterFrame::KeepOpen => {
                 let client = self.clients.get_mut(&conn)?;
                 client.keep_rest(held, bytes, used, self.budget.input_share);
-                client.note_large_frame(conn, self.budget.input_share, &mut self.large_senders);
                 if !bytes.is_empty() && self.hold.is_none() {
                     client.keep_waiting(ctx);
                 }
+                let is_reply_due = client.is_reply_due();
+                if client.upload.is_some() || !client.inbound.is_empty() {
+                    self.count_arrived(ctx, conn, used > 0);
+                }
                 // A write that was refused is answered now.
-                if client.is_reply_due() {
+                if is_reply_due {
                     self.write_due_replies(ctx, writes, conn);
                 }
             }
@@ -206,7 +212,7 @@ impl Connections {
         let is_large = settings.throttles.large_from.is_some_and(|from| payload.len() > from as usize);
         let large = if is_large { payload.len() } else { 0 };
         let Some(client) = self.clients.get_mut(&conn) else { return AfterFrame::KeepOpen };
-        self.budget.add_identities(client.identities_wire.len());
+        self.budget.add_identities(client.identities.encoded().len());
         if is_large && self.large_bytes + large > settings.throttles.large_bytes_max as usize {
             ctx.metrics.tally().count(Counter::LargeRequestRejected, 1);
             return client
@@ -220,10 +226,12 @@ impl Connections {
         };
         let repaired = malformed_text::repaired(op, body, settings.frame_max - (payload.len() - body.len()));
         let body = repaired.as_deref().unwrap_or(body);
+        let arrival = Arrival { xid, op, since, identities: client.identities.count() };
         let pending = |state, body| PendingRequest {
             xid,
             op,
             since,
+            identities: arrival.identities,
             state,
             large,
             bytes: payload.len(),
@@ -233,7 +241,7 @@ impl Connections {
         match op {
             OpCode::Auth => return client.on_auth(ctx, conn, xid, body),
             OpCode::Sasl => return self.on_sasl(ctx, conn, xid, body),
-            _ if !settings.rules.admits(&client.identities) => {
+            _ if !settings.rules.admits(client.identities.all()) => {
                 client.put_header(xid, 0, ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH);
                 return client.refuse(
                     ctx,
@@ -258,12 +266,12 @@ impl Connections {
                     return AfterFrame::KeepOpen;
                 }
                 self.push_request(conn, pending(RequestState::Submitted, Bytes::new()));
-                return self.submit(ctx, writes, conn, (xid, op), body);
+                return self.submit(ctx, writes, conn, arrival, body);
             }
             OpCode::Sync if ctx.replica.service() != Service::Standalone => {
                 // The reply repeats the path in the request's body.
                 self.push_request(conn, pending(RequestState::Submitted, Bytes::copy_from_slice(body)));
-                return self.sync(ctx, writes, (conn, xid), body);
+                return self.sync(ctx, writes, conn, arrival, body);
             }
             _ => {}
         }
@@ -272,7 +280,7 @@ impl Connections {
             self.push_request(conn, pending(RequestState::WaitingRead(body.to_vec()), Bytes::new()));
             return AfterFrame::KeepOpen;
         }
-        match self.answer_read(ctx, conn, (xid, since), op, body, op == OpCode::MultiRead) {
+        match self.answer_read(ctx, conn, arrival, body, op == OpCode::MultiRead) {
             Some(After::Keep) => {}
             Some(After::Close) => {
                 return AfterFrame::Close("the server has sent its final response on this connection");
@@ -301,14 +309,12 @@ impl Connections {
         }
     }
 
-    /// Answers a read from the tree. `since` is when the request arrived, in microseconds. `None` if it is a multiRead with
-    /// a long answer, and `only_short` is set.
+    /// Answers a read from the tree. `None` if it is a multiRead with a long answer, and `only_short` is set.
     pub(super) fn answer_read(
         &mut self,
         ctx: &mut Ctx<'_>,
         conn: ConnId,
-        (xid, since): (i32, u64),
-        op: OpCode,
+        Arrival { xid, op, since, identities }: Arrival,
         body: &[u8],
         only_short: bool,
     ) -> Option<After> {
@@ -320,10 +326,13 @@ impl Connections {
         let Some(client) = self.clients.get_mut(&conn) else { return Some(After::Keep) };
         client.make_room();
         let mut reads = Reading::new(ctx.db.tree(), &mut self.watches, &ctx.settings.rules);
-        let request =
-            ReadRequest { xid, op, body, session: client.session, conn, identities: &client.identities };
+        let identities = client.identities.at(identities);
+        let request = ReadRequest { xid, op, body, session: client.session, conn, identities };
         let before = client.out.len();
-        reads.buffer_max = before.min(self.budget.buffered_max()).saturating_add(self.budget.client_share());
+        // A read before a submitted write cannot wait for its client. The client has its share already, so the answer stays in the tree.
+        let share =
+            if self.streaming.contains(conn) { COPIED_BEHIND_STREAM } else { self.budget.client_share() };
+        reads.buffer_max = before.min(self.budget.buffered_max()).saturating_add(share);
         reads.gaps = Some(Vec::new());
         reads.multi_limits = ctx.db.multi_limits();
         let after = if only_short {
@@ -360,11 +369,12 @@ impl Connections {
         &self,
         ctx: &mut Ctx<'_>,
         writes: &mut WritePath,
-        (conn, xid): (ConnId, i32),
+        conn: ConnId,
+        Arrival { xid, identities, .. }: Arrival,
         body: &[u8],
     ) -> AfterFrame {
         let Some(client) = self.clients.get(&conn) else { return AfterFrame::KeepOpen };
-        writes.sync(ctx, (conn, client.session, xid), body, &client.identities_wire)
+        writes.sync(ctx, (conn, client.session, xid), body, &client.identities.encoded_at(identities))
     }
 
     /// Proposes a client's write, or forwards it to the leader.
@@ -373,7 +383,7 @@ impl Connections {
         ctx: &mut Ctx<'_>,
         writes: &mut WritePath,
         conn: ConnId,
-        (xid, op): (i32, OpCode),
+        Arrival { xid, op, identities, .. }: Arrival,
         body: &[u8],
     ) -> AfterFrame {
         let Some(client) = self.clients.get_mut(&conn) else { return AfterFrame::KeepOpen };
@@ -391,13 +401,13 @@ impl Connections {
         if !ctx.replica.leads() {
             let body = self.bodies.store(body);
             client.keep_body(xid, body.clone());
-            return writes.submit(ctx, (session, cxid, op), body, client.identities_wire.clone());
+            return writes.submit(ctx, (session, cxid, op), body, client.identities.encoded_at(identities));
         }
         // If this leader is replaced, the write may have to be submitted to the next one.
         if op == OpCode::Multi || self.audit.is_on() || ctx.replica.zab().failover().may_hold() {
             client.keep_body(xid, self.bodies.store(body));
         }
-        let (identities, owner) = (&client.identities, ctx.settings.me);
+        let (identities, owner) = (client.identities.at(identities), ctx.settings.me);
         let after = writes.propose(ctx, &WriteRequest { session, cxid, op, body, identities, owner });
         self.budget.add_acl_cost(writes.take_acl_cost());
         after

@@ -34,7 +34,7 @@ pub(super) struct TurnBudget {
     /// The bytes of answers to reads and of watch events that this turn has made, and how many it may make.
     output: usize,
     output_max: usize,
-    /// The output of earlier turns that is still in memory. `None` if the memory has no limit.
+    /// The output of earlier turns that is still in memory. `None` if the output has no limit.
     unsent: Option<usize>,
     /// See `Budget::input_share`.
     pub(super) input_share: usize,
@@ -77,7 +77,7 @@ impl TurnBudget {
     }
 
     /// Whether the turn has made too much output, and a client with `bytes` of it has more than its share among `clients`.
-    /// Watch events, and reads between two writes, cannot wait for the next turn. Such a client is cut off instead.
+    /// Watch events cannot wait for the next turn. Such a client is cut off instead.
     pub(super) fn is_above_share(&self, bytes: usize, clients: usize) -> bool {
         self.output > self.output_max && bytes > self.output_max / clients
     }
@@ -118,7 +118,7 @@ impl Connections {
         // A caller that has asked for no limit does not take shared events either.
         if self.sharing.is_on() {
             self.budget.output_max = budget.output_max();
-            self.budget.unsent = budget.is_limited().then_some(unsent);
+            self.budget.unsent = Some(unsent);
         }
     }
 

@@ -137,7 +137,7 @@ impl Connections {
             }
             self.sharing.work += WATCHER_WORK + event.len();
             let Some(client) = self.clients.get_mut(&conn) else { continue };
-            let access = Access::new(rules, &client.identities);
+            let access = Access::new(rules, client.identities.all());
             let (may_read, check_work) = (access.allows(acl, perms::READ), access.cost() * COMPARISON_WORK);
             self.sharing.work += check_work;
             is_costly |= check_work > SHARING_BYTES;
@@ -174,7 +174,7 @@ impl Connections {
             }
             let Some(client) = self.clients.get_mut(&conn) else { continue };
             client.revoke_permit();
-            shared.identities = client.identities_wire.clone();
+            shared.identities = client.identities.encoded().clone();
             if self.streaming.contains(conn) {
                 self.stream_events(ctx.db, conn, shared);
                 continue;

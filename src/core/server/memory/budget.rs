@@ -21,6 +21,8 @@ const INPUT_SHARE_MIN: usize = 4 << 10;
 /// Longer requests that are still arriving can take this part of the free capacity. That is half of it, like the other passing
 /// needs, if their growing buffers have twice their length.
 const ARRIVING_PART: u64 = 4;
+/// Their reserve holds at least three requests of the usual maximum length.
+const ARRIVING_RESERVE_MIN: usize = 3 * (limits::JUTE_MAX_BUFFER + (128 << 10));
 /// The process is out of memory when less than this part of the capacity, plus these bytes, is left below the kernel's limit.
 const HEADROOM_PART: u64 = 16;
 const HEADROOM_BYTES: u64 = 4 << 20;
@@ -173,6 +175,11 @@ impl Budget {
     /// The room for longer requests that are still arriving.
     pub(crate) fn arriving_max(&self) -> usize {
         size(self.capacity().map(|all| self.free(all) / ARRIVING_PART)).max(self.long_requests_max())
+    }
+
+    /// The room beyond that for those which arrive quickly.
+    pub(crate) fn arriving_reserve(&self) -> usize {
+        self.long_requests_max().max(ARRIVING_RESERVE_MIN)
     }
 
     /// The most bytes of txns that wait for the disk, or arrive as a DIFF. They may be about to fill the tree, so only the
