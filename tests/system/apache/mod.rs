@@ -13,6 +13,7 @@ mod release_3_10;
 mod setting_names;
 pub(crate) mod shadow;
 mod subtrees;
+mod waiting_requests;
 mod zkcli_parity;
 
 #[path = "../../local/data/scenarios.rs"]

@@ -10,7 +10,7 @@ use harness::client::Client;
 use harness::run_dir::{freeze, signal};
 use harness::wait::setting;
 use rustix::process::Signal;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Clients that do not read keep their sessions, and a paused follower its link.
 pub(super) const PATIENT: &str =
@@ -42,6 +42,9 @@ fn mix(seed: u64, rounds: u64, znodes_left: u64) {
     for _ in 0..rounds {
         let (server, count) = (&ensemble.servers[load.prng.below(3) as usize], load.prng.below(20));
         let _watchers = load.deaf_watchers(server, count as usize);
+        let (slow, outage_ms) = (load.prng.below(80), load.prng.below(3001));
+        eprintln!("  {slow} senders are slow, with an outage of {outage_ms} ms");
+        load.upload_slowly(slow as usize, Duration::from_millis(outage_ms));
         let stalled = if seed % 5 == 1 { 0 } else { load.prng.below(100) };
         eprintln!("  {stalled} senders stall");
         let _senders = load.stalled_senders(stalled as usize);
@@ -98,6 +101,18 @@ fn large_writes_go_on_beside_stalled_senders() {
         let _senders = load.stalled_senders(100);
         load.fill(100, 10, (500_000, 500_000));
         load.leader.wait_for_log("in the middle of a request");
+    }
+}
+
+#[test]
+#[ignore = "puts load on real servers: make gate-slow"]
+fn slow_senders_and_an_outage_cost_no_connection_beside_an_empty_and_a_full_tree() {
+    for (percent, fronts) in [(0, 0), (100, 0), (100, 2)] {
+        let lines = format!("{PATIENT}maxClientCnxns=0\nzkctl.fronts={fronts}\n");
+        let limited = Limited::start(1, Limit::Cgroup, 256, &lines);
+        let mut load = Workload::new(&limited.ensemble, 1);
+        load.fill(percent, 10, (500_000, 500_000));
+        load.upload_slowly(70, Duration::from_millis(2500));
     }
 }
 

@@ -11,6 +11,7 @@ use harness::server::Server;
 use harness::wait::{DEADLINE, until};
 use std::io::Write;
 use std::net::TcpStream;
+use std::thread;
 use std::time::Duration;
 use zkctl::jute::Reader;
 use zkctl::wire::errcode::ErrorCode;
@@ -188,6 +189,34 @@ impl Workload<'_> {
             socket
         };
         (0..clients).map(sender).collect()
+    }
+
+    /// Clients send writes of 800 KB slowly, fall silent for `outage` as in a network outage, and then send the rest at once. A write
+    /// of 500 KB from another client goes on meanwhile. All of them must keep their connections.
+    pub(super) fn upload_slowly(&mut self, clients: usize, outage: Duration) {
+        const PIECE_BYTES: usize = 20_000;
+        const SLOW_PIECES: usize = 10;
+        // The znode does not exist, so the writes need no room in the tree.
+        let write = request(2, OpCode::SetData, &set_body("/none", &vec![7; 800_000]));
+        let (slow, rest) = write.split_at(SLOW_PIECES * PIECE_BYTES);
+        let mut senders = Vec::from_iter((0..clients).map(|_| raw_client(self.leader)));
+        for piece in slow.chunks(PIECE_BYTES) {
+            senders
+                .iter_mut()
+                .for_each(|sender| sender.send(piece).expect("a slow sender keeps its connection"));
+            let reply = self.client.call(OpCode::SetData, set_body("/none", &vec![7; 500_000]));
+            assert_eq!(reply.expect("the writer keeps its connection").err, ErrorCode::NONODE);
+        }
+        thread::sleep(outage);
+        thread::scope(|scope| {
+            for mut sender in senders {
+                scope.spawn(move || {
+                    sender.send(rest).expect("an outage closes no sender");
+                    // A sender that waits for room gets answers to pings.
+                    while Reader::new(&sender.frame().expect("an outage closes no sender")).i32() != Ok(2) {}
+                });
+            }
+        });
     }
 
     /// Clients that set watches, ask for the list, and never read. The server may close them.
