@@ -80,6 +80,8 @@ const MARK_EVERY_MS: u64 = 1000;
 const ZERO_SLICE: u64 = 4 << 20;
 /// The longest spare, unless `preAllocSize` is larger. Earlier releases take a torn tail before more zeros for corruption.
 const SPARE_BYTES_MAX: u64 = 512 << 20;
+/// A small tree gets no snapshot for fewer txns, unless they fill the longest segment.
+const TXNS_BETWEEN_SNAPSHOTS: u64 = 8192;
 
 #[derive(Clone, Debug)]
 pub struct StorageOptions {
@@ -839,8 +841,16 @@ impl Storage {
         let can_begin =
             self.snapshot.is_none() && self.gauge.as_ref().is_none_or(DiskSpaceGauge::fits_snapshot);
         // Unless the settings ask for more, snapshots take no more of the disk's bandwidth than the log does.
-        let log_max = (2 * tree).max(limits::SNAPSHOT_LOG_MIN);
+        let log_max = (2 * tree).max(self.log_between_snapshots_min());
         can_begin && (self.is_snapshot_demanded() || self.since_snapshot.bytes >= self.share_of(log_max))
+    }
+
+    /// Large txns are replayed about as fast as a snapshot is loaded, so a log of them may be longer while the disk has plenty of space.
+    fn log_between_snapshots_min(&self) -> u64 {
+        let LogAmount { txns, bytes } = self.since_snapshot;
+        let plenty = self.gauge.as_ref().and_then(DiskSpaceGauge::plenty).unwrap_or(u64::MAX);
+        let of_usual_count = (bytes / txns.max(1)).saturating_mul(TXNS_BETWEEN_SNAPSHOTS);
+        of_usual_count.min(plenty).clamp(limits::SNAPSHOT_LOG_MIN, SPARE_BYTES_MAX)
     }
 
     /// Whether the operator or the settings ask for a snapshot now.

@@ -51,6 +51,15 @@ fn a_snapshot_is_due_when_the_log_has_outgrown_the_tree() {
     }
 }
 
+#[test]
+fn a_log_of_large_txns_is_longer_between_snapshots() {
+    for (txns, log, due) in [(255, 255 * MB, false), (512, 512 * MB, true), (8192, 80 * MB, true)] {
+        let mut storage = begin(StorageOptions { snap_bytes: 4096 * MB, ..storage(None).options });
+        storage.since_snapshot = LogAmount { txns, bytes: log };
+        assert_eq!(storage.wants_snapshot(10 * MB), due, "{txns} txns of {log} bytes");
+    }
+}
+
 /// All parts of a snapshot that were handed over may be in flight when the server stops. It once waited for the rest
 /// of the snapshot, and for a segment that was being preallocated.
 #[test]
