@@ -23,7 +23,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
-use zkctl_core::server::{limit_multi_reads, share_client_ports, watch_needed_files, with_failover};
+use zkctl_core::server::{
+    limit_multi_reads, send_to_peers_in_parts, share_client_ports, watch_needed_files, with_failover,
+};
 use zkctl_core::zab::Failover;
 use zkctl_gssapi::jaas::user_name;
 use zkctl_proto::config::{ExtraSettings, MultiReadLimits, ServerConfig};
@@ -154,6 +156,7 @@ fn run(
     let mut server = with_failover(server, failover(&config));
     watch_needed_files(&mut server);
     share_client_ports(&mut server);
+    send_to_peers_in_parts(&mut server);
     limit_multi_reads(&mut server, MultiReadLimits::of(&config));
     startup::set_safeguards(&mut server, &config, &dirs)?;
     let (inspector, inspections) = Inspector::new(&waker);

@@ -89,6 +89,7 @@ pub use top::take_highest_latency;
 use crate::storage::{AloneMark, DiskSpaceMarks, Storage};
 use crate::zab::{Failover, Input, Service, Zab};
 use admin::Admin;
+use bytes::Bytes;
 use connections::{Client, Connections};
 use database::Database;
 use metrics::{Meter, Metrics, Sample};
@@ -165,6 +166,17 @@ pub fn limit_multi_reads(server: &mut Server, limits: MultiReadLimits) {
 /// Lets a server keep the files for its next start few, and replace those that something else deletes.
 pub fn watch_needed_files(server: &mut Server) {
     server.db.watch_needed_files();
+}
+
+/// Lets a server pass long txns and requests to its peers without copying them. An `Action::PeerSend` without bytes then stands for the
+/// next result of `take_peer_parts`.
+pub fn send_to_peers_in_parts(server: &mut Server) {
+    server.peers.send_in_parts();
+}
+
+/// The bytes to send in the place of an `Action::PeerSend` without bytes. Must be called once for each, in their order.
+pub fn take_peer_parts(server: &mut Server) -> Option<Vec<Bytes>> {
+    server.peers.take_parts()
 }
 
 /// Lets a server exchange client ports with the other members, for `zkctl status --server`.

@@ -113,6 +113,13 @@ pub trait Disk {
     fn append(&mut self, file: &FileRef, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
         self.write(file, offset, bytes)
     }
+    /// Like `append`, for bytes that lie in several buffers.
+    fn append_parts(&mut self, file: &FileRef, offset: u64, parts: &[&[u8]]) -> Result<(), DiskError> {
+        match parts {
+            [bytes] => self.append(file, offset, bytes),
+            _ => self.append(file, offset, &parts.concat()),
+        }
+    }
     /// Writes `len` zeros at `offset`; creates the file if it is missing.
     fn zero(&mut self, file: &FileRef, offset: u64, len: u64) -> Result<(), DiskError>;
     /// Like `zero`, but the file system only reserves the blocks, if it can.

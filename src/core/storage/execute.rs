@@ -4,7 +4,7 @@
 //! (Rebello et al., ATC'20).
 
 use super::cut;
-use super::disk::{self, Disk, DiskError};
+use super::disk::{self, Disk, DiskError, FileRef};
 use super::disk_space::Spaces;
 use super::identity;
 use super::install;
@@ -15,6 +15,7 @@ use super::purge;
 use super::recovery::{self, Recovered};
 use super::safety_copy;
 use super::untrusted;
+use std::vec::IntoIter;
 use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
 
@@ -38,8 +39,9 @@ pub struct BatchDone {
 
 pub fn execute(disk: &mut dyn Disk, batch: Batch) -> BatchDone {
     let mut last = None;
-    for op in batch.ops {
-        match execute_op(disk, op) {
+    let mut ops = batch.ops.into_iter();
+    while let Some(op) = ops.next() {
+        match execute_op(disk, op, &mut ops) {
             Ok(None) => {}
             Ok(found) => last = found,
             Err(error) => return BatchDone { lane: batch.lane, id: batch.id, result: Err(error) },
@@ -48,14 +50,42 @@ pub fn execute(disk: &mut dyn Disk, batch: Batch) -> BatchDone {
     BatchDone { lane: batch.lane, id: batch.id, result: Ok(last) }
 }
 
-fn execute_op(disk: &mut dyn Disk, op: DiskOp) -> Result<Option<Found>, DiskError> {
+/// Appends `first`, together with the appends at the beginning of `later` that continue it.
+fn append(
+    disk: &mut dyn Disk,
+    file: &FileRef,
+    offset: u64,
+    first: &[u8],
+    later: &mut IntoIter<DiskOp>,
+) -> Result<(), DiskError> {
+    let (mut parts, mut end) = (vec![first], offset + first.len() as u64);
+    for op in later.as_slice() {
+        match op {
+            DiskOp::Append { file: next, offset, bytes } if next == file && *offset == end => {
+                parts.push(bytes);
+                end += bytes.len() as u64;
+            }
+            _ => break,
+        }
+    }
+    disk.append_parts(file, offset, &parts)?;
+    let joined = parts.len() - 1;
+    later.take(joined).for_each(drop);
+    Ok(())
+}
+
+fn execute_op(
+    disk: &mut dyn Disk,
+    op: DiskOp,
+    later: &mut IntoIter<DiskOp>,
+) -> Result<Option<Found>, DiskError> {
     match op {
         DiskOp::Extend { file, bytes, compression } => {
             let end = disk.len(&file)?.unwrap_or(0);
             let bytes = compression.map_or(bytes.clone(), |how| how.part(&bytes).into());
             disk.write(&file, end, &bytes)?;
         }
-        DiskOp::Append { file, offset, bytes } => disk.append(&file, offset, &bytes)?,
+        DiskOp::Append { file, offset, bytes } => append(disk, &file, offset, &bytes, later)?,
         DiskOp::Zero { file, offset, len } => disk.zero(&file, offset, len)?,
         DiskOp::Reserve { file, offset, len } => disk.reserve(&file, offset, len)?,
         DiskOp::Sync(file) => {

@@ -9,7 +9,7 @@ use super::durable_mark::DurableMark;
 use super::names;
 use super::needed_files::NeededFiles;
 use super::operation::DiskOp;
-use crate::zab::{Proposal, TurnCapacity};
+use crate::zab::{Inserts, Proposal, TurnCapacity};
 use zkctl_proto::format::txn_log;
 use zkctl_proto::limits;
 use zkctl_proto::mutant;
@@ -50,8 +50,21 @@ impl Segment {
 #[derive(Debug, Default)]
 pub(super) struct PendingWrite {
     bytes: Vec<u8>,
+    inserts: Inserts,
     from: u64,
     is_new: bool,
+}
+
+impl PendingWrite {
+    /// `execute` writes consecutive appends to a file together.
+    fn push_appends(mut self, file: &FileRef, ops: &mut Vec<DiskOp>) {
+        let mut offset = self.from;
+        for bytes in self.inserts.take_parts(self.bytes) {
+            let len = bytes.len() as u64;
+            ops.push(DiskOp::Append { file: file.clone(), offset, bytes });
+            offset += len;
+        }
+    }
 }
 
 /// A preallocated file that becomes the next segment.
@@ -138,7 +151,10 @@ impl LogEnd {
         if self.pending.bytes.is_empty() {
             self.pending.from = segment.offset;
         }
-        segment.checksum = txn_log::write_record(&mut self.pending.bytes, &proposal.bytes).into();
+        let PendingWrite { bytes, inserts, .. } = &mut self.pending;
+        segment.checksum =
+            txn_log::write_record_with(bytes, &proposal.bytes, |out| inserts.put(out, &proposal.bytes))
+                .into();
         segment.offset += size;
     }
 
@@ -167,7 +183,7 @@ impl LogEnd {
         let mut bytes = Vec::new();
         let after = if self.last == Zxid::ZERO { -1 } else { self.last.wire() };
         txn_log::write_header(&mut bytes, after);
-        self.pending = PendingWrite { bytes, from: 0, is_new: true };
+        self.pending = PendingWrite { bytes, is_new: true, ..PendingWrite::default() };
     }
 
     /// Adds the operations that write all pending records and sync them.
@@ -175,15 +191,11 @@ impl LogEnd {
         let pending = std::mem::take(&mut self.pending);
         let Some(segment) = self.segment.filter(|_| !pending.bytes.is_empty()) else { return };
         self.pending.bytes = self.capacity.next_buffer(pending.bytes.len());
-        self.write_size = (7 * self.write_size + pending.bytes.len() as u64) / 8;
+        self.write_size = (7 * self.write_size + segment.offset - pending.from) / 8;
         let name = names::log_name(segment.first);
         if !pending.is_new {
             let file = FileRef::log(name);
-            ops.push(DiskOp::Append {
-                file: file.clone(),
-                offset: pending.from,
-                bytes: pending.bytes.into(),
-            });
+            pending.push_appends(&file, ops);
             if self.force_sync {
                 ops.push(DiskOp::Sync(file));
             }
@@ -197,7 +209,7 @@ impl LogEnd {
         });
         let from = self.spare_in_use.take().map_or_else(|| names::temporary_name(&name), |spare| spare.name);
         let file = FileRef::log(from.clone());
-        ops.push(DiskOp::Append { file: file.clone(), offset: 0, bytes: pending.bytes.into() });
+        pending.push_appends(&file, ops);
         if self.force_sync {
             ops.push(DiskOp::Sync(file));
         }

@@ -9,6 +9,58 @@ const BLOCK_BYTES: usize = 64 << 10;
 /// A longer txn gets its own allocation, so that little of a block stays unused.
 const PACKED_BYTES_MAX: usize = BLOCK_BYTES / 16;
 
+/// A value of at least so many bytes is passed on by reference. Copying a shorter one costs less than keeping it apart.
+pub(crate) const SHARED_BYTES_MIN: usize = 32 << 10;
+
+/// A reference to `part`, if that is long and lies in `buffer`.
+pub(crate) fn shared_part(buffer: &Bytes, part: &[u8]) -> Option<Bytes> {
+    let is_shared = part.len() >= SHARED_BYTES_MIN && buffer.as_ptr_range().contains(&part.as_ptr());
+    is_shared.then(|| buffer.slice_ref(part))
+}
+
+/// The long values that belong into an output buffer, and are not copied there.
+#[derive(Debug, Default)]
+pub(crate) struct Inserts(Vec<(usize, Bytes)>);
+
+impl Inserts {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Appends `value` to `buffer`, or notes that it belongs there.
+    #[inline]
+    pub(crate) fn put(&mut self, buffer: &mut Vec<u8>, value: &Bytes) {
+        if value.len() < SHARED_BYTES_MIN {
+            buffer.extend_from_slice(value);
+        } else {
+            self.0.push((buffer.len(), value.clone()));
+        }
+    }
+
+    /// Takes the values, with the bytes of `buffer` around them. No part is empty.
+    pub(crate) fn take_parts(&mut self, buffer: Vec<u8>) -> Vec<Bytes> {
+        if self.is_empty() {
+            return vec![buffer.into()];
+        }
+        // The buffer may be far larger than its bytes, and a part may wait for long.
+        let (buffer, mut parts, mut from) = (Bytes::copy_from_slice(&buffer), Vec::new(), 0);
+        for (at, value) in self.0.drain(..) {
+            parts.extend([buffer.slice(from..at), value]);
+            from = at;
+        }
+        parts.push(buffer.slice(from..));
+        parts.retain(|part| !part.is_empty());
+        parts
+    }
+
+    /// Copies the values into `buffer` after all.
+    pub(crate) fn join(&mut self, buffer: &mut Vec<u8>) {
+        if !self.is_empty() {
+            *buffer = self.take_parts(std::mem::take(buffer)).concat();
+        }
+    }
+}
+
 /// Packs txns one after the other into shared blocks. They leave the history in the same order, and a block is freed with
 /// its last txn.
 #[derive(Debug, Default)]
@@ -56,6 +108,20 @@ mod tests {
         let stored: Vec<_> = (0..1000).map(|n| blocks.store(txn(n))).collect();
         assert!(stored.iter().enumerate().all(|(n, bytes)| *bytes == txn(n)));
         assert_eq!(stored[1].as_ptr_range().end, stored[2].as_ptr());
+    }
+
+    #[test]
+    fn long_values_are_inserted_without_a_copy() {
+        let (long, mut inserts, mut buffer) =
+            (Bytes::from(vec![7; SHARED_BYTES_MIN]), Inserts::default(), Vec::new());
+        let values = [long.clone(), "a".into(), "b".into(), long.clone(), long.clone()];
+        values.iter().for_each(|value| inserts.put(&mut buffer, value));
+        let parts = inserts.take_parts(buffer);
+        assert!(parts.concat() == values.concat());
+        assert_eq!(
+            Vec::from_iter(parts.iter().map(|part| part.as_ptr() == long.as_ptr())),
+            [true, false, true, true]
+        );
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! Converts to and from the packets of `wire::quorum`. Packets with invalid contents are refused here, so the roles
 //! only see valid messages.
 
-use super::buffers::TxnBlocks;
+use super::buffers::{TxnBlocks, shared_part};
 use super::history::Proposal;
 use super::votes::Appointment;
 use bytes::Bytes;
@@ -153,12 +153,12 @@ fn observer_of(packet: &QuorumPacket<'_>) -> Option<Sid> {
     (packet.zxid >= 0).then_some(Sid(packet.zxid))
 }
 
-fn request_of(packet: &QuorumPacket<'_>) -> Result<Message, Error> {
+fn request_of(packet: &QuorumPacket<'_>, buffer: &Bytes) -> Result<Message, Error> {
     let mut reader = Reader::new(packet.data.unwrap_or_default());
     let session = SessionId(reader.i64()?);
     let cxid = reader.i32()?;
     let opcode = reader.i32()?;
-    let body = Bytes::copy_from_slice(reader.rest());
+    let body = shared_part(buffer, reader.rest()).unwrap_or_else(|| Bytes::copy_from_slice(reader.rest()));
     Ok(Message::Request {
         session,
         cxid,
@@ -169,35 +169,52 @@ fn request_of(packet: &QuorumPacket<'_>) -> Result<Message, Error> {
     })
 }
 
+/// Writes the packet that `quorum::encode` would.
+fn put_txn(out: &mut Vec<u8>, kind: i32, txn: &Proposal, put_value: impl FnOnce(&mut Vec<u8>, &Bytes)) {
+    jute::put_i32(out, kind);
+    jute::put_i64(out, txn.zxid.wire());
+    jute::put_vec_len(out, txn.bytes.len());
+    put_value(out, &txn.bytes);
+    jute::put_null(out);
+}
+
 impl Message {
     /// Decodes the first message, whose body has at most `body_max` bytes. Returns it and its length in bytes.
     pub fn decode(bytes: &[u8], body_max: usize) -> Result<(Message, usize), Error> {
-        Message::decode_with(bytes, body_max, Bytes::copy_from_slice)
+        Message::decode_with(bytes, body_max, &Bytes::new(), Bytes::copy_from_slice)
     }
 
-    /// Like `decode`, with the txn of a proposal stored in `blocks`.
+    /// Like `decode`, with the txn of a proposal stored in `blocks`. A long txn or request that lies in `buffer` is not copied.
     pub(crate) fn decode_into(
         bytes: &[u8],
         body_max: usize,
+        buffer: &Bytes,
         blocks: &mut TxnBlocks,
     ) -> Result<(Message, usize), Error> {
-        Message::decode_with(bytes, body_max, |txn| blocks.store(txn))
+        Message::decode_with(bytes, body_max, buffer, |txn| {
+            shared_part(buffer, txn).unwrap_or_else(|| blocks.store(txn))
+        })
     }
 
     fn decode_with(
         bytes: &[u8],
         body_max: usize,
+        buffer: &Bytes,
         store: impl FnOnce(&[u8]) -> Bytes,
     ) -> Result<(Message, usize), Error> {
         let (packet, used) = quorum::decode(bytes, body_max)?;
         // The packet is complete, so a short body is invalid. `Error::Short` would make the caller wait for more.
-        match Message::of(&packet, store) {
+        match Message::of(&packet, buffer, store) {
             Err(Error::Short(_)) => Err(Error::Value { field: "packet body", value: packet.kind.into() }),
             message => Ok((message?, used)),
         }
     }
 
-    fn of(packet: &QuorumPacket<'_>, store: impl FnOnce(&[u8]) -> Bytes) -> Result<Message, Error> {
+    fn of(
+        packet: &QuorumPacket<'_>,
+        buffer: &Bytes,
+        store: impl FnOnce(&[u8]) -> Bytes,
+    ) -> Result<Message, Error> {
         Ok(match packet.kind {
             kind::FOLLOWER_INFO => info_of(packet, false)?,
             kind::OBSERVER_INFO => info_of(packet, true)?,
@@ -225,7 +242,7 @@ impl Message {
             kind::PING => {
                 Message::Ping { zxid: packet.zxid, touched: packet.data.map(Bytes::copy_from_slice) }
             }
-            kind::REQUEST => request_of(packet)?,
+            kind::REQUEST => request_of(packet, buffer)?,
             kind::REVALIDATE => Message::Revalidate { body: bytes_of(packet), observer: observer_of(packet) },
             kind::SYNC => Message::Sync(zxid_of(packet)?),
             kind::HAND_OVER => transfer_of(packet)?,
@@ -259,6 +276,11 @@ impl Message {
     }
 
     pub fn encode(&self, out: &mut Vec<u8>) {
+        self.encode_with(out, |out, value| out.extend_from_slice(value));
+    }
+
+    /// Like `encode`, with `put_value` to append a txn or the body of a request.
+    pub(crate) fn encode_with(&self, out: &mut Vec<u8>, put_value: impl FnOnce(&mut Vec<u8>, &Bytes)) {
         let mut put = |kind: i32, zxid: i64, data: Option<&[u8]>| {
             quorum::encode(out, &QuorumPacket { kind, zxid, data, auth: &[] });
         };
@@ -285,13 +307,13 @@ impl Message {
             }
             Message::NewLeader { zxid, config } => put(kind::NEW_LEADER, zxid.wire(), Some(config)),
             Message::UpToDate => put(kind::UP_TO_DATE, -1, None),
-            Message::Propose(p) => put(kind::PROPOSAL, p.zxid.wire(), Some(&p.bytes)),
+            Message::Propose(p) => put_txn(out, kind::PROPOSAL, p, put_value),
             Message::Ack(zxid) => put(kind::ACK, zxid.wire(), None),
             Message::Commit(zxid) => put(kind::COMMIT, zxid.wire(), None),
             Message::CommitAndActivate { zxid, leader } => {
                 put(kind::COMMIT_AND_ACTIVATE, zxid.wire(), Some(&leader.0.to_be_bytes()));
             }
-            Message::Inform(p) => put(kind::INFORM, p.zxid.wire(), Some(&p.bytes)),
+            Message::Inform(p) => put_txn(out, kind::INFORM, p, put_value),
             Message::InformAndActivate { reconfig, leader } => {
                 let data = [&leader.0.to_be_bytes(), &reconfig.bytes[..]].concat();
                 put(kind::INFORM_AND_ACTIVATE, reconfig.zxid.wire(), Some(&data));
@@ -305,7 +327,7 @@ impl Message {
                 jute::put_i64(out, session.0);
                 jute::put_i32(out, *cxid);
                 jute::put_i32(out, *opcode);
-                out.extend_from_slice(body);
+                put_value(out, body);
                 if auth.is_empty() { jute::put_null(out) } else { out.extend_from_slice(auth) }
             }
             Message::Revalidate { body, observer } => {

@@ -30,7 +30,7 @@ mod votes;
 
 pub use crate::failover::Failover;
 pub use action::{Action, Input, LearnerPort, Reloaded, Service, Ticket};
-pub(crate) use buffers::{TurnCapacity, TxnBlocks};
+pub(crate) use buffers::{Inserts, SHARED_BYTES_MIN, TurnCapacity, TxnBlocks, shared_part};
 pub use disk_space::DiskSpace;
 pub(crate) use divergence::CommonTxn;
 pub use history::{Gap, History, Proposal};

@@ -54,11 +54,18 @@ fn checksum(body: &[u8]) -> u32 {
 /// # Panics
 /// If the body is empty (the record would read as the end of the log) or longer than `limits::RECORD_BYTES_MAX`.
 pub fn write_record(out: &mut Vec<u8>, body: &[u8]) -> u32 {
-    assert!(!body.is_empty() && body.len() <= limits::RECORD_BYTES_MAX, "a txn of {} bytes", body.len());
     out.reserve(body.len() + RECORD_OVERHEAD);
+    write_record_with(out, body, |out| out.extend_from_slice(body))
+}
+
+/// Like `write_record`, with `put_body` to append the body.
+#[inline]
+pub fn write_record_with(out: &mut Vec<u8>, body: &[u8], put_body: impl FnOnce(&mut Vec<u8>)) -> u32 {
+    assert!(!body.is_empty() && body.len() <= limits::RECORD_BYTES_MAX, "a txn of {} bytes", body.len());
     let checksum = checksum(body);
     jute::put_i64(out, i64::from(checksum));
-    jute::put_buffer(out, body);
+    jute::put_vec_len(out, body.len());
+    put_body(out);
     out.push(RECORD_END);
     checksum
 }

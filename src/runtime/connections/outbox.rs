@@ -4,9 +4,11 @@
 //! makes a turn long, and a client that does not read has no second copy.
 
 use crate::tls::Session;
+use bytes::{Buf, Bytes};
 use std::collections::VecDeque;
-use std::io::{ErrorKind, Write};
+use std::io::{self, ErrorKind, IoSlice, Write};
 use zkctl_core::server::SharedEvents;
+use zkctl_proto::limits;
 use zkctl_proto::memory::SHARED_ALLOCATION_MAX;
 
 /// So many bytes are prepared for the socket at a time.
@@ -15,6 +17,10 @@ const PIECE: usize = 256 << 10;
 /// would take up to twice their length, and the allocator reserves 4 MB at a time for each of their sizes.
 const BLOCK: usize = 64 << 10;
 const LONG_BACKLOG: usize = 2 << 20;
+/// Beyond this backlog, parts are copied into blocks too. The server keeps as many bytes of recent txns anyway.
+const PARTS_BACKLOG_MAX: usize = limits::COMMITTED_WINDOW_BYTES;
+/// The most parts of one system call.
+const PARTS_PER_WRITE: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WriteResult {
@@ -36,6 +42,8 @@ enum Chunk {
         events: usize,
     },
     Shared(SharedEvents),
+    /// Bytes that the log and other links may hold too.
+    Part(Bytes),
 }
 
 #[derive(Debug, Default)]
@@ -159,6 +167,42 @@ impl Outbox {
         }
     }
 
+    pub(crate) fn add_parts(&mut self, parts: Vec<Bytes>) {
+        for part in parts {
+            self.bytes += part.len();
+            self.memory += part.len();
+            if self.bytes > PARTS_BACKLOG_MAX {
+                self.pack(&part, 0);
+            } else {
+                self.queue.push_back(Chunk::Part(part));
+            }
+        }
+    }
+
+    /// Writes the parts at the front of the queue from where they are.
+    fn write_parts(&mut self, tcp: &mut impl Write) -> io::Result<usize> {
+        let parts = self.queue.iter().map_while(|chunk| match chunk {
+            Chunk::Part(part) => Some(IoSlice::new(part)),
+            _ => None,
+        });
+        let written = tcp.write_vectored(&Vec::from_iter(parts.take(PARTS_PER_WRITE)))?;
+        self.drop_from_parts(written);
+        Ok(written)
+    }
+
+    /// Removes `len` bytes from the parts at the front of the queue.
+    fn drop_from_parts(&mut self, mut len: usize) {
+        self.bytes -= len;
+        self.memory -= len;
+        while let Some(Chunk::Part(part)) = self.queue.front_mut() {
+            if len < part.len() {
+                return part.advance(len);
+            }
+            len -= part.len();
+            self.queue.pop_front();
+        }
+    }
+
     pub(crate) fn add_shared(&mut self, shared: SharedEvents) {
         let (_, size) = shared.shared();
         self.bytes += size;
@@ -188,14 +232,18 @@ impl Outbox {
             if work >= enough {
                 return (WriteResult::Yields, work);
             }
-            if self.wire.is_empty() {
+            let written = if !self.wire.is_empty() {
+                tcp.write(&self.wire[self.sent..]).inspect(|n| self.sent += n)
+            } else if tls.is_none() && matches!(self.queue.front(), Some(Chunk::Part(_))) {
+                self.write_parts(tcp)
+            } else {
                 let Some(cost) = self.prepare(tls.as_deref_mut()) else { return (WriteResult::Broken, work) };
                 work += cost;
                 continue;
-            }
-            match tcp.write(&self.wire[self.sent..]) {
+            };
+            match written {
                 Ok(0) => return (WriteResult::Broken, work),
-                Ok(n) => (self.sent, work, self.was_taken) = (self.sent + n, work + n, true),
+                Ok(n) => (work, self.was_taken) = (work + n, true),
                 Err(e) if e.kind() == ErrorKind::WouldBlock => {
                     self.was_refused = true;
                     return (WriteResult::Waits, work);
@@ -231,6 +279,16 @@ impl Outbox {
                 }
                 work
             }
+            Chunk::Part(_) => {
+                let (tls, mut work) = (tls?, 0);
+                while let Some(Chunk::Part(part)) = self.queue.front().filter(|_| work < PIECE) {
+                    let len = part.len().min(PIECE - work);
+                    tls.encrypt(&part[..len], &mut self.wire).ok()?;
+                    self.drop_from_parts(len);
+                    work += len;
+                }
+                Some(work)
+            }
             Chunk::Shared(shared) => {
                 let work = shared.write(&mut self.wire, PIECE);
                 if shared.is_done() {
@@ -263,14 +321,14 @@ mod tests {
     }
 
     impl Write for Socket {
-        fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
             let n = bytes.len().min(self.room);
             self.room -= n;
             self.got.extend_from_slice(&bytes[..n]);
             if n == 0 { Err(ErrorKind::WouldBlock.into()) } else { Ok(n) }
         }
 
-        fn flush(&mut self) -> std::io::Result<()> {
+        fn flush(&mut self) -> io::Result<()> {
             Ok(())
         }
     }
@@ -299,6 +357,29 @@ mod tests {
         outbox.write(&mut socket, None, usize::MAX);
         assert!(socket.got == all);
         assert_eq!((outbox.events(), outbox.memory()), (0, 0));
+    }
+
+    #[test]
+    fn parts_leave_in_order_with_other_bytes_also_from_a_long_backlog() {
+        let (mut prng, mut outbox, mut all) = (Prng::new(1), Outbox::default(), Vec::new());
+        let mut socket = Socket { got: Vec::new(), room: 0 };
+        for round in 0..30 {
+            let parts = [20, 900_000, 5].map(|len| Bytes::from(vec![round + len as u8 % 100; len]));
+            all.extend(parts.concat());
+            outbox.add_parts(parts.into());
+            all.push(round);
+            assert!(outbox.add(vec![round], 0, None));
+            socket.room = prng.below(400_000) as usize;
+            outbox.write(&mut socket, None, usize::MAX);
+            assert_eq!(outbox.len(), all.len() - socket.got.len());
+        }
+        let parts =
+            outbox.queue.iter().map(|chunk| if let Chunk::Part(part) = chunk { part.len() } else { 0 });
+        assert!(outbox.len() > PARTS_BACKLOG_MAX && parts.sum::<usize>() <= PARTS_BACKLOG_MAX);
+        socket.room = usize::MAX;
+        assert_eq!(outbox.write(&mut socket, None, usize::MAX).0, WriteResult::All);
+        assert!(socket.got == all);
+        assert_eq!((outbox.len(), outbox.memory()), (0, 0));
     }
 
     #[test]

@@ -8,6 +8,7 @@ use crate::connections::shared_ledger::{Account, SharedLedger};
 use crate::connections::sockets::Stream;
 use crate::logging;
 use crate::tls::SocketRead;
+use bytes::Bytes;
 use foldhash::fast::FixedState;
 use mio::event::Event;
 use mio::{Events, Interest, Poll, Registry, Token};
@@ -327,6 +328,20 @@ impl<W: Copy> Streams<W> {
             }
             return None;
         }
+        self.write(token, None)
+    }
+
+    /// Like `send`, for bytes that other links get too.
+    pub(crate) fn send_parts(
+        &mut self,
+        token: usize,
+        parts: Vec<Bytes>,
+        tell: bool,
+    ) -> Option<StreamChange<W>> {
+        let (_, stream) = self.all.get_mut(&token).filter(|(_, stream)| !stream.closing)?;
+        stream.tell |= tell;
+        stream.unused = false;
+        stream.outbox.add_parts(parts);
         self.write(token, None)
     }
 

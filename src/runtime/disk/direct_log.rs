@@ -8,7 +8,7 @@
 
 use crate::file_system;
 use std::fs::File;
-use std::io;
+use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
@@ -98,19 +98,27 @@ impl DirectLog {
     }
 
     /// Writes at `offset`, which must be the end of the log: the rest of the last block is overwritten with zeros.
-    pub(crate) fn append(&mut self, mut offset: u64, mut bytes: &[u8]) -> io::Result<()> {
-        while !bytes.is_empty() {
+    pub(crate) fn append(&mut self, mut offset: u64, parts: &[&[u8]]) -> io::Result<()> {
+        let mut left: usize = parts.iter().map(|part| part.len()).sum();
+        let (mut parts, mut part) = (parts.iter(), &[][..]);
+        while left > 0 {
             let block = block_of(offset);
             let head = (offset - block) as usize;
             if head > 0 && self.last_block != Some(block) {
                 self.file.read_exact_at(self.stage.bytes(BLOCK), block)?;
             }
             self.last_block = None;
-            let take = bytes.len().min(STAGE - head);
+            let take = left.min(STAGE - head);
             let end = head + take;
             let whole = end.next_multiple_of(BLOCK);
             let staged = self.stage.bytes(whole);
-            staged[head..end].copy_from_slice(&bytes[..take]);
+            let mut filled = head;
+            while filled < end {
+                if part.is_empty() {
+                    part = parts.next().expect("the parts have `left` more bytes");
+                }
+                filled += part.read(&mut staged[filled..end])?;
+            }
             staged[end..].fill(0);
             self.file.write_all_at(staged, block)?;
             if end < whole {
@@ -118,7 +126,7 @@ impl DirectLog {
                 self.last_block = Some(block + (whole - BLOCK) as u64);
             }
             offset += take as u64;
-            bytes = &bytes[take..];
+            left -= take;
         }
         Ok(())
     }
@@ -160,7 +168,7 @@ mod tests {
                 }
                 let bytes: Vec<u8> = (0..*size).map(|n| (n * 31 + turn) as u8 | 1).collect();
                 prop_assert!(log.fits(at as u64, *size));
-                log.append(at as u64, &bytes).unwrap();
+                log.append(at as u64, &Vec::from_iter(bytes.chunks(size / (1 + turn % 3) + 1))).unwrap();
                 expected[at..at + size].copy_from_slice(&bytes);
                 at += size;
             }

@@ -127,7 +127,7 @@ impl FsDisk {
     }
 
     /// Appends with direct IO. `false`: nothing was written, and the caller must write through the page cache.
-    fn append_direct(&mut self, file: &FileRef, offset: u64, bytes: &[u8]) -> io::Result<bool> {
+    fn append_direct(&mut self, file: &FileRef, offset: u64, parts: &[&[u8]]) -> io::Result<bool> {
         if self.cached_only {
             return Ok(false);
         }
@@ -142,8 +142,8 @@ impl FsDisk {
             }
         }
         let Some((_, log)) = &mut self.appending else { return Ok(false) };
-        match log.as_mut().filter(|log| log.fits(offset, bytes.len())) {
-            Some(log) => log.append(offset, bytes).map(|()| true),
+        match log.as_mut().filter(|log| log.fits(offset, parts.iter().map(|part| part.len()).sum())) {
+            Some(log) => log.append(offset, parts).map(|()| true),
             None => {
                 *log = None;
                 Ok(false)
@@ -292,13 +292,23 @@ impl Disk for FsDisk {
     }
 
     fn append(&mut self, file: &FileRef, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        match self.append_direct(file, offset, bytes) {
+        self.append_parts(file, offset, &[bytes])
+    }
+
+    fn append_parts(&mut self, file: &FileRef, mut offset: u64, parts: &[&[u8]]) -> Result<(), DiskError> {
+        match self.append_direct(file, offset, parts) {
             Ok(true) => return Ok(()),
             Ok(false) => {}
             Err(e) if file_system::is_unsupported(&e) => self.give_up_direct_io(&e),
             Err(e) => return Err(failed("append to", &self.path(file), &e)),
         }
-        self.with(file, "append to", true, |f| f.write_all_at(bytes, offset))
+        self.with(file, "append to", true, |f| {
+            for part in parts {
+                f.write_all_at(part, offset)?;
+                offset += part.len() as u64;
+            }
+            Ok(())
+        })
     }
 
     fn zero(&mut self, file: &FileRef, offset: u64, len: u64) -> Result<(), DiskError> {

@@ -14,7 +14,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
-use zkctl_core::server::{Event, keeps_peer_output};
+use zkctl_core::server::{Event, keeps_peer_output, take_peer_parts};
 use zkctl_proto::config::{HostPort, MemberList, ServerConfig};
 use zkctl_proto::ids::LinkId;
 
@@ -82,12 +82,16 @@ impl Peers {
     }
 
     pub(super) fn send(&self, ctx: &mut Ctx, link: LinkId, bytes: Vec<u8>, tell: bool) -> Option<Change> {
+        let parts = if bytes.is_empty() { take_peer_parts(&mut ctx.server) } else { None };
         let token = self.links.get(&link).copied()?;
         let (_, stream) = ctx.streams.get(token)?;
         if !keeps_peer_output(&ctx.server, stream.backlog()) {
             return ctx.streams.lose(token);
         }
-        ctx.streams.send(token, bytes, 0, tell)
+        match parts {
+            Some(parts) => ctx.streams.send_parts(token, parts, tell),
+            None => ctx.streams.send(token, bytes, 0, tell),
+        }
     }
 
     /// The bytes that the sockets of all links have not taken.

@@ -13,6 +13,7 @@ use super::{Connections, IDLE_CHECK_MS};
 use crate::server::common::Level;
 use crate::server::memory::Budget;
 use crate::server::writes::Ctx;
+use crate::zab::SHARED_BYTES_MIN;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use zkctl_proto::ids::ConnId;
@@ -193,8 +194,16 @@ impl Uploads {
 
 impl Client {
     /// The length of the next request with its prefix, if that has arrived.
-    pub(super) fn next_frame_len(&self) -> Option<usize> {
+    fn next_frame_len(&self) -> Option<usize> {
         Some(4 + u32::from_be_bytes(*self.inbound.first_chunk()?) as usize)
+    }
+
+    /// How many bytes are missing of the next request, if that is long and incomplete.
+    pub(super) fn missing_of_long_frame(&self) -> Option<usize> {
+        let len = self
+            .next_frame_len()
+            .filter(|len| *len >= SHARED_BYTES_MIN && self.stage == ClientStage::Open)?;
+        len.checked_sub(self.inbound.len()).filter(|missing| *missing > 0)
     }
 }
 

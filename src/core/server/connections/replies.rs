@@ -235,7 +235,8 @@ impl Connections {
             if client.has_waited_too_long(ctx, arrival.xid) {
                 ctx.metrics.tally().count(Counter::Throttled, 1);
                 client.refuse_write(ctx, arrival.xid, ErrorCode::THROTTLEDOP);
-            } else if let AfterFrame::Close(_) = self.submit(ctx, writes, conn, arrival, &body) {
+            } else if let AfterFrame::Close(_) = self.submit(ctx, writes, conn, arrival, &body, &Bytes::new())
+            {
                 return self.close(ctx, conn);
             }
         }

@@ -6,7 +6,7 @@ use crate::pipeline::{After, ReadRequest, Reading, WriteRequest};
 use crate::server::common::{AfterFrame, Level, SessionScope, shown_path};
 use crate::server::metrics::{Counter, error_of};
 use crate::server::writes::{Ctx, WritePath};
-use crate::zab::Service;
+use crate::zab::{Service, shared_part};
 use bytes::Bytes;
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::jute::Error;
@@ -59,6 +59,12 @@ impl Connections {
         bytes: &[u8],
     ) -> Option<WordRequest> {
         let client = self.clients.get_mut(&conn).filter(|client| client.stage != ClientStage::Closing)?;
+        let missing = client.missing_of_long_frame();
+        if let Some(missing) = missing.filter(|missing| *missing < bytes.len()) {
+            // The request's buffer has no room for more.
+            self.on_bytes(ctx, writes, conn, &bytes[..missing]);
+            return self.on_bytes(ctx, writes, conn, &bytes[missing..]);
+        }
         // The connection may end with these bytes, for instance when the end of its session is refused.
         if client.stage == ClientStage::Open {
             ctx.sessions.touch(client.session, client.scope, client.timeout_ms, ctx.now.mono);
@@ -68,12 +74,17 @@ impl Connections {
         self.hold.iter_mut().for_each(|hold| hold.bytes += bytes.len());
         // Whole frames are handled in place. Only an incomplete one is copied to `client.inbound`.
         let mut held = std::mem::take(&mut client.inbound);
-        let input = if held.is_empty() {
-            bytes
-        } else {
+        let is_completed = missing == Some(bytes.len());
+        if !held.is_empty() {
             held.extend_from_slice(bytes);
-            &held[..]
+        }
+        // A long write that is kept or forwarded keeps its buffer too.
+        let buffer = if is_completed && held.capacity() == held.len() {
+            std::mem::take(&mut held).into()
+        } else {
+            Bytes::new()
         };
+        let input = [&buffer[..], &held[..]].into_iter().find(|it| !it.is_empty()).unwrap_or(bytes);
         let mut used = 0;
         let after = loop {
             let client = self.clients.get_mut(&conn)?;
@@ -104,7 +115,7 @@ impl Connections {
             match frame::next(rest, ctx.settings.frame_max) {
                 Ok((payload, n)) => {
                     used += n;
-                    match self.on_frame(ctx, writes, conn, payload) {
+                    match self.on_frame(ctx, writes, conn, payload, &buffer) {
                         AfterFrame::KeepOpen => {}
                         close => break close,
                     }
@@ -121,7 +132,12 @@ impl Connections {
             }
             AfterFrame::KeepOpen => {
                 let client = self.clients.get_mut(&conn)?;
-                client.keep_rest(held, bytes, used, self.budget.input_share);
+                client.keep_rest(
+                    held,
+                    if buffer.is_empty() { bytes } else { &buffer },
+                    used,
+                    self.budget.input_share,
+                );
                 if !bytes.is_empty() && self.hold.is_none() {
                     client.keep_waiting(ctx);
                 }
@@ -174,12 +190,14 @@ impl Connections {
         }
     }
 
+    /// `payload` lies in `buffer`, unless that is empty.
     fn on_frame(
         &mut self,
         ctx: &mut Ctx<'_>,
         writes: &mut WritePath,
         conn: ConnId,
         payload: &[u8],
+        buffer: &Bytes,
     ) -> AfterFrame {
         self.budget.add_request(payload.len());
         match self.clients.get(&conn).map(|c| c.stage) {
@@ -192,7 +210,7 @@ impl Connections {
                 }
                 Err(_) => AfterFrame::Close("its first packet is not a ConnectRequest"),
             },
-            Some(ClientStage::Open) => self.on_request(ctx, writes, conn, payload),
+            Some(ClientStage::Open) => self.on_request(ctx, writes, conn, payload, buffer),
             _ => AfterFrame::KeepOpen,
         }
     }
@@ -203,6 +221,7 @@ impl Connections {
         writes: &mut WritePath,
         conn: ConnId,
         payload: &[u8],
+        buffer: &Bytes,
     ) -> AfterFrame {
         let Ok((RequestHeader { xid, op }, body)) = RequestHeader::split(payload) else {
             return AfterFrame::Close("its request is too short to have a header");
@@ -266,7 +285,7 @@ impl Connections {
                     return AfterFrame::KeepOpen;
                 }
                 self.push_request(conn, pending(RequestState::Submitted, Bytes::new()));
-                return self.submit(ctx, writes, conn, arrival, body);
+                return self.submit(ctx, writes, conn, arrival, body, buffer);
             }
             OpCode::Sync if ctx.replica.service() != Service::Standalone => {
                 // The reply repeats the path in the request's body.
@@ -377,7 +396,7 @@ impl Connections {
         writes.sync(ctx, (conn, client.session, xid), body, &client.identities.encoded_at(identities))
     }
 
-    /// Proposes a client's write, or forwards it to the leader.
+    /// Proposes a client's write, or forwards it to the leader. A long `body` that lies in `buffer` is not copied.
     pub(super) fn submit(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -385,6 +404,7 @@ impl Connections {
         conn: ConnId,
         Arrival { xid, op, identities, .. }: Arrival,
         body: &[u8],
+        buffer: &Bytes,
     ) -> AfterFrame {
         let Some(client) = self.clients.get_mut(&conn) else { return AfterFrame::KeepOpen };
         client.sample(ctx, conn, op, body);
@@ -398,14 +418,15 @@ impl Connections {
         if op == OpCode::CloseSession {
             self.budget.add_close(ctx.db.tree().ephemeral_count_of(session));
         }
+        let mut kept_body = || shared_part(buffer, body).unwrap_or_else(|| self.bodies.store(body));
         if !ctx.replica.leads() {
-            let body = self.bodies.store(body);
+            let body = kept_body();
             client.keep_body(xid, body.clone());
             return writes.submit(ctx, (session, cxid, op), body, client.identities.encoded_at(identities));
         }
         // If this leader is replaced, the write may have to be submitted to the next one.
         if op == OpCode::Multi || self.audit.is_on() || ctx.replica.zab().failover().may_hold() {
-            client.keep_body(xid, self.bodies.store(body));
+            client.keep_body(xid, kept_body());
         }
         let (identities, owner) = (client.identities.at(identities), ctx.settings.me);
         let after = writes.propose(ctx, &WriteRequest { session, cxid, op, body, identities, owner });

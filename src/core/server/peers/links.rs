@@ -10,7 +10,8 @@ use super::transfers::{LogSearch, OutgoingStream};
 use crate::server::common::{Action, Level, PeerLogins, PeerPort, RareWarning, closed_text};
 use crate::server::database::IncomingSnapshot;
 use crate::tree::CursorId;
-use crate::zab::{Input, LearnerPort, Members, Message, TurnCapacity};
+use crate::zab::{Input, Inserts, LearnerPort, Members, Message, TurnCapacity};
+use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::net::IpAddr;
@@ -58,6 +59,8 @@ pub(super) struct Link {
     pub(super) from: Option<IpAddr>,
     pub(super) inbound: Vec<u8>,
     pub(super) outbound: Vec<u8>,
+    /// Empty during the authentication, and while `sending` is `Some`.
+    inserts: Inserts,
     capacity: TurnCapacity,
     pub(super) receiving: Option<IncomingSnapshot>,
     pub(super) sending: Option<OutgoingStream>,
@@ -73,12 +76,18 @@ impl Link {
             from,
             inbound,
             outbound,
+            inserts: Inserts::default(),
             capacity,
             receiving: None,
             sending: None,
             log_search: None,
             login,
         }
+    }
+
+    pub(super) fn begin_stream(&mut self, stream: OutgoingStream) {
+        self.inserts.join(&mut self.outbound);
+        self.sending = Some(stream);
     }
 
     /// The cursor of the SNAP that is being sent.
@@ -106,6 +115,8 @@ pub(super) struct Links {
     /// Servers outside the member list in the order of their hellos. Some may have no link any more.
     unlisted: Vec<Sid>,
     next_dial: u64,
+    /// What each `Action::PeerSend` without bytes stands for. `None` unless the caller takes such actions.
+    pub(super) parts: Option<VecDeque<Vec<Bytes>>>,
 }
 
 impl Links {
@@ -122,6 +133,7 @@ impl Links {
             unlisted_note: RareWarning::new(limits::LINK_WARNING_MS),
             unlisted: Vec::new(),
             next_dial: 0,
+            parts: None,
         }
     }
 
@@ -205,6 +217,9 @@ impl Links {
         let Some(link) = self.links.get_mut(&link) else { return };
         match &mut link.sending {
             Some(sending) => sending.queued.push(message),
+            None if link.login.is_over() => {
+                message.encode_with(&mut link.outbound, |out, value| link.inserts.put(out, value));
+            }
             None => message.encode(&mut link.outbound),
         }
     }
@@ -212,8 +227,9 @@ impl Links {
     /// Closes a link after its queued bytes are sent. If a SNAP was being sent, returns its cursor, which must then be
     /// closed.
     pub(super) fn close(&mut self, link: LinkId, out: &mut Vec<Action>) -> Option<CursorId> {
-        let removed = self.links.remove(&link)?;
+        let mut removed = self.links.remove(&link)?;
         let cursor = removed.cursor();
+        removed.inserts.join(&mut removed.outbound);
         if !removed.outbound.is_empty() && removed.login.is_over() {
             out.push(Action::PeerSend { link, bytes: removed.outbound, tell: false });
         }
@@ -493,7 +509,13 @@ impl Links {
             if !link.outbound.is_empty() && !dialling && link.login.is_over() {
                 let tell = link.sending.is_some();
                 let next = link.capacity.next_buffer(link.outbound.len());
-                let bytes = std::mem::replace(&mut link.outbound, next);
+                let mut bytes = std::mem::replace(&mut link.outbound, next);
+                match &mut self.parts {
+                    Some(parts) if !link.inserts.is_empty() => {
+                        parts.push_back(link.inserts.take_parts(std::mem::take(&mut bytes)));
+                    }
+                    _ => link.inserts.join(&mut bytes),
+                }
                 out.push(Action::PeerSend { link: *id, bytes, tell });
             }
         }

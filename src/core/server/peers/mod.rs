@@ -3,6 +3,7 @@
 //! Turns events of sockets into inputs of Zab. Deliberately absent: what a message means (`zab`).
 
 mod authentication;
+mod inbound;
 mod kerberos;
 mod links;
 mod queued_messages;
@@ -13,6 +14,8 @@ use crate::server::database::{Database, SnapshotPiece};
 use crate::server::metrics::Metrics;
 use crate::server::replica::Replica;
 use crate::zab::{Input, LearnerPort, Message, Zab};
+use bytes::Bytes;
+use inbound::Inbound;
 use links::{LinkKind, Links};
 use std::net::IpAddr;
 use zkctl_proto::ids::{LinkId, Sid};
@@ -38,13 +41,6 @@ impl PeerCtx<'_> {
             self.replica.input(self.now, input);
         }
     }
-}
-
-/// The bytes of a quorum link, while `Peers::receive_next` works through them.
-pub(crate) struct Inbound {
-    link: LinkId,
-    bytes: Vec<u8>,
-    used: usize,
 }
 
 pub(crate) struct Peers {
@@ -79,6 +75,14 @@ impl Peers {
 
     pub(crate) fn flush(&mut self, out: &mut Vec<Action>) {
         self.links.flush(out);
+    }
+
+    pub(crate) fn send_in_parts(&mut self) {
+        self.links.parts.get_or_insert_default();
+    }
+
+    pub(crate) fn take_parts(&mut self) -> Option<Vec<Bytes>> {
+        self.links.parts.as_mut()?.pop_front()
     }
 
     pub(crate) fn send(&mut self, link: LinkId, message: &Message) {
@@ -145,17 +149,24 @@ impl Peers {
 
     /// Handles bytes from a peer. Those of a quorum link are returned for `receive_next`, because Zab's actions must be
     /// executed between two messages.
-    pub(crate) fn on_bytes(&mut self, ctx: &mut PeerCtx<'_>, link: LinkId, bytes: &[u8]) -> Option<Inbound> {
+    pub(crate) fn on_bytes<'a>(
+        &mut self,
+        ctx: &mut PeerCtx<'_>,
+        link: LinkId,
+        mut bytes: &'a [u8],
+    ) -> Option<Inbound<'a>> {
         let entry = self.links.get_mut(link)?;
-        entry.inbound.extend_from_slice(bytes);
+        if entry.kind != LinkKind::Quorum || !entry.login.is_over() {
+            entry.inbound.extend_from_slice(std::mem::take(&mut bytes));
+        }
         match (entry.kind, self.links.log_in(link, ctx.out)) {
             (LinkKind::Quorum, Err(reason)) => self.refuse_quorum_link(ctx, link, reason),
             (_, Err(reason)) => self.links.refuse(ctx.now.mono, link, reason, ctx.out),
             (_, Ok(false)) | (LinkKind::QuorumDialling(_), _) => {}
             (LinkKind::Quorum, Ok(true)) => {
                 ctx.replica.drive(|zab, _| zab.on_bytes(ctx.now.mono, link));
-                let bytes = std::mem::take(&mut self.links.get_mut(link)?.inbound);
-                return Some(Inbound { link, bytes, used: 0 });
+                let held = std::mem::take(&mut self.links.get_mut(link)?.inbound);
+                return Some(Inbound::new(link, held, bytes));
             }
             (_, Ok(true)) => {
                 let (members, mut inputs) = (ctx.replica.zab().members(), Vec::new());
@@ -173,36 +184,32 @@ impl Peers {
 
     /// Passes the next message to Zab, after the SNAP stream that may precede it. False if there is none, or the link is
     /// closed.
-    pub(crate) fn receive_next(&mut self, ctx: &mut PeerCtx<'_>, inbound: &mut Inbound) -> bool {
+    pub(crate) fn receive_next(&mut self, ctx: &mut PeerCtx<'_>, inbound: &mut Inbound<'_>) -> bool {
         match self.decode_next(ctx, inbound) {
             Ok(true) => return true,
             Err(reason) => self.refuse_quorum_link(ctx, inbound.link, &reason),
             Ok(false) => {
                 if let Some(entry) = self.links.get_mut(inbound.link) {
-                    // A large incomplete message stays where it is: moving it each time more of it arrives would take too long.
-                    if inbound.used > 0 {
-                        inbound.bytes.drain(..inbound.used);
-                    }
-                    entry.inbound = std::mem::take(&mut inbound.bytes);
+                    entry.inbound = inbound.take_rest();
                 }
             }
         }
         false
     }
 
-    fn decode_next(&mut self, ctx: &mut PeerCtx<'_>, inbound: &mut Inbound) -> Result<bool, String> {
-        let Inbound { link, ref bytes, ref mut used } = *inbound;
+    fn decode_next(&mut self, ctx: &mut PeerCtx<'_>, inbound: &mut Inbound<'_>) -> Result<bool, String> {
+        let link = inbound.link;
         let Some(entry) = self.links.get_mut(link) else { return Ok(false) };
         while let Some(snapshot) = &mut entry.receiving {
-            match snapshot.push(ctx.db, &bytes[*used..]).map_err(|why| format!("SNAP: {why}"))? {
+            match snapshot.push(ctx.db, inbound.joined()).map_err(|why| format!("SNAP: {why}"))? {
                 SnapshotPiece::Nothing => return Ok(false),
                 SnapshotPiece::Znodes(n) => {
-                    *used += n;
+                    inbound.advance(n);
                     ctx.input(Input::SnapshotProgress(link));
                 }
-                SnapshotPiece::LastZnodes(n) => *used += n,
+                SnapshotPiece::LastZnodes(n) => inbound.advance(n),
                 SnapshotPiece::Signature(n) => {
-                    *used += n;
+                    inbound.advance(n);
                     if let Some(snapshot) = entry.receiving.take() {
                         ctx.db.install(snapshot, ctx.replica.zab(), &ctx.settings.conf, ctx.out);
                     }
@@ -217,9 +224,8 @@ impl Peers {
         // A leader with a higher `jute.maxbuffer` has the txn in its history. A learner that refused it could never join again.
         let is_from_leader = entry.from.is_none();
         let body_max = if is_from_leader { limits::RECORD_BYTES_MAX } else { own_max };
-        match Message::decode_into(&bytes[*used..], body_max, ctx.replica.txn_blocks()) {
+        match inbound.next(body_max, ctx.replica.txn_blocks()) {
             Ok((message, n)) => {
-                *used += n;
                 if n > own_max && is_from_leader {
                     self.warn_of_size(ctx, n);
                 }

@@ -88,7 +88,7 @@ impl Peers {
         ctx.metrics.tally().snapshots_sent += 1;
         ctx.metrics.tally().record(Sample::SnapshotsInFlight, 1 + others as u64);
         if let Some(entry) = self.links.get_mut(link) {
-            entry.sending = Some(OutgoingStream::new(Source::Tree(ctx.db.open_cursor())));
+            entry.begin_stream(OutgoingStream::new(Source::Tree(ctx.db.open_cursor())));
         }
     }
 
@@ -115,7 +115,7 @@ impl Peers {
     pub(crate) fn send_log(&mut self, link: LinkId, after: Zxid, upto: Zxid) {
         let Some(entry) = self.links.get_mut(link) else { return };
         let source = Source::Log { next: Some(LogPosition::after(after)), upto };
-        entry.sending = Some(OutgoingStream::new(source));
+        entry.begin_stream(OutgoingStream::new(source));
     }
 
     /// A part of the log was read for the learner on this link.
