@@ -15,11 +15,13 @@ use std::cell::Cell;
 macro_rules! mutants {
     (
         $($(#[doc = $doc:literal])+ $variant:ident = $name:literal from $origin:literal,)+
+        ; $($(#[doc = $term_doc:literal])+ $term:ident = $term_name:literal,)+
         ; $($retired:ident = $retired_name:literal from $retired_origin:literal,)*
     ) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Mutant {
             $($(#[doc = $doc])+ $variant,)+
+            $($(#[doc = $term_doc])+ $term,)+
             $($retired,)*
         }
 
@@ -27,14 +29,26 @@ macro_rules! mutants {
         impl Mutant {
             pub const ALL: &[Mutant] = &[$(Mutant::$variant),+];
 
+            /// Each of these takes one term out of the lock rules. They are not in `ALL`, since some terms are needed only in
+            /// situations that no search reaches.
+            pub const LOCK_TERMS: &[Mutant] = &[$(Mutant::$term),+];
+
             /// The name by which tests choose the bug.
             pub const fn name(self) -> &'static str {
-                match self { $(Mutant::$variant => $name,)+ $(Mutant::$retired => $retired_name,)* }
+                match self {
+                    $(Mutant::$variant => $name,)+
+                    $(Mutant::$term => $term_name,)+
+                    $(Mutant::$retired => $retired_name,)*
+                }
             }
 
             /// Where the bug comes from.
             pub const fn origin(self) -> &'static str {
-                match self { $(Mutant::$variant => $origin,)+ $(Mutant::$retired => $retired_origin,)* }
+                match self {
+                    $(Mutant::$variant => $origin,)+
+                    $(Mutant::$term => "failover, a term of the lock rules",)+
+                    $(Mutant::$retired => $retired_origin,)*
+                }
             }
         }
     };
@@ -351,6 +365,50 @@ mutants! {
     FrontTouchesLost = "front_touches_lost" from "fronts, session liveness",
     /// A front checks ACLs against the identities that a connection had before its addauth.
     FrontKeepsIdentities = "front_keeps_identities" from "fronts, ACLs",
+    ;
+    // --- terms of the lease ---
+    /// A server does not look at its lease before each event, but only when its timer fires.
+    NoLeaseCheckBeforeEvent = "no_lease_check_before_event",
+    /// An observer master confirms an observer's first report before the leader has it.
+    NoWaitForRelayedReport = "no_wait_for_relayed_report",
+
+    // --- terms of the expiry delay for a learner that is not heard ---
+    /// The learner's service is taken to end with its last report.
+    NoLearnerLease = "no_learner_lease",
+    /// The client is taken to give up when the learner's service ends.
+    NoRelianceOnLearner = "no_reliance_on_learner",
+    /// The limit of the delay lacks the lease that follows the session's timeout.
+    NoLeaseAfterTimeout = "no_lease_after_timeout",
+    /// The limit of the delay lacks the half tick that follows the learner's service.
+    NoHalfTickAfterService = "no_half_tick_after_service",
+    /// The delay has no limit but the client's reliance.
+    NoLimitForSilentClient = "no_limit_for_silent_client",
+    /// A report that the client was silent does not end the delay.
+    NoReleaseByReport = "no_release_by_report",
+    /// A learner without a lease is taken to count from its last report, not from the end of its link.
+    NoRenewalWithoutLease = "no_renewal_without_lease",
+    /// An observer master does not add its observers' lease to the service time that it reports.
+    NoObserversInReport = "no_observers_in_report",
+    /// A learner that has not reported its observers is taken to have none.
+    NoUnreportedObservers = "no_unreported_observers",
+
+    // --- terms of the expiry delay for members that a new leader misses ---
+    /// The old leader's own lease is not awaited.
+    NoOldLeaderLease = "no_old_leader_lease",
+    /// The lease that the old leader may have given to a second missing member is not awaited.
+    NoSecondMemberLease = "no_second_member_lease",
+    /// The lease that an observer master may have given to its observer is not awaited.
+    NoObserverMasterLease = "no_observer_master_lease",
+    /// The tick after the leases is not awaited.
+    NoTickAfterLeases = "no_tick_after_leases",
+    /// The client is taken to give up when the missing members' service ends.
+    NoRelianceOnMissing = "no_reliance_on_missing",
+    /// A leader that has just started counts no server outside the member list.
+    NoOutsidersAfterStart = "no_outsiders_after_start",
+    /// The old leases are counted from the new leader's own last renewal, whatever its learners report.
+    NoReportedRenewal = "no_reported_renewal",
+    /// The old leases are counted from the renewals of fewer members than a majority.
+    NoMajorityOfRenewals = "no_majority_of_renewals",
     ;
     // Retired: the code that they broke is gone, and only `released_mutants` names them.
     RefusingMembersAreDown = "refusing_members_are_down" from "failover, one holder of a lock",

@@ -56,19 +56,22 @@ struct LearnerSessions {
 
 impl LearnerSessions {
     fn service_end(&self) -> Millis {
-        self.renewed + self.service_ms
+        self.renewed + mutant!(self.service_ms, NoLearnerLease => 0)
     }
 
     /// Until when this learner keeps a session from expiring; `None` if it has reported that the client was silent.
     fn protects_until(&self, session: NamedSession, limits: Limits) -> Option<Millis> {
-        if self.reported >= session.deadline {
+        if mutant!(self.reported >= session.deadline, NoReleaseByReport => false) {
             return None;
         }
         // The client may not notice that its connection is closed, and rely on the last answer.
-        let client_gives_up = self.service_end() + reliance_ms(session.timeout_ms);
+        let relies_ms = mutant!(reliance_ms(session.timeout_ms), NoRelianceOnLearner => 0);
+        let client_gives_up = self.service_end() + relies_ms;
         // A client that pings has given up by this time too. One that had fallen silent before its server is not awaited longer.
-        let longest = (session.deadline + self.service_ms).max(self.service_end() + limits.tick_ms / 2);
-        Some(client_gives_up.min(longest))
+        let after_timeout = session.deadline + mutant!(self.service_ms, NoLeaseAfterTimeout => 0);
+        let after_service = self.service_end() + mutant!(limits.tick_ms / 2, NoHalfTickAfterService => 0);
+        let longest = after_timeout.max(after_service);
+        Some(mutant!(client_gives_up.min(longest), NoLimitForSilentClient => client_gives_up))
     }
 }
 
@@ -93,7 +96,8 @@ struct Inherited {
 
 impl Inherited {
     fn missing_service_ms(&self, limits: Limits) -> u64 {
-        let servers = if self.is_fresh { 2 * self.missing.len() } else { self.missing.len() };
+        let may_have_outsiders = mutant!(self.is_fresh, NoOutsidersAfterStart => false);
+        let servers = if may_have_outsiders { 2 * self.missing.len() } else { self.missing.len() };
         mutant!(limits.longest_service_ms(servers), InheritedSessionsExpire => 0)
     }
 
@@ -196,8 +200,10 @@ impl ExpiryDelay {
         let Some(inherited) = &mut self.inherited else { return };
         if inherited.missing.remove(&report.learner) {
             inherited.present.insert(report.learner);
-            inherited.earlier_renewal = inherited.earlier_renewal.max(report.earlier_renewal);
-            let cut_off = if is_majority(&inherited.present) { inherited.earlier_renewal } else { now };
+            let renewal = mutant!(report.earlier_renewal, NoReportedRenewal => Millis(0));
+            inherited.earlier_renewal = inherited.earlier_renewal.max(renewal);
+            let knows_last_renewal = mutant!(is_majority(&inherited.present), NoMajorityOfRenewals => true);
+            let cut_off = if knows_last_renewal { inherited.earlier_renewal } else { now };
             inherited.members_end = inherited.members_end.min(cut_off + inherited.missing_service_ms(limits));
         }
     }
@@ -214,7 +220,7 @@ impl ExpiryDelay {
     pub(crate) fn review(&mut self, now: Millis, is_linked: impl Fn(LinkId) -> bool, has_outsiders: bool) {
         for (link, learner) in self.learners.iter_mut().filter(|(_, learner)| learner.is_linked) {
             learner.is_linked = is_linked(*link);
-            if !learner.has_lease {
+            if mutant!(!learner.has_lease, NoRenewalWithoutLease => false) {
                 learner.renewed = now;
             }
         }
@@ -245,7 +251,8 @@ impl ExpiryDelay {
             mutant!(until, SilentLearnersSessionsExpire => None)
         };
         let inherited = self.inherited.as_ref().filter(|inherited| inherited.unclaimed.contains(&session));
-        let by_missing = inherited.map(|inherited| inherited.service_end() + reliance_ms(timeout_ms));
+        let relies_ms = mutant!(reliance_ms(timeout_ms), NoRelianceOnMissing => 0);
+        let by_missing = inherited.map(|inherited| inherited.service_end() + relies_ms);
         self.learners.values().filter_map(by_learner).chain(by_missing).max()
     }
 
@@ -264,7 +271,8 @@ impl ExpiryDelay {
 
     /// On an observer master: how long its observers may serve after its own lease has ended, in milliseconds.
     pub(crate) fn observers_service_ms(&self) -> u64 {
-        self.learners.values().map(|learner| learner.service_ms).max().unwrap_or(0)
+        let longest_ms = self.learners.values().map(|learner| learner.service_ms).max();
+        mutant!(longest_ms.unwrap_or(0), NoObserversInReport => 0)
     }
 }
 

@@ -164,7 +164,9 @@ impl LeaseGrant {
     /// may not know where the observer's clients are.
     pub(crate) fn receipt(&self, own: &Lease) -> Bytes {
         let count = match (self.first_report, self.relayed_in) {
-            (Some(first), Some(probe)) if !own.is_answered(probe) => first - 1,
+            (Some(first), Some(probe)) if !own.is_answered(probe) => {
+                mutant!(first - 1, NoWaitForRelayedReport => self.answered)
+            }
             _ => self.answered,
         };
         notice(PingKey::Receipt, count as i32)

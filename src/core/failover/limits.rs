@@ -1,5 +1,7 @@
 //! The settings from which all timers of a failover follow.
 
+use zkctl_proto::mutant;
+
 /// The settings `zkctl.election.holdMs` and `zkctl.leader.silenceMs`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Failover {
@@ -28,7 +30,7 @@ pub(crate) struct Limits {
 impl Limits {
     /// How long a learner and its observers can serve after its leader last heard from it, in milliseconds.
     pub(crate) fn learner_service_ms(self) -> u64 {
-        self.depth * self.sync_ms
+        mutant!(self.depth, NoUnreportedObservers => 1) * self.sync_ms
     }
 
     /// How long this many members can serve without a quorum, in milliseconds. A leader's lease ends after `syncLimit`, or a tick
@@ -37,8 +39,11 @@ impl Limits {
         if members == 0 {
             return 0;
         }
-        let leases = members.min(2) as u64 + self.depth - 1;
-        leases * self.sync_ms + self.tick_ms
+        let of_leader = mutant!(1, NoOldLeaderLease => 0);
+        let of_learner = mutant!(u64::from(members > 1), NoSecondMemberLease => 0);
+        let of_observer = mutant!(self.depth - 1, NoObserverMasterLease => 0);
+        let margin_ms = mutant!(self.tick_ms, NoTickAfterLeases => 0);
+        (of_leader + of_learner + of_observer) * self.sync_ms + margin_ms
     }
 }
 

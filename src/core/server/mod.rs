@@ -57,6 +57,7 @@ mod connections;
 mod database;
 mod front;
 mod kerberos;
+mod lock_deadlines;
 mod memory;
 mod metrics;
 mod peers;
@@ -81,6 +82,8 @@ pub use common::{GssAction, GssEvent, GssOutcome, KerberosRoles, Party, PeerPrin
 pub use common::{RareWarning, closed_text, not_logged};
 pub use connections::SharedEvents;
 pub use front::{Front, FrontClient, FrontOutput, last_long_read, limit_answers};
+#[doc(hidden)]
+pub use lock_deadlines::LockDeadlines;
 pub use memory::{AccountId, Cause, CutOff, MemoryLimit, OutputLedger, Usage, client_share};
 pub use metrics::{LoadSample, LoadSamples, Stats};
 pub use queries::log_syncs;
@@ -98,6 +101,7 @@ use sessions::Sessions;
 use writes::WritePath;
 use zkctl_proto::config::MultiReadLimits;
 use zkctl_proto::ids::{ConnId, LinkId, SessionId};
+use zkctl_proto::mutant;
 use zkctl_proto::time::{Millis, Now};
 
 /// If a deadline is handled this many milliseconds late, or half a tick, this server was suspended in between.
@@ -262,7 +266,7 @@ impl Server {
             return;
         }
         self.metrics.set_time(now.micros);
-        if self.is_overdue(now) {
+        if mutant!(self.is_overdue(now), NoLeaseCheckBeforeEvent => false) {
             self.on_event(now, Event::Tick, out);
         }
         self.on_event(now, event, out);

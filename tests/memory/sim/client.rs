@@ -43,7 +43,7 @@ pub(crate) struct SimClient {
     pub(crate) id: u64,
     pub(crate) session: i64,
     password: [u8; 16],
-    timeout_ms: i32,
+    pub(crate) timeout_ms: i32,
     last_zxid: i64,
     connected: bool,
     inbound: Vec<u8>,
@@ -223,7 +223,7 @@ impl SimClient {
         out
     }
 
-    fn ask(&mut self, op: Op, history: &mut History, now: u64) -> Vec<u8> {
+    pub(crate) fn ask(&mut self, op: Op, history: &mut History, now: u64) -> Vec<u8> {
         self.closing |= op == Op::CloseSession;
         let xid = self.next_xid;
         self.next_xid += 1;

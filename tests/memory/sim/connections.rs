@@ -94,6 +94,11 @@ impl World {
         let mut prng = self.prng.split();
         let newcomer = self.options.newcomer.filter(|_| self.is_holder(id) && prng.chance(2, 3));
         let node = newcomer.map_or_else(|| self.any_server(&mut prng), |newcomer| newcomer.sid);
+        self.connect_to(id, node)
+    }
+
+    /// A client opens a connection, unless this server is down or paused.
+    pub(crate) fn connect_to(&mut self, id: u64, node: u64) -> Check {
         if self.nodes[&node].server.is_none() || self.paused(node).is_some() {
             return Ok(());
         }

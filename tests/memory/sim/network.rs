@@ -278,7 +278,8 @@ impl World {
             self.reset_wire(id)?;
             return Ok(true);
         }
-        let rest = bytes.split_off(piece(bytes.len(), &mut self.prng));
+        let first = if self.options.scheduled { bytes.len() } else { piece(bytes.len(), &mut self.prng) };
+        let rest = bytes.split_off(first);
         let later = !rest.is_empty() && self.prng.chance(1, 16);
         if later && let Some(wire) = self.wires.get_mut(&id) {
             wire.pipes[side].bytes.push_front(rest.clone());

@@ -136,6 +136,8 @@ pub(crate) struct Options {
     pub(crate) pauses_links: bool,
     /// The one of two voters that its oracle always lets decide alone. Never drawn: `with_oracle` sets it.
     pub(crate) oracle: Option<u64>,
+    /// Messages arrive whole within 1 ms, no tick comes early, and a killed server stays down. Never drawn: `locks` sets it.
+    pub(crate) scheduled: bool,
 }
 
 /// A server that is about to join: new, and named by its own list only.
@@ -204,6 +206,7 @@ impl Options {
             reconfig_enabled: false,
             pauses_links: false,
             oracle: None,
+            scheduled: false,
             skew: prng.chance(1, 4),
             naps: prng.chance(1, 3),
             intruders: prng.chance(1, 4),

@@ -19,6 +19,7 @@ mod hiccups;
 mod invariants;
 mod io_threads;
 mod kerberos;
+mod locks;
 mod memory;
 mod minimise;
 #[cfg(feature = "mutants")]

@@ -19,6 +19,7 @@ use harness::memory::settings::{OBSERVERS, QUORUM, TICK_MS, member_list, setting
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::hash::BuildHasher;
+use std::ops::Range;
 use zkctl_core::server::{
     Action, Cause, Event, ExpirySettings, Front, Level, Party, ProcessFacts, Server, ServerParts, Settings,
     limit_memory, share_client_ports, start_from_copy, watch_needed_files, with_failover,
@@ -100,7 +101,7 @@ pub(crate) struct Node {
     begun_epoch: Option<Epoch>,
     pub(crate) began: u64,
     /// Its clock's milliseconds in a thousand of ours, and its wall clock's difference.
-    rate: u64,
+    pub(crate) rate: u64,
     pub(crate) wall_offset: i64,
     /// Nothing happens in it until then.
     pub(crate) paused_until: u64,
@@ -350,7 +351,7 @@ impl World {
                 damaged: false,
             };
             world.nodes.insert(sid, node);
-            let at = world.prng.below(300);
+            let at = if options.scheduled { scheduled_start(sid, &options) } else { world.prng.below(300) };
             world.at(at, SimEvent::Start(sid));
         }
         for id in 1..=options.clients {
@@ -392,7 +393,29 @@ impl World {
     }
 
     pub(crate) fn delay(&mut self) -> u64 {
+        if self.options.scheduled {
+            // If all delays were equal, two servers that dial each other's election ports could lose the same race for ever.
+            return self.prng.below(2);
+        }
         if self.prng.chance(1, 50) { self.prng.between(20, 200) } else { self.prng.below(4) }
+    }
+
+    /// All events up to this time.
+    pub(crate) fn run_until(&mut self, until: u64) -> Check {
+        while self.heap.peek().is_some_and(|Reverse((when, ..))| *when <= until) {
+            self.step()?;
+        }
+        self.now = until;
+        Ok(())
+    }
+
+    /// The events that are due in this period happen from now on instead, in the same order.
+    pub(crate) fn bring_forward(&mut self, period: Range<u64>) {
+        let mut events = std::mem::take(&mut self.heap).into_vec();
+        for Reverse((when, ..)) in events.iter_mut().filter(|Reverse((when, ..))| period.contains(when)) {
+            *when = self.now + (*when - period.start);
+        }
+        self.heap = events.into();
     }
 
     /// One event. False when nothing is left to happen.
@@ -665,7 +688,7 @@ impl World {
             return Ok(());
         }
         // Among the faults, ticks also come when none is due. A healed server gets only those that it asks for, as from the runtime.
-        if self.healed && node.tick_at.is_some_and(|at| at >= self.now) {
+        if (self.healed || self.options.scheduled) && node.tick_at.is_some_and(|at| at >= self.now) {
             return Ok(());
         }
         node.tick_at = None;
@@ -850,9 +873,20 @@ impl World {
                 c.open = false;
             }
         }
+        if self.options.scheduled {
+            if self.nodes[&sid].stopping {
+                self.after(0, SimEvent::Start(sid));
+            }
+            return;
+        }
         let rest = if prng.chance(1, 3) { 200 } else { 3000 };
         self.after(prng.between(10, rest), SimEvent::Start(sid));
     }
+}
+
+/// The last voter starts first, and so wins the first election.
+fn scheduled_start(sid: u64, options: &Options) -> u64 {
+    sid.abs_diff(options.voters) * 10
 }
 
 fn queue_pop(node: &mut Node, lane: Lane) {

@@ -9,7 +9,7 @@ use crate::zab::Zab;
 use std::collections::BTreeMap;
 use zkctl_proto::ids::{SessionId, Sid};
 use zkctl_proto::mutant;
-use zkctl_proto::time::Now;
+use zkctl_proto::time::{Millis, Now};
 
 /// In a report, in place of a timeout: the session's client has left its server for longer than the timeout.
 pub(crate) const ABANDONED: i32 = -1;
@@ -21,6 +21,14 @@ impl Sessions {
 
     pub(crate) fn departed(&mut self) -> &mut DepartedClients {
         &mut self.departed
+    }
+
+    /// On a leader: when a session expires, unless its client or a report shows up before.
+    pub(crate) fn expiry_of(&self, session: SessionId) -> Option<Millis> {
+        let global = self.global.as_ref()?;
+        let (deadline, _) = global.deadlines().find(|(_, sessions)| sessions.contains(&session))?;
+        let protected_until = self.expiry_delay.protects_until(session, global.timeout_ms(session)?);
+        Some(protected_until.map_or(deadline, |until| until.max(deadline)))
     }
 
     /// On a new leader: any of the other members may still serve any session.

@@ -111,7 +111,7 @@ impl World {
             return Ok(());
         };
         *until = asked + timeout_ms * 2 / 3;
-        // Like any lease, the rule needs clocks of equal speed.
+        // The rule tolerates a difference between clocks that depends on the limits. Random seeds exceed it, and `locks` does not.
         let is_promised = self.options.failover.is_some() && !self.options.skew;
         let expiries = self.observed.expiries.get(&session).into_iter().flatten();
         let mut known = expiries.filter(|(_, members)| is_promised && members.contains(&Sid(sid as i64)));
