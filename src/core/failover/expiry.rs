@@ -69,8 +69,10 @@ impl LearnerSessions {
         let client_gives_up = self.service_end() + relies_ms;
         // A client that pings has given up by this time too. One that had fallen silent before its server is not awaited longer.
         let after_timeout = session.deadline + mutant!(self.service_ms, NoLeaseAfterTimeout => 0);
+        // Needed for a client that is silent for almost its whole timeout, and speaks again after a last report that arrives late.
         let after_service = self.service_end() + mutant!(limits.tick_ms / 2, NoHalfTickAfterService => 0);
         let longest = after_timeout.max(after_service);
+        // The limit is needed for a client that dies shortly before its server fails: its lock stays one more lease at most.
         Some(mutant!(client_gives_up.min(longest), NoLimitForSilentClient => client_gives_up))
     }
 }
@@ -96,6 +98,7 @@ struct Inherited {
 
 impl Inherited {
     fn missing_service_ms(&self, limits: Limits) -> u64 {
+        // Needed when a cut-off leader has a learner outside the member list, and its successor has restarted since it heard of that.
         let may_have_outsiders = mutant!(self.is_fresh, NoOutsidersAfterStart => false);
         let servers = if may_have_outsiders { 2 * self.missing.len() } else { self.missing.len() };
         mutant!(limits.longest_service_ms(servers), InheritedSessionsExpire => 0)
@@ -192,6 +195,7 @@ impl ExpiryDelay {
     ) {
         let limits = self.limits;
         let learner = self.learner(now, link);
+        // On a slow link a report arrives late, and says nothing about the time since (`a_late_report_expires_no_session`).
         learner.reported = mutant!(report.asked_at, LateReportCountsAsNew => now);
         learner.renewed = now;
         learner.has_lease = report.has_lease;
@@ -200,8 +204,11 @@ impl ExpiryDelay {
         let Some(inherited) = &mut self.inherited else { return };
         if inherited.missing.remove(&report.learner) {
             inherited.present.insert(report.learner);
+            // Needed when this server lost the old leader long before the learner did, and the election began at once, as it does
+            // when a firewall resets the connections of a leader that still runs.
             let renewal = mutant!(report.earlier_renewal, NoReportedRenewal => Millis(0));
             inherited.earlier_renewal = inherited.earlier_renewal.max(renewal);
+            // Needed with five voters: the first learner to report may have lost the old leader as early as this server did.
             let knows_last_renewal = mutant!(is_majority(&inherited.present), NoMajorityOfRenewals => true);
             let cut_off = if knows_last_renewal { inherited.earlier_renewal } else { now };
             inherited.members_end = inherited.members_end.min(cut_off + inherited.missing_service_ms(limits));
@@ -220,11 +227,13 @@ impl ExpiryDelay {
     pub(crate) fn review(&mut self, now: Millis, is_linked: impl Fn(LinkId) -> bool, has_outsiders: bool) {
         for (link, learner) in self.learners.iter_mut().filter(|(_, learner)| learner.is_linked) {
             learner.is_linked = is_linked(*link);
+            // Needed for an Apache learner, which serves for as long as it hears this server, even if its own reports are lost.
             if mutant!(!learner.has_lease, NoRenewalWithoutLease => false) {
                 learner.renewed = now;
             }
         }
         if let Some(inherited) = &mut self.inherited {
+            // Needed when the holder is on a server that is about to be added or was removed, and so is never among the missing.
             inherited.has_outsiders |= mutant!(has_outsiders, OutsidersSessionsExpire => false);
         }
         if now >= self.next_cleanup {
@@ -269,7 +278,8 @@ impl ExpiryDelay {
         protected
     }
 
-    /// On an observer master: how long its observers may serve after its own lease has ended, in milliseconds.
+    /// On an observer master: how long its observers may serve after its own lease has ended, in milliseconds. The leader needs
+    /// that when the master is cut off from it, and renews an observer's lease at the last moment.
     pub(crate) fn observers_service_ms(&self) -> u64 {
         let longest_ms = self.learners.values().map(|learner| learner.service_ms).max();
         mutant!(longest_ms.unwrap_or(0), NoObserversInReport => 0)

@@ -94,7 +94,8 @@ impl Lease {
     }
 
     /// This learner has received UPTODATE. The leader does not know yet which clients it has kept, so it serves those under its old
-    /// lease until its first report is answered.
+    /// lease until its first report is answered. That is needed when the link fails between UPTODATE and that report: the leader
+    /// then counts from the old lease (`held_clients_get_no_new_lease_until_the_leader_knows_of_them`).
     pub(super) fn on_up_to_date(&mut self, has_kept_clients: bool, sync_ms: u64) {
         let Some(probes) = &mut self.probes else { return };
         if mutant!(has_kept_clients, KeptClientsGetNewLease => false) {
@@ -161,7 +162,8 @@ impl LeaseGrant {
     }
 
     /// The body of the next PING. An observer master confirms no report before the leader has the first one: until then the leader
-    /// may not know where the observer's clients are.
+    /// may not know where the observer's clients are. That is needed when an observer has kept clients through an election, and
+    /// its master is cut off from the new leader before it has passed their sessions on.
     pub(crate) fn receipt(&self, own: &Lease) -> Bytes {
         let count = match (self.first_report, self.relayed_in) {
             (Some(first), Some(probe)) if !own.is_answered(probe) => {

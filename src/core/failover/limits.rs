@@ -28,19 +28,22 @@ pub(crate) struct Limits {
 }
 
 impl Limits {
-    /// How long a learner and its observers can serve after its leader last heard from it, in milliseconds.
+    /// How long a learner and its observers can serve after its leader last heard from it, in milliseconds. The second lease is
+    /// needed for an observer master that has passed on an observer's new session, and is cut off before it reports that observer.
     pub(crate) fn learner_service_ms(self) -> u64 {
         mutant!(self.depth, NoUnreportedObservers => 1) * self.sync_ms
     }
 
     /// How long this many members can serve without a quorum, in milliseconds. A leader's lease ends after `syncLimit`, or a tick
-    /// later in earlier releases. It may renew its follower's lease at the last moment, and that follower its observer's.
+    /// later in earlier releases. It may renew its follower's lease at the last moment, and that follower its observer's. The tick
+    /// is also a margin for clocks that differ.
     pub(crate) fn longest_service_ms(self, members: usize) -> u64 {
         if members == 0 {
             return 0;
         }
         let of_leader = mutant!(1, NoOldLeaderLease => 0);
         let of_learner = mutant!(u64::from(members > 1), NoSecondMemberLease => 0);
+        // Needed when an observer master is cut off together with the old leader, and has the holder on one of its observers.
         let of_observer = mutant!(self.depth - 1, NoObserverMasterLease => 0);
         let margin_ms = mutant!(self.tick_ms, NoTickAfterLeases => 0);
         (of_leader + of_learner + of_observer) * self.sync_ms + margin_ms

@@ -9,6 +9,8 @@ use zkctl_proto::time::Millis;
 pub struct LockDeadlines {
     /// The server stops answering its clients.
     pub lease: Option<Millis>,
+    /// It drops the next of its learners, whose lease it has not renewed for `syncLimit`.
+    pub grant: Option<Millis>,
     /// Its leader, or on a leader its quorum, has been silent for `zkctl.leader.silenceMs`.
     pub silence: Option<Millis>,
     /// It closes the next of the clients that wait for a leader.
@@ -24,6 +26,7 @@ impl LockDeadlines {
         let silence_timers = lease.and(failover.silence_timers());
         LockDeadlines {
             lease,
+            grant: server.zab().next_learner_deadline(),
             silence: silence_timers.map(|timers| failover.silence.heard_at() + timers.silence_ms),
             hold: server.connections.hold_deadline(),
             expiry: server.sessions.expiry_of(session),

@@ -84,6 +84,11 @@ impl Zab {
         self.own_learners().is_some_and(|learners| learners.has(link))
     }
 
+    /// When this leader or observer master next drops a learner in broadcast, unless that learner answers a PING.
+    pub(crate) fn next_learner_deadline(&self) -> Option<Millis> {
+        self.own_learners()?.active().map(|learner| learner.deadline).min()
+    }
+
     /// On a leader: whether this voter is connected to it.
     pub(crate) fn has_follower(&self, sid: Sid) -> bool {
         matches!(&self.role, Role::Leading(leader) if leader.followers().any(|follower| follower == sid))

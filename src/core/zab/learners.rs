@@ -86,6 +86,7 @@ impl Learners {
     /// The learner that has sent a message. In broadcast, one without a lease may then be silent for another syncLimit.
     pub(super) fn hear(&mut self, ctx: &Ctx<'_>, link: LinkId) -> Option<&mut LearnerProgress> {
         let learner = self.by_link.get_mut(&link)?;
+        // On a slow link, old messages still arrive after the learner has left (`old_bytes_from_its_followers_renew_no_leader`).
         let any_message_counts = mutant!(!learner.has_lease, CutOffLeaderKeepsClients => true);
         if learner.stage == Stage::Active && any_message_counts {
             learner.deadline = ctx.now + ctx.shared.cfg.sync_ms();

@@ -22,7 +22,7 @@ pub(super) struct Size {
     moves: usize,
 }
 
-/// One fault of a short pair lasts until the servers are at rest, or cannot end.
+/// At most one fault of a short pair ends before the servers are at rest.
 pub(super) const SHORT_PAIR: Size = Size { faults: 2, moves: 3 };
 pub(super) const PAIR: Size = Size { faults: 2, moves: 4 };
 pub(super) const TRIPLE: Size = Size { faults: 3, moves: 6 };

@@ -36,7 +36,7 @@ impl LastingFaults {
             Fault::Kill(sid) => {
                 world.nodes.get_mut(&sid).unwrap().stopping = false;
                 world.stop(sid, false);
-                resume(world, sid);
+                resume(world, sid)?;
             }
             Fault::Restart(sid) => {
                 world.nodes.get_mut(&sid).unwrap().stopping = true;
@@ -51,7 +51,7 @@ impl LastingFaults {
     pub(super) fn end(&mut self, world: &mut World, fault: Fault) -> Check {
         self.0.retain(|other| *other != fault);
         match fault {
-            Fault::Pause(sid) => resume(world, sid),
+            Fault::Pause(sid) => resume(world, sid)?,
             Fault::Kill(sid) => world.after(0, SimEvent::Start(sid)),
             _ => {
                 world.heal_cuts();
@@ -71,9 +71,14 @@ impl LastingFaults {
     }
 }
 
-fn resume(world: &mut World, sid: u64) {
-    if world.paused(sid).is_some() {
-        world.pause_until(sid, world.now);
-        world.bring_forward(waiting_period(sid));
+/// The server reads its clients' requests first, before its timers and its links can tell it how long it was paused.
+fn resume(world: &mut World, sid: u64) -> Check {
+    if world.paused(sid).is_none() {
+        return Ok(());
     }
+    world.pause_until(sid, world.now);
+    world.bring_forward(waiting_period(sid));
+    let own = world.conns.iter().filter(|(_, conn)| conn.node == sid);
+    let waiting: Vec<(u64, u64)> = own.map(|(id, conn)| (conn.client, *id)).collect();
+    waiting.into_iter().try_for_each(|(client, conn)| world.client_bytes(client, conn, true))
 }

@@ -13,9 +13,10 @@ pub(super) fn running_deadlines(world: &World, session: SessionId) -> Vec<(Deadl
     let mut running = Vec::new();
     for (&sid, node) in &world.nodes {
         let Some(server) = &node.server else { continue };
-        let LockDeadlines { lease, silence, hold, expiry } = LockDeadlines::of(server, session);
+        let LockDeadlines { lease, grant, silence, hold, expiry } = LockDeadlines::of(server, session);
         let timers = [
             (Deadline::Lease(sid), lease),
+            (Deadline::Grant(sid), grant),
             (Deadline::Silence(sid), silence),
             (Deadline::Hold(sid), hold),
             (Deadline::Expiry(sid), expiry),

@@ -2,7 +2,7 @@
 
 use super::bounds::{FAST, SLOW};
 use super::run::run;
-use super::schedule::Deadline::{Expiry, Lease, Silence};
+use super::schedule::Deadline::{Expiry, Grant, Lease, Silence};
 use super::schedule::Fault::{Cut, CutOneWay, IsolateTwo};
 use super::schedule::Moment::{After, AtOnce, Before};
 use super::schedule::Move::Begin;
@@ -19,7 +19,7 @@ fn assert_holds(schedule: &Schedule) {
 fn the_search_sees_the_deadlines_of_a_follower_that_is_cut_off() {
     let schedule = Schedule::new(Setup::slow_holder(1), &[(AtOnce, Begin(Cut(1, 3)))]);
     let passed = run(&schedule).unwrap_or_else(|violation| panic!("{}", violation.story));
-    let deadlines = [Silence(1), Lease(1), Expiry(3)];
+    let deadlines = [Silence(1), Grant(3), Lease(1), Expiry(3)];
     assert_eq!(passed.moments, deadlines.map(|deadline| [Before(deadline), After(deadline)]).concat());
 }
 

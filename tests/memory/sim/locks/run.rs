@@ -209,7 +209,7 @@ impl Run<'_> {
         let is_renewed =
             |sid: u64, end: u64| end > changed_at + TURN_MS + SYNC_MS * 1000 / self.world.nodes[&sid].rate;
         let is_running_out = |&(deadline, at): &(Deadline, u64)| match deadline {
-            Deadline::Lease(sid) => !is_renewed(sid, at),
+            Deadline::Lease(sid) | Deadline::Grant(sid) => !is_renewed(sid, at),
             Deadline::Hold(_) => true,
             Deadline::Silence(_) | Deadline::Expiry(_) => false,
         };

@@ -57,6 +57,7 @@ pub(super) enum Move {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Deadline {
     Lease(u64),
+    Grant(u64),
     Silence(u64),
     Hold(u64),
     Expiry(u64),
