@@ -27,7 +27,7 @@ const ALSO_MUTANTS: [Mutant; 8] = [
     Mutant::OutsidersSessionsExpire,
 ];
 
-/// The terms that only situations outside the search need.
+/// The terms that the search does not catch, by what it would take.
 const NOT_CAUGHT: [Mutant; 14] = [
     // A slow link.
     Mutant::CutOffLeaderKeepsClients,
@@ -36,7 +36,7 @@ const NOT_CAUGHT: [Mutant; 14] = [
     Mutant::KeptClientsGetNewLease,
     // A client that is silent for almost its whole timeout.
     Mutant::NoHalfTickAfterService,
-    // `DeadClient` allows a longer delay than the manual does.
+    // A bound in `DeadClient` that is as tight as the manual's.
     Mutant::NoLimitForSilentClient,
     // An observer master.
     Mutant::NoWaitForRelayedReport,
