@@ -190,7 +190,13 @@ fn events_of(make: fn(ServerParts) -> Server) -> (Vec<Vec<u8>>, usize) {
 
 #[test]
 fn shared_events_are_those_that_would_be_copied() {
-    let ((copied, _), (shared, sends)) = (events_of(copying), events_of(sharing));
+    // The read window must have room for the multi. A close that waits for the multi deletes the ephemerals in another order.
+    let with_room = |parts| {
+        let mut server = copying(parts);
+        server.limit_output(32 << 20);
+        server
+    };
+    let ((copied, _), (shared, sends)) = (events_of(copying), events_of(with_room));
     assert!(sends >= 16 && copied[1].len() > 3600 * 900 && copied[9].len() < copied[1].len(), "{sends}");
     for (n, (copied, shared)) in copied.iter().zip(&shared).enumerate() {
         assert!(copied == shared, "client {}: {} and {} bytes", n + 1, copied.len(), shared.len());

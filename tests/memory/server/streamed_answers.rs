@@ -195,3 +195,20 @@ fn a_few_reads_of_large_values_before_their_deletion_cost_no_connection() {
     requests.extend(paths.iter().map(|path| request(4, OpCode::Delete, &delete_body(path))));
     assert!(answer_lengths(&mut stage, &requests)[1..=30].iter().all(|answer| *answer > 200_000));
 }
+
+/// The deletes must wait for the reader, or the tree would have to keep all these values for it.
+#[test]
+fn reads_of_values_that_their_session_is_about_to_create_and_delete_cost_no_connection() {
+    let mut stage = stage(with_megabytes::<4096>);
+    stage.server_mut(1).limit_output(2 << 20);
+    stage.stalled_disk = Some(1);
+    for path in (0..20).map(|n| format!("/q/{n}")) {
+        let read = request(3, OpCode::GetData, &get_body(&path));
+        let delete = request(4, OpCode::Delete, &delete_body(&path));
+        stage.client_says(1, READER, &[create(2, &path, &vec![7; 200_000]), read, delete].concat());
+    }
+    stage.stalled_disk = None;
+    while stage.release_bulk() {}
+    let frames = read_slowly(&mut stage, |_, _| {});
+    assert_eq!(frames.iter().filter(|frame| frame.len() > 200_000).count(), 20, "{:#?}", stage.log);
+}

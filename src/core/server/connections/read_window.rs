@@ -5,12 +5,14 @@
 //! window. A write is held while the answers that the window is expected to produce exceed the client's share of the memory. The
 //! window slides: each answer makes room for the writes behind it.
 //!
-//! The estimate is too low if writes enlarge a znode before it is read. The answers beyond the client's share then stay in the tree
-//! until the client reads them (`streaming`). An answer that cannot stay there counts with its maximum size.
+//! The estimate goes by the present tree, and adds the session's own writes that are not applied yet. It is too low if an enlarged znode
+//! is read many times, or if another session enlarges it. The answers beyond the client's share then stay in the tree until the client
+//! reads them (`streaming`). An answer that cannot stay there counts with its maximum size.
 
 use super::Connections;
 use super::client::{Arrival, Client, PendingRequest, RequestState};
 use crate::tree::{Tree, Znode};
+use std::collections::VecDeque;
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::limits;
 use zkctl_proto::wire::opcode::OpCode;
@@ -83,28 +85,41 @@ fn estimate(tree: &Tree, op: OpCode, body: &[u8]) -> usize {
     bytes
 }
 
+/// The bytes of the submitted writes between the read at `at` and the read before it. The tree may have grown by as much when the
+/// read is answered.
+fn bytes_written_before(pending: &VecDeque<PendingRequest>, at: usize) -> usize {
+    pending
+        .range(..at)
+        .rev()
+        .take_while(|it| !matches!(it.state, RequestState::WaitingRead(_)))
+        .map(|it| it.bytes)
+        .sum()
+}
+
 impl Client {
     /// Extends the window up to the first held write, or over all requests. False if the reads up to there exceed `room`.
     fn extend_window(&mut self, tree: &Tree, room: usize) -> bool {
         let window = &mut self.window;
         while window.bytes <= room {
-            let Some(request) = self.pending.get_mut(window.len) else { return true };
+            let Some(request) = self.pending.get(window.len) else { return true };
+            let written = || bytes_written_before(&self.pending, window.len);
             let is_estimated = window.has_held_writes()
                 || window.len >= UNESTIMATED_REQUESTS
                 || request.op == OpCode::MultiRead
                 || tree.has_large_values();
-            request.expected_bytes = match (&request.state, request.op) {
+            let expected_bytes = match (&request.state, request.op) {
                 (RequestState::HeldWrite(_), _) => return true,
                 // The cost of this read is not known until it is answered.
                 (_, OpCode::GetEphemerals) => return false,
                 (_, OpCode::GetAcl) => limits::ACL_BYTES_MAX,
                 (_, OpCode::WhoAmI) => limits::IDENTITIES_BYTES_MAX,
-                (RequestState::WaitingRead(body), op) if is_estimated => estimate(tree, op, body),
-                (RequestState::WaitingRead(_), _) => 1,
+                (RequestState::WaitingRead(body), op) if is_estimated => estimate(tree, op, body) + written(),
+                (RequestState::WaitingRead(_), _) => 1 + written(),
                 (RequestState::Submitted | RequestState::Answered(..), _) => 0,
             };
+            self.pending[window.len].expected_bytes = expected_bytes;
             window.len += 1;
-            window.bytes += request.expected_bytes;
+            window.bytes += expected_bytes;
         }
         false
     }
