@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from deep_session import SHAPES
-from results import CLIENTS, MIXES, PLACES, TOLERANCE, Results
+from results import CLIENTS, LARGE_LOADS, MIXES, PLACES, TOLERANCE, Results
 
 PAGE, README, CHART = "docs/performance.md", "README.md", "docs/pictures/performance.svg"
 UNITS = {"per_second": "/s", "us": " µs", "ms": " ms", "s": " s", "mib": " MiB", "gb": " GB"}
@@ -197,6 +197,15 @@ def conditions(results: Results) -> str:
             + f"\nMeasured with {setup['build']}, and Apache ZooKeeper {setup['apache']}, on {setup['hardware']}.\n")
 
 
+def large_values(results: Results) -> str:
+    lines = [[row, cell(results, row, "per_second"), cell(results, row, "per_second", "apache"), gain(results, row, "per_second"),
+              spread(results, row, "per_second"), *(cell(results, row, key, name) for key in ("cpu_us", "thread_us") for name in COLOURS)]
+             for row in LARGE_LOADS]
+    setup = results.setups[0]
+    return (table(["load", "zkctl", "Apache", "ratio", SPREAD, "CPU per request: zkctl", "Apache", "busiest thread: zkctl", "Apache"], lines)
+            + f"\nMeasured with {setup['build']}, and Apache ZooKeeper {setup['apache']}, on {setup['hardware']}.\n")
+
+
 def fill(block: str, texts: dict[str, str], root: Path, to: Path) -> None:
     """Replaces what stands between the marks of `block` in each page. Pages that `to` lacks are taken from `root`."""
     begin, end = f"<!-- {block}: begin -->\n", f"<!-- {block}: end -->\n"
@@ -212,6 +221,11 @@ def fill(block: str, texts: dict[str, str], root: Path, to: Path) -> None:
 def write_failover(results: Results, root: Path, to: Path) -> None:
     fill("failover", {PAGE: failovers(results), README: failover_headline(results)}, root, to)
     print(f"wrote the failover figures of {PAGE} and {README} in {to}")
+
+
+def write_large_values(results: Results, root: Path, to: Path) -> None:
+    fill("large values", {PAGE: large_values(results)}, root, to)
+    print(f"wrote the large values of {PAGE} in {to}")
 
 
 def write_conditions(results: Results, root: Path, to: Path) -> None:

@@ -8,6 +8,9 @@ from typing import TypedDict
 
 MIXES = ("get", "set", "create", "mixed", "app")
 CLIENTS, PLACES = ("Java", "Go", "kazoo"), ("follower", "leader")
+# The rows of large values: the load, the kilobytes of a value, and where the servers' data is.
+LARGE_LOADS = {f"{mix} of {kilobytes} KB on {place}": (mix, kilobytes, place)
+               for mix, place in (("get", "tmpfs"), ("set", "tmpfs"), ("set", "disk")) for kilobytes in (100, 900)}
 # What one run has measured. `per_second` is the only figure of which more is better.
 Figures = dict[str, float]
 # By row, then by `zkctl`, `apache` or `before`, then by the number of the round.

@@ -26,11 +26,12 @@ from pathlib import Path
 import page
 from conditions import CONDITION_PARTS
 from failover import maven_jars
+from large_values import large_values
 from parts import FULL, SMOKE, USUAL_PARTS, Parts
 from results import Results, Setup, save
 from versus import ROOT
 
-PARTS = USUAL_PARTS | CONDITION_PARTS
+PARTS = USUAL_PARTS | CONDITION_PARTS | {"large-values": large_values}
 
 
 def build() -> str:
@@ -110,7 +111,7 @@ def main() -> None:
     parser.add_argument("--parts", default=",".join(PARTS), help=f"of: {', '.join(PARTS)}; or none, to write the pages from saved figures")
     parser.add_argument("--smoke", action="store_true", help="try every part briefly; figures and pages go to target/bench-smoke")
     parser.add_argument("--disk", metavar="DIR", default=ROOT / "target", help="for the servers' data; needs 30 GB")
-    parser.add_argument("--tmpfs", metavar="DIR", default="/dev/shm", help="for the servers' data in memory; needs 8 GB")
+    parser.add_argument("--tmpfs", metavar="DIR", default="/dev/shm", help="for the servers' data in memory; needs 12 GB")
     options, others = parser.parse_known_args()
     if others:
         if not any(word.startswith("--other") for word in others):
@@ -128,7 +129,8 @@ def main() -> None:
     saved = [name for name in PARTS if name not in failed and (out / f"{name}.json").is_file()]
     results = Results(out / f"{name}.json" for name in saved)
     results.compare(out / "comparison.json")
-    for needed, write in ((["clients"], page.write_failover), (CONDITION_PARTS, page.write_conditions), (USUAL_PARTS, page.write)):
+    for needed, write in ((["clients"], page.write_failover), (["large-values"], page.write_large_values),
+                          (CONDITION_PARTS, page.write_conditions), (USUAL_PARTS, page.write)):
         if missing := [name for name in needed if name not in saved]:
             print(f"some figures are not written without those of: --parts {','.join(missing)}", file=sys.stderr)
             continue
