@@ -20,7 +20,9 @@ use zkctl::wire::opcode::OpCode;
 use zkctl::wire::reply::ReplyHeader;
 
 fn start(engine: Engine, name: &str) -> Server {
-    let mut server = Server::new(fresh_dir(name), free_port(), &format!("{COMMON}maxClientCnxns=0\n"));
+    // Apache does not count a part of a request as a sign of life, so short sessions would expire on a busy machine.
+    let lines = format!("{COMMON}minSessionTimeout=300000\nmaxSessionTimeout=300000\n");
+    let mut server = Server::new(fresh_dir(name), free_port(), &lines);
     server.engine = engine;
     server.start();
     server.wait_serving();
