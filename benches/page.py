@@ -8,6 +8,7 @@ from deep_session import SHAPES
 from results import CLIENTS, LARGE_LOADS, MIXES, PLACES, TOLERANCE, Results
 
 PAGE, README, CHART = "docs/performance.md", "README.md", "docs/pictures/performance.svg"
+FURTHER_PAGE = "docs/internals/measurements.md"
 UNITS = {"per_second": "/s", "us": " µs", "ms": " ms", "s": " s", "mib": " MiB", "gb": " GB"}
 COLOURS = {"zkctl": "#1f6feb", "apache": "#9aa4af"}
 FULL_LOADS = [f"{mix} on tmpfs" for mix in MIXES] + ["set on disk", "create on disk"]
@@ -229,8 +230,8 @@ def write_large_values(results: Results, root: Path, to: Path) -> None:
 
 
 def write_conditions(results: Results, root: Path, to: Path) -> None:
-    fill("conditions", {PAGE: conditions(results)}, root, to)
-    print(f"wrote the real conditions of {PAGE} in {to}")
+    fill("conditions", {FURTHER_PAGE: conditions(results)}, root, to)
+    print(f"wrote the real conditions of {FURTHER_PAGE} in {to}")
 
 
 def write(results: Results, root: Path, to: Path) -> None:
