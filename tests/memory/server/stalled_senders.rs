@@ -206,6 +206,38 @@ fn senders_that_slow_down_in_the_last_room_are_closed_only_for_a_later_write() {
 }
 
 #[test]
+fn a_sender_that_gets_ping_responses_keeps_its_session_for_a_timeout_after_the_last() {
+    let mut uploads = Uploads::new();
+    uploads.add(100, UPLOAD_BYTES, 700_000, 1000);
+    let logged = |uploads: &Uploads, text: &str| uploads.stage.log.iter().any(|line| line.contains(text));
+    let pings = |uploads: &Uploads| uploads.senders.iter().map(|it| uploads.replies(it).len()).sum::<usize>();
+    uploads.pass(36_000);
+    let before = pings(&uploads);
+    uploads.pass(2000);
+    assert!(pings(&uploads) > before && uploads.closed() == 0);
+
+    uploads.pass(38_000);
+    assert!(logged(&uploads, "has waited for a whole session timeout"));
+    assert!(!logged(&uploads, "Expiring session"));
+    // These clients may have died long ago.
+    uploads.pass(8000);
+    assert!(logged(&uploads, "Expiring session"));
+}
+
+#[test]
+fn shorter_writes_that_pass_a_waiting_one_do_not_starve_it() {
+    let mut uploads = Uploads::new();
+    uploads.add(100, UPLOAD_BYTES, 700_000, 1000);
+    uploads.pass(2000);
+    uploads.add(1, 1_000_000, usize::MAX, 0);
+    for _ in 0..14 {
+        uploads.add(1, 150_000, usize::MAX, 0);
+        uploads.pass(1000);
+    }
+    assert_eq!(uploads.answered(), 15);
+}
+
+#[test]
 fn short_requests_are_not_blocked_by_stalled_large_ones() {
     let mut uploads = Uploads::new();
     // With little memory and many connections, a request of 50 KB needs room too.

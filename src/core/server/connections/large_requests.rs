@@ -6,7 +6,8 @@
 //! - The oldest request is always read, so some request can always complete.
 //! - A small reserve is for requests that arrive quickly. A sender that turns out to be slow is not read from the reserve any more.
 //!
-//! Connections are closed only when that is not enough, and only after `STALLED_MS`.
+//! Connections are closed only when that is not enough, and only after `STALLED_MS`. The server cannot tell whether a sender that it does
+//! not read is alive, so it keeps that sender's session for one timeout, and then closes the connection.
 
 use super::client::{Client, ClientStage};
 use super::{Connections, IDLE_CHECK_MS};
@@ -49,6 +50,8 @@ struct Upload {
     /// For how long the server was ready to read it: in all, and since its last bytes.
     readable_ms: u64,
     silent_ms: u64,
+    /// For how long it has waited for room since its last bytes.
+    waited_ms: u64,
 }
 
 impl Upload {
@@ -80,6 +83,7 @@ pub(super) struct Uploads {
     arrived: usize,
     /// How many of the arrived bytes are charged to the reserve. Every request that ends pays back the reserve first.
     in_reserve: usize,
+    /// When a request last ended that left room for those that wait.
     last_end: Millis,
 }
 
@@ -95,6 +99,7 @@ impl Uploads {
             age_ms: 0,
             readable_ms: 0,
             silent_ms: 0,
+            waited_ms: 0,
         };
         self.announced += len;
         self.all.insert(self.last_id, upload);
@@ -108,7 +113,10 @@ impl Uploads {
         self.announced -= upload.len;
         self.arrived -= upload.arrived;
         self.in_reserve = self.in_reserve.saturating_sub(upload.arrived);
-        self.last_end = now;
+        // A request that has passed a waiting one returns only what it has just taken.
+        if self.quick.last().is_none_or(|newest| *newest > id || !self.all[newest].is_stopped) {
+            self.last_end = now;
+        }
     }
 
     /// The room into which the rest of a request may be read.
@@ -135,6 +143,7 @@ impl Uploads {
         upload.arrived += more;
         upload.is_stopped = room.is_none();
         upload.silent_ms = 0;
+        upload.waited_ms = 0;
         self.arrived += more;
         if room == Some(Room::Reserve) {
             self.in_reserve += more;
@@ -269,14 +278,38 @@ impl Connections {
             let waits = waiting.binary_search(&id).is_ok();
             let is_read = !waits && !client.paused && !client.postponed && client.pending.is_empty();
             self.uploads.count_time(id, now, is_read.then_some(client.last_active));
-            // The client's pings wait behind its request. If it heard nothing, it would give up the connection.
-            if waits && client.stage == ClientStage::Open && client.out.is_empty() {
-                client.put_header(xid::PING, ctx.last_zxid(), ErrorCode::OK);
-                self.mark_dirty(conn);
+            if waits && client.stage == ClientStage::Open {
+                self.keep_sender_waiting(ctx, id);
             }
         }
+        let waiting = Vec::from_iter(waiting.into_iter().filter(|id| self.uploads.all.contains_key(id)));
         for id in self.uploads.stalled(now, &waiting, &budget) {
             self.close_stalled(ctx, id);
+        }
+    }
+
+    /// The client's pings wait behind its request. If it heard nothing, it would give up the connection. An answer tells a client that
+    /// its session lasts for another timeout, so it must renew the session, or a lock could have two holders
+    /// (`a_sender_that_gets_ping_responses_keeps_its_session_for_a_timeout_after_the_last`).
+    fn keep_sender_waiting(&mut self, ctx: &mut Ctx<'_>, id: UploadId) {
+        let Some(upload) = self.uploads.all.get_mut(&id) else { return };
+        let Some(client) = self.clients.get_mut(&upload.conn) else { return };
+        upload.waited_ms += IDLE_CHECK_MS;
+        let Upload { conn, len, waited_ms, .. } = *upload;
+        if waited_ms >= client.timeout_ms as u64 {
+            ctx.log(Level::Warn, "waiting sender", || {
+                format!(
+                    "closed the connection of {client}: its request of {len} bytes has waited for a whole session timeout, and \
+                     the memory for arriving requests is used up"
+                )
+            });
+            return self.close(ctx, conn);
+        }
+        if client.out.is_empty() {
+            client.last_active = ctx.now.mono;
+            ctx.sessions.touch(client.session, client.scope, client.timeout_ms, ctx.now.mono);
+            client.put_header(xid::PING, ctx.last_zxid(), ErrorCode::OK);
+            self.mark_dirty(conn);
         }
     }
 
@@ -286,7 +319,7 @@ impl Connections {
         let (arrived, ms) = (client.inbound.len(), ctx.now.mono - began);
         ctx.log(Level::Warn, "stalled sender", || {
             format!(
-                "closed the connection of {client}: it has stalled in the middle of a request, after {arrived} of \
+                "closed the connection of {client}: it is silent or slow in the middle of a request, after {arrived} of \
                  {len} bytes in {ms} ms, and the memory for arriving requests is used up"
             )
         });
