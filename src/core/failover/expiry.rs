@@ -56,19 +56,24 @@ struct LearnerSessions {
 
 impl LearnerSessions {
     fn service_end(&self) -> Millis {
-        self.renewed + self.service_ms
+        self.renewed + mutant!(self.service_ms, NoLearnerLease => 0)
     }
 
     /// Until when this learner keeps a session from expiring; `None` if it has reported that the client was silent.
     fn protects_until(&self, session: NamedSession, limits: Limits) -> Option<Millis> {
-        if self.reported >= session.deadline {
+        if mutant!(self.reported >= session.deadline, NoReleaseByReport => false) {
             return None;
         }
         // The client may not notice that its connection is closed, and rely on the last answer.
-        let client_gives_up = self.service_end() + reliance_ms(session.timeout_ms);
+        let relies_ms = mutant!(reliance_ms(session.timeout_ms), NoRelianceOnLearner => 0);
+        let client_gives_up = self.service_end() + relies_ms;
         // A client that pings has given up by this time too. One that had fallen silent before its server is not awaited longer.
-        let longest = (session.deadline + self.service_ms).max(self.service_end() + limits.tick_ms / 2);
-        Some(client_gives_up.min(longest))
+        let after_timeout = session.deadline + mutant!(self.service_ms, NoLeaseAfterTimeout => 0);
+        // Needed for a client that is silent for almost its whole timeout, and speaks again after a last report that arrives late.
+        let after_service = self.service_end() + mutant!(limits.tick_ms / 2, NoHalfTickAfterService => 0);
+        let longest = after_timeout.max(after_service);
+        // The limit is needed for a client that dies shortly before its server fails: its lock stays one more lease at most.
+        Some(mutant!(client_gives_up.min(longest), NoLimitForSilentClient => client_gives_up))
     }
 }
 
@@ -93,7 +98,9 @@ struct Inherited {
 
 impl Inherited {
     fn missing_service_ms(&self, limits: Limits) -> u64 {
-        let servers = if self.is_fresh { 2 * self.missing.len() } else { self.missing.len() };
+        // Needed when a cut-off leader has a learner outside the member list, and its successor has restarted since it heard of that.
+        let may_have_outsiders = mutant!(self.is_fresh, NoOutsidersAfterStart => false);
+        let servers = if may_have_outsiders { 2 * self.missing.len() } else { self.missing.len() };
         mutant!(limits.longest_service_ms(servers), InheritedSessionsExpire => 0)
     }
 
@@ -188,6 +195,7 @@ impl ExpiryDelay {
     ) {
         let limits = self.limits;
         let learner = self.learner(now, link);
+        // On a slow link a report arrives late, and says nothing about the time since (`a_late_report_expires_no_session`).
         learner.reported = mutant!(report.asked_at, LateReportCountsAsNew => now);
         learner.renewed = now;
         learner.has_lease = report.has_lease;
@@ -196,8 +204,13 @@ impl ExpiryDelay {
         let Some(inherited) = &mut self.inherited else { return };
         if inherited.missing.remove(&report.learner) {
             inherited.present.insert(report.learner);
-            inherited.earlier_renewal = inherited.earlier_renewal.max(report.earlier_renewal);
-            let cut_off = if is_majority(&inherited.present) { inherited.earlier_renewal } else { now };
+            // Needed when this server lost the old leader long before the learner did, and the election began at once, as it does
+            // when a firewall resets the connections of a leader that still runs.
+            let renewal = mutant!(report.earlier_renewal, NoReportedRenewal => Millis(0));
+            inherited.earlier_renewal = inherited.earlier_renewal.max(renewal);
+            // Needed with five voters: the first learner to report may have lost the old leader as early as this server did.
+            let knows_last_renewal = mutant!(is_majority(&inherited.present), NoMajorityOfRenewals => true);
+            let cut_off = if knows_last_renewal { inherited.earlier_renewal } else { now };
             inherited.members_end = inherited.members_end.min(cut_off + inherited.missing_service_ms(limits));
         }
     }
@@ -214,11 +227,13 @@ impl ExpiryDelay {
     pub(crate) fn review(&mut self, now: Millis, is_linked: impl Fn(LinkId) -> bool, has_outsiders: bool) {
         for (link, learner) in self.learners.iter_mut().filter(|(_, learner)| learner.is_linked) {
             learner.is_linked = is_linked(*link);
-            if !learner.has_lease {
+            // Needed for an Apache learner, which serves for as long as it hears this server, even if its own reports are lost.
+            if mutant!(!learner.has_lease, NoRenewalWithoutLease => false) {
                 learner.renewed = now;
             }
         }
         if let Some(inherited) = &mut self.inherited {
+            // Needed when the holder is on a server that is about to be added or was removed, and so is never among the missing.
             inherited.has_outsiders |= mutant!(has_outsiders, OutsidersSessionsExpire => false);
         }
         if now >= self.next_cleanup {
@@ -245,7 +260,8 @@ impl ExpiryDelay {
             mutant!(until, SilentLearnersSessionsExpire => None)
         };
         let inherited = self.inherited.as_ref().filter(|inherited| inherited.unclaimed.contains(&session));
-        let by_missing = inherited.map(|inherited| inherited.service_end() + reliance_ms(timeout_ms));
+        let relies_ms = mutant!(reliance_ms(timeout_ms), NoRelianceOnMissing => 0);
+        let by_missing = inherited.map(|inherited| inherited.service_end() + relies_ms);
         self.learners.values().filter_map(by_learner).chain(by_missing).max()
     }
 
@@ -262,9 +278,11 @@ impl ExpiryDelay {
         protected
     }
 
-    /// On an observer master: how long its observers may serve after its own lease has ended, in milliseconds.
+    /// On an observer master: how long its observers may serve after its own lease has ended, in milliseconds. The leader needs
+    /// that when the master is cut off from it, and renews an observer's lease at the last moment.
     pub(crate) fn observers_service_ms(&self) -> u64 {
-        self.learners.values().map(|learner| learner.service_ms).max().unwrap_or(0)
+        let longest_ms = self.learners.values().map(|learner| learner.service_ms).max();
+        mutant!(longest_ms.unwrap_or(0), NoObserversInReport => 0)
     }
 }
 

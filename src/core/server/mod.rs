@@ -57,6 +57,7 @@ mod connections;
 mod database;
 mod front;
 mod kerberos;
+mod lock_deadlines;
 mod memory;
 mod metrics;
 mod peers;
@@ -81,6 +82,8 @@ pub use common::{GssAction, GssEvent, GssOutcome, KerberosRoles, Party, PeerPrin
 pub use common::{RareWarning, closed_text, not_logged};
 pub use connections::SharedEvents;
 pub use front::{Front, FrontClient, FrontOutput, last_long_read, limit_answers};
+#[doc(hidden)]
+pub use lock_deadlines::LockDeadlines;
 pub use memory::{AccountId, Cause, CutOff, MemoryLimit, OutputLedger, Usage, client_share};
 pub use metrics::{LoadSample, LoadSamples, Stats};
 pub use queries::log_syncs;
@@ -89,6 +92,7 @@ pub use top::take_highest_latency;
 use crate::storage::{AloneMark, DiskSpaceMarks, Storage};
 use crate::zab::{Failover, Input, Service, Zab};
 use admin::Admin;
+use bytes::Bytes;
 use connections::{Client, Connections};
 use database::Database;
 use metrics::{Meter, Metrics, Sample};
@@ -98,6 +102,7 @@ use sessions::Sessions;
 use writes::WritePath;
 use zkctl_proto::config::MultiReadLimits;
 use zkctl_proto::ids::{ConnId, LinkId, SessionId};
+use zkctl_proto::mutant;
 use zkctl_proto::time::{Millis, Now};
 
 /// If a deadline is handled this many milliseconds late, or half a tick, this server was suspended in between.
@@ -165,6 +170,17 @@ pub fn limit_multi_reads(server: &mut Server, limits: MultiReadLimits) {
 /// Lets a server keep the files for its next start few, and replace those that something else deletes.
 pub fn watch_needed_files(server: &mut Server) {
     server.db.watch_needed_files();
+}
+
+/// Lets a server pass long txns and requests to its peers without copying them. An `Action::PeerSend` without bytes then stands for the
+/// next result of `take_peer_parts`.
+pub fn send_to_peers_in_parts(server: &mut Server) {
+    server.peers.send_in_parts();
+}
+
+/// The bytes to send in the place of an `Action::PeerSend` without bytes. Must be called once for each, in their order.
+pub fn take_peer_parts(server: &mut Server) -> Option<Vec<Bytes>> {
+    server.peers.take_parts()
 }
 
 /// Lets a server exchange client ports with the other members, for `zkctl status --server`.
@@ -262,7 +278,7 @@ impl Server {
             return;
         }
         self.metrics.set_time(now.micros);
-        if self.is_overdue(now) {
+        if mutant!(self.is_overdue(now), NoLeaseCheckBeforeEvent => false) {
             self.on_event(now, Event::Tick, out);
         }
         self.on_event(now, event, out);

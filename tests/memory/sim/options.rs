@@ -20,6 +20,8 @@ pub(crate) struct Options {
     pub(crate) one_writer: bool,
     /// The first client sometimes sends hundreds of requests at once.
     pub(crate) deep_session: bool,
+    /// With `auth`, clients also add identities while their earlier requests are unanswered.
+    pub(crate) auth_in_pipelines: bool,
     /// Events before everything heals.
     pub(crate) steps: u64,
     /// Events between two faults of a kind, on average; 0 is none.
@@ -136,6 +138,8 @@ pub(crate) struct Options {
     pub(crate) pauses_links: bool,
     /// The one of two voters that its oracle always lets decide alone. Never drawn: `with_oracle` sets it.
     pub(crate) oracle: Option<u64>,
+    /// Messages arrive whole within 1 ms, no tick comes early, and a killed server stays down. Never drawn: `locks` sets it.
+    pub(crate) scheduled: bool,
 }
 
 /// A server that is about to join: new, and named by its own list only.
@@ -177,6 +181,7 @@ impl Options {
             observers,
             clients: if one_writer { prng.between(2, 4) } else { prng.between(1, 4) },
             one_writer,
+            auth_in_pipelines: true,
             deep_session: !big && depths.chance(1, 4),
             steps: prng.between(2_000, if big { STEPS_MAX / 2 } else { STEPS_MAX }),
             crash_every: one_of(prng, &[0, 100, 300, 300, 1000, 1000]),
@@ -204,6 +209,7 @@ impl Options {
             reconfig_enabled: false,
             pauses_links: false,
             oracle: None,
+            scheduled: false,
             skew: prng.chance(1, 4),
             naps: prng.chance(1, 3),
             intruders: prng.chance(1, 4),

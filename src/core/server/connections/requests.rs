@@ -1,12 +1,12 @@
 //! What clients send: splits their bytes into frames, answers reads, and passes writes and syncs to the write path.
 
 use super::Connections;
-use super::client::{Client, ClientStage, PendingRequest, RequestState};
+use super::client::{Arrival, Client, ClientStage, PendingRequest, RequestState};
 use crate::pipeline::{After, ReadRequest, Reading, WriteRequest};
 use crate::server::common::{AfterFrame, Level, SessionScope, shown_path};
 use crate::server::metrics::{Counter, error_of};
 use crate::server::writes::{Ctx, WritePath};
-use crate::zab::Service;
+use crate::zab::{Service, shared_part};
 use bytes::Bytes;
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::jute::Error;
@@ -23,6 +23,9 @@ use zkctl_proto::wire::words::{self, Word};
 
 /// After the disk has stalled for so many milliseconds, the clients that wait for it get answers to pings (`Client::keep_waiting`).
 const STALLED_DISK_MS: u64 = 1000;
+
+/// Behind an answer that is sent in pieces, only answers of up to so many bytes are copied. A gap would take as much memory.
+const COPIED_BEHIND_STREAM: usize = 256;
 
 /// A four-letter word that a client has sent instead of a ConnectRequest.
 pub(crate) struct WordRequest {
@@ -56,6 +59,12 @@ impl Connections {
         bytes: &[u8],
     ) -> Option<WordRequest> {
         let client = self.clients.get_mut(&conn).filter(|client| client.stage != ClientStage::Closing)?;
+        let missing = client.missing_of_long_frame();
+        if let Some(missing) = missing.filter(|missing| *missing < bytes.len()) {
+            // The request's buffer has no room for more.
+            self.on_bytes(ctx, writes, conn, &bytes[..missing]);
+            return self.on_bytes(ctx, writes, conn, &bytes[missing..]);
+        }
         // The connection may end with these bytes, for instance when the end of its session is refused.
         if client.stage == ClientStage::Open {
             ctx.sessions.touch(client.session, client.scope, client.timeout_ms, ctx.now.mono);
@@ -65,12 +74,17 @@ impl Connections {
         self.hold.iter_mut().for_each(|hold| hold.bytes += bytes.len());
         // Whole frames are handled in place. Only an incomplete one is copied to `client.inbound`.
         let mut held = std::mem::take(&mut client.inbound);
-        let input = if held.is_empty() {
-            bytes
-        } else {
+        let is_completed = missing == Some(bytes.len());
+        if !held.is_empty() {
             held.extend_from_slice(bytes);
-            &held[..]
+        }
+        // A long write that is kept or forwarded keeps its buffer too.
+        let buffer = if is_completed && held.capacity() == held.len() {
+            std::mem::take(&mut held).into()
+        } else {
+            Bytes::new()
         };
+        let input = [&buffer[..], &held[..]].into_iter().find(|it| !it.is_empty()).unwrap_or(bytes);
         let mut used = 0;
         let after = loop {
             let client = self.clients.get_mut(&conn)?;
@@ -101,7 +115,7 @@ impl Connections {
             match frame::next(rest, ctx.settings.frame_max) {
                 Ok((payload, n)) => {
                     used += n;
-                    match self.on_frame(ctx, writes, conn, payload) {
+                    match self.on_frame(ctx, writes, conn, payload, &buffer) {
                         AfterFrame::KeepOpen => {}
                         close => break close,
                     }
@@ -118,13 +132,21 @@ impl Connections {
             }
             AfterFrame::KeepOpen => {
                 let client = self.clients.get_mut(&conn)?;
-                client.keep_rest(held, bytes, used, self.budget.input_share);
-                client.note_large_frame(conn, self.budget.input_share, &mut self.large_senders);
+                client.keep_rest(
+                    held,
+                    if buffer.is_empty() { bytes } else { &buffer },
+                    used,
+                    self.budget.input_share,
+                );
                 if !bytes.is_empty() && self.hold.is_none() {
                     client.keep_waiting(ctx);
                 }
+                let is_reply_due = client.is_reply_due();
+                if client.upload.is_some() || !client.inbound.is_empty() {
+                    self.count_arrived(ctx, conn, used > 0);
+                }
                 // A write that was refused is answered now.
-                if client.is_reply_due() {
+                if is_reply_due {
                     self.write_due_replies(ctx, writes, conn);
                 }
             }
@@ -168,12 +190,14 @@ impl Connections {
         }
     }
 
+    /// `payload` lies in `buffer`, unless that is empty.
     fn on_frame(
         &mut self,
         ctx: &mut Ctx<'_>,
         writes: &mut WritePath,
         conn: ConnId,
         payload: &[u8],
+        buffer: &Bytes,
     ) -> AfterFrame {
         self.budget.add_request(payload.len());
         match self.clients.get(&conn).map(|c| c.stage) {
@@ -186,7 +210,7 @@ impl Connections {
                 }
                 Err(_) => AfterFrame::Close("its first packet is not a ConnectRequest"),
             },
-            Some(ClientStage::Open) => self.on_request(ctx, writes, conn, payload),
+            Some(ClientStage::Open) => self.on_request(ctx, writes, conn, payload, buffer),
             _ => AfterFrame::KeepOpen,
         }
     }
@@ -197,6 +221,7 @@ impl Connections {
         writes: &mut WritePath,
         conn: ConnId,
         payload: &[u8],
+        buffer: &Bytes,
     ) -> AfterFrame {
         let Ok((RequestHeader { xid, op }, body)) = RequestHeader::split(payload) else {
             return AfterFrame::Close("its request is too short to have a header");
@@ -206,7 +231,7 @@ impl Connections {
         let is_large = settings.throttles.large_from.is_some_and(|from| payload.len() > from as usize);
         let large = if is_large { payload.len() } else { 0 };
         let Some(client) = self.clients.get_mut(&conn) else { return AfterFrame::KeepOpen };
-        self.budget.add_identities(client.identities_wire.len());
+        self.budget.add_identities(client.identities.encoded().len());
         if is_large && self.large_bytes + large > settings.throttles.large_bytes_max as usize {
             ctx.metrics.tally().count(Counter::LargeRequestRejected, 1);
             return client
@@ -220,10 +245,12 @@ impl Connections {
         };
         let repaired = malformed_text::repaired(op, body, settings.frame_max - (payload.len() - body.len()));
         let body = repaired.as_deref().unwrap_or(body);
+        let arrival = Arrival { xid, op, since, identities: client.identities.count() };
         let pending = |state, body| PendingRequest {
             xid,
             op,
             since,
+            identities: arrival.identities,
             state,
             large,
             bytes: payload.len(),
@@ -233,7 +260,7 @@ impl Connections {
         match op {
             OpCode::Auth => return client.on_auth(ctx, conn, xid, body),
             OpCode::Sasl => return self.on_sasl(ctx, conn, xid, body),
-            _ if !settings.rules.admits(&client.identities) => {
+            _ if !settings.rules.admits(client.identities.all()) => {
                 client.put_header(xid, 0, ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH);
                 return client.refuse(
                     ctx,
@@ -258,12 +285,12 @@ impl Connections {
                     return AfterFrame::KeepOpen;
                 }
                 self.push_request(conn, pending(RequestState::Submitted, Bytes::new()));
-                return self.submit(ctx, writes, conn, (xid, op), body);
+                return self.submit(ctx, writes, conn, arrival, body, buffer);
             }
             OpCode::Sync if ctx.replica.service() != Service::Standalone => {
                 // The reply repeats the path in the request's body.
                 self.push_request(conn, pending(RequestState::Submitted, Bytes::copy_from_slice(body)));
-                return self.sync(ctx, writes, (conn, xid), body);
+                return self.sync(ctx, writes, conn, arrival, body);
             }
             _ => {}
         }
@@ -272,7 +299,7 @@ impl Connections {
             self.push_request(conn, pending(RequestState::WaitingRead(body.to_vec()), Bytes::new()));
             return AfterFrame::KeepOpen;
         }
-        match self.answer_read(ctx, conn, (xid, since), op, body, op == OpCode::MultiRead) {
+        match self.answer_read(ctx, conn, arrival, body, op == OpCode::MultiRead) {
             Some(After::Keep) => {}
             Some(After::Close) => {
                 return AfterFrame::Close("the server has sent its final response on this connection");
@@ -301,14 +328,12 @@ impl Connections {
         }
     }
 
-    /// Answers a read from the tree. `since` is when the request arrived, in microseconds. `None` if it is a multiRead with
-    /// a long answer, and `only_short` is set.
+    /// Answers a read from the tree. `None` if it is a multiRead with a long answer, and `only_short` is set.
     pub(super) fn answer_read(
         &mut self,
         ctx: &mut Ctx<'_>,
         conn: ConnId,
-        (xid, since): (i32, u64),
-        op: OpCode,
+        Arrival { xid, op, since, identities }: Arrival,
         body: &[u8],
         only_short: bool,
     ) -> Option<After> {
@@ -320,10 +345,13 @@ impl Connections {
         let Some(client) = self.clients.get_mut(&conn) else { return Some(After::Keep) };
         client.make_room();
         let mut reads = Reading::new(ctx.db.tree(), &mut self.watches, &ctx.settings.rules);
-        let request =
-            ReadRequest { xid, op, body, session: client.session, conn, identities: &client.identities };
+        let identities = client.identities.at(identities);
+        let request = ReadRequest { xid, op, body, session: client.session, conn, identities };
         let before = client.out.len();
-        reads.buffer_max = before.min(self.budget.buffered_max()).saturating_add(self.budget.client_share());
+        // A read before a submitted write cannot wait for its client. The client has its share already, so the answer stays in the tree.
+        let share =
+            if self.streaming.contains(conn) { COPIED_BEHIND_STREAM } else { self.budget.client_share() };
+        reads.buffer_max = before.min(self.budget.buffered_max()).saturating_add(share);
         reads.gaps = Some(Vec::new());
         reads.multi_limits = ctx.db.multi_limits();
         let after = if only_short {
@@ -360,21 +388,23 @@ impl Connections {
         &self,
         ctx: &mut Ctx<'_>,
         writes: &mut WritePath,
-        (conn, xid): (ConnId, i32),
+        conn: ConnId,
+        Arrival { xid, identities, .. }: Arrival,
         body: &[u8],
     ) -> AfterFrame {
         let Some(client) = self.clients.get(&conn) else { return AfterFrame::KeepOpen };
-        writes.sync(ctx, (conn, client.session, xid), body, &client.identities_wire)
+        writes.sync(ctx, (conn, client.session, xid), body, &client.identities.encoded_at(identities))
     }
 
-    /// Proposes a client's write, or forwards it to the leader.
+    /// Proposes a client's write, or forwards it to the leader. A long `body` that lies in `buffer` is not copied.
     pub(super) fn submit(
         &mut self,
         ctx: &mut Ctx<'_>,
         writes: &mut WritePath,
         conn: ConnId,
-        (xid, op): (i32, OpCode),
+        Arrival { xid, op, identities, .. }: Arrival,
         body: &[u8],
+        buffer: &Bytes,
     ) -> AfterFrame {
         let Some(client) = self.clients.get_mut(&conn) else { return AfterFrame::KeepOpen };
         client.sample(ctx, conn, op, body);
@@ -388,16 +418,17 @@ impl Connections {
         if op == OpCode::CloseSession {
             self.budget.add_close(ctx.db.tree().ephemeral_count_of(session));
         }
+        let mut kept_body = || shared_part(buffer, body).unwrap_or_else(|| self.bodies.store(body));
         if !ctx.replica.leads() {
-            let body = self.bodies.store(body);
+            let body = kept_body();
             client.keep_body(xid, body.clone());
-            return writes.submit(ctx, (session, cxid, op), body, client.identities_wire.clone());
+            return writes.submit(ctx, (session, cxid, op), body, client.identities.encoded_at(identities));
         }
         // If this leader is replaced, the write may have to be submitted to the next one.
         if op == OpCode::Multi || self.audit.is_on() || ctx.replica.zab().failover().may_hold() {
-            client.keep_body(xid, self.bodies.store(body));
+            client.keep_body(xid, kept_body());
         }
-        let (identities, owner) = (&client.identities, ctx.settings.me);
+        let (identities, owner) = (client.identities.at(identities), ctx.settings.me);
         let after = writes.propose(ctx, &WriteRequest { session, cxid, op, body, identities, owner });
         self.budget.add_acl_cost(writes.take_acl_cost());
         after
