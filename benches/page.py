@@ -8,7 +8,8 @@ from deep_session import SHAPES
 from results import CLIENTS, MIXES, PLACES, TOLERANCE, Results
 
 PAGE, README, CHART = "docs/performance.md", "README.md", "docs/pictures/performance.svg"
-UNITS = {"per_second": "/s", "us": " µs", "ms": " ms", "s": " s", "mib": " MiB", "gb": " GB"}
+CLICKHOUSE = "docs/operating/clickhouse.md"
+UNITS = {"bytes": " bytes", "per_second": "/s", "us": " µs", "ms": " ms", "s": " s", "mib": " MiB", "gb": " GB"}
 COLOURS = {"zkctl": "#1f6feb", "apache": "#9aa4af"}
 FULL_LOADS = [f"{mix} on tmpfs" for mix in MIXES] + ["set on disk", "create on disk"]
 SPREAD = "lowest to highest round (zkctl; Apache)"
@@ -30,9 +31,9 @@ def cell(results: Results, row: str, key: str, name: str = "zkctl") -> str:
     return number(results.median(row, key, name)) + UNITS.get(key, UNITS.get(key.split("_")[-1], ""))
 
 
-def gain(results: Results, row: str, key: str) -> str:
+def gain(results: Results, row: str, key: str, rival: str = "apache") -> str:
     """How many times better zkctl is, as the quotient of the two cells that the page shows."""
-    ours, theirs = (float(number(results.median(row, key, name)).replace(",", "")) for name in COLOURS)
+    ours, theirs = (float(number(results.median(row, key, name)).replace(",", "")) for name in ("zkctl", rival))
     dividend, divisor = (ours, theirs) if key == "per_second" else (theirs, ours)
     # CPU times count in clock ticks, so that of a short run can be 0.
     return number(dividend / divisor) if divisor else "–"
@@ -197,6 +198,16 @@ def conditions(results: Results) -> str:
             + f"\nMeasured with {setup['build']}, and Apache ZooKeeper {setup['apache']}, on {setup['hardware']}.\n")
 
 
+def beside_keeper(results: Results) -> str:
+    rows = (("gets", "gets beside Keeper", "per_second"), ("sets", "sets beside Keeper", "per_second"),
+            ("a set, one at a time: p50", "a lone set beside Keeper", "p50_ms"),
+            ("resident memory per znode of 100 bytes", "znodes beside Keeper", "bytes"),
+            ("KeeperMap: insert of 5,000 keys", "KeeperMap", "insert_ms"), ("KeeperMap: scan of 5,000 keys", "KeeperMap", "scan_ms"))
+    lines = [[title, cell(results, row, key), cell(results, row, key, "keeper"), gain(results, row, key, "keeper")] for title, row, key in rows]
+    setup = results.setups[0]
+    return table(["figure", "zkctl", "Keeper", "ratio"], lines) + f"\nMeasured with {setup['build']}, on {setup['hardware']}.\n"
+
+
 def fill(block: str, texts: dict[str, str], root: Path, to: Path) -> None:
     """Replaces what stands between the marks of `block` in each page. Pages that `to` lacks are taken from `root`."""
     begin, end = f"<!-- {block}: begin -->\n", f"<!-- {block}: end -->\n"
@@ -217,6 +228,11 @@ def write_failover(results: Results, root: Path, to: Path) -> None:
 def write_conditions(results: Results, root: Path, to: Path) -> None:
     fill("conditions", {PAGE: conditions(results)}, root, to)
     print(f"wrote the real conditions of {PAGE} in {to}")
+
+
+def write_keeper(results: Results, root: Path, to: Path) -> None:
+    fill("keeper", {CLICKHOUSE: beside_keeper(results)}, root, to)
+    print(f"wrote the figures of {CLICKHOUSE} in {to}")
 
 
 def write(results: Results, root: Path, to: Path) -> None:

@@ -5,7 +5,8 @@
 
 Without --binary it builds the `dist` profile, as releases do; with PGO=1, with profile-guided optimization. Without ZK_CLASSPATH it
 fetches Apache ZooKeeper 3.10 with Maven. Each part's raw figures are saved in target/bench; each table is written when all its parts have
-some of the same binary. The parts cloud-disk and quota need root. With any option of benches/versus.py, such as
+some of the same binary. The parts cloud-disk and quota need root, and the part keeper fetches ClickHouse (480 MB) with pip.
+With any option of benches/versus.py, such as
 --only, that program runs instead, and no page is written.
 """
 
@@ -26,11 +27,12 @@ from pathlib import Path
 import page
 from conditions import CONDITION_PARTS
 from failover import maven_jars
+from keeper import beside_keeper
 from parts import FULL, SMOKE, USUAL_PARTS, Parts
 from results import Results, Setup, save
 from versus import ROOT
 
-PARTS = USUAL_PARTS | CONDITION_PARTS
+PARTS = USUAL_PARTS | CONDITION_PARTS | {"keeper": beside_keeper}
 
 
 def build() -> str:
@@ -128,7 +130,8 @@ def main() -> None:
     saved = [name for name in PARTS if name not in failed and (out / f"{name}.json").is_file()]
     results = Results(out / f"{name}.json" for name in saved)
     results.compare(out / "comparison.json")
-    for needed, write in ((["clients"], page.write_failover), (CONDITION_PARTS, page.write_conditions), (USUAL_PARTS, page.write)):
+    for needed, write in ((["clients"], page.write_failover), (["keeper"], page.write_keeper), (CONDITION_PARTS, page.write_conditions),
+                          (USUAL_PARTS, page.write)):
         if missing := [name for name in needed if name not in saved]:
             print(f"some figures are not written without those of: --parts {','.join(missing)}", file=sys.stderr)
             continue

@@ -25,6 +25,7 @@ const CRATES: &[(&str, &[&str])] = &[
 /// The layers of `core`, lowest first.
 const CORE_LAYERS: &[&[&str]] = &[
     &["tree", "session", "auth", "pipeline"],
+    &["keeper"],
     &["failover"],
     &["zab"],
     &["storage"],

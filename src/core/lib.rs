@@ -3,6 +3,7 @@
 //! | layer | modules | owns |
 //! |---|---|---|
 //! | state | `tree` `session` `auth` `pipeline` | the replicated state; requests to txns; txns to changes |
+//! | extensions | `keeper` | the requests that ClickHouse Keeper adds to the protocol |
 //! | failover | `failover` | leases, and when leaders are replaced, clients wait and sessions expire |
 //! | replication | `zab` | election, discovery, synchronization, broadcast |
 //! | storage policy | `storage` | what to write, sync, keep, recover and purge |
@@ -14,6 +15,7 @@
 pub mod auth;
 mod compat;
 mod failover;
+mod keeper;
 pub mod pipeline;
 pub mod server;
 pub mod session;

@@ -89,6 +89,9 @@ pub const FRONT_ALONE_MS: u64 = 1250;
 /// The largest reply to a multiRead, in bytes. A short request may ask for the same znode thousands of times. Clients
 /// accept much less.
 pub const MULTI_READ_BYTES_MAX: usize = 64 << 20;
+/// The longest multiRead from a client that uses ClickHouse Keeper's extensions, in bytes. ClickHouse asks for all parts of a table in
+/// one request, at about 150 bytes each, and allows 100,000 parts.
+pub const KEEPER_REQUEST_BYTES_MAX: usize = 16 << 20;
 /// How many bytes of a snapshot or SNAP are produced at a time: about a millisecond of work.
 pub const SNAPSHOT_SLICE: usize = 512 << 10;
 /// How many bytes of a SNAP may be on their way to a learner while the transfer is hurried. Usually it is one slice.

@@ -24,7 +24,8 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 use zkctl_core::server::{
-    limit_multi_reads, send_to_peers_in_parts, share_client_ports, watch_needed_files, with_failover,
+    know_keeper_extensions, limit_multi_reads, send_to_peers_in_parts, share_client_ports,
+    watch_needed_files, with_failover,
 };
 use zkctl_core::zab::Failover;
 use zkctl_gssapi::jaas::user_name;
@@ -158,6 +159,7 @@ fn run(
     share_client_ports(&mut server);
     send_to_peers_in_parts(&mut server);
     limit_multi_reads(&mut server, MultiReadLimits::of(&config));
+    know_keeper_extensions(&mut server, ExtraSettings::of(&config).keeper_extensions);
     startup::set_safeguards(&mut server, &config, &dirs)?;
     let (inspector, inspections) = Inspector::new(&waker);
     let is_asked = config.observation.admin().is_some() || run_dir.is_some();

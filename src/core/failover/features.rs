@@ -49,6 +49,8 @@ impl Features {
     pub(crate) const APPLIES_IN_SLICES: Features = Features(512);
     /// No feature, and in FOLLOWERINFO only: the learner is holding its clients at present.
     pub(crate) const HAS_HELD_CLIENTS: Features = Features(1024);
+    /// In FOLLOWERINFO only: as leader, the server evaluates ClickHouse Keeper's writes. It reads the notices of `zab::keeper`.
+    pub(crate) const KNOWS_KEEPER_WRITES: Features = Features(2048);
 
     pub(crate) fn of(info: &LearnerInfo) -> Features {
         Features(info.protocol & 0xffff).only_if(info.zkctl)

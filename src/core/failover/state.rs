@@ -103,11 +103,12 @@ impl FailoverState {
     }
 
     /// The protocol version for FOLLOWERINFO and OBSERVERINFO.
-    pub(crate) fn protocol(&self, now: Millis) -> i32 {
+    pub(crate) fn protocol(&self, now: Millis, knows_keeper_writes: bool) -> i32 {
         let is_holding = self.hold_limit().is_some_and(|limit| now < limit.until);
         let features = self.own_features()
             | Features::OUTSIDERS.only_if(self.expects_outsiders(now))
             | Features::APPLIES_IN_SLICES.only_if(self.is_enabled())
+            | Features::KNOWS_KEEPER_WRITES.only_if(knows_keeper_writes)
             | Features::HAS_HELD_CLIENTS.only_if(is_holding);
         features.protocol()
     }

@@ -24,6 +24,7 @@ use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::quorum::AuthInfo;
 use zkctl_proto::wire::quota;
+use zkctl_proto::wire::reply::Stat;
 use zkctl_proto::wire::request::{
     self, CreateRequest, MultiOp, MultiOps, PathIntRequest, SetAclRequest, SetDataRequest,
 };
@@ -49,7 +50,7 @@ const CLOSE_BYTES_BESIDE: usize = 64;
 /// The growth of an ACL that is part of the ordinary cost of a request, in bytes.
 const ORDINARY_ACL_GROWTH: usize = 512;
 
-type Checked = Result<(), ErrorCode>;
+pub(crate) type Checked = Result<(), ErrorCode>;
 
 /// Prepares the txns of one leader, or of a standalone server. A new leader begins with a new one.
 pub struct Prepare {
@@ -70,7 +71,8 @@ struct QuotaCheck {
     exceeded: Option<ExceededLimit>,
 }
 
-struct Job<'a> {
+/// The preparation of one request.
+pub(crate) struct Job<'a> {
     tree: &'a Tree,
     rules: &'a AuthRules,
     access: Access<'a>,
@@ -190,7 +192,8 @@ impl Prepare {
         Some(self.run(tree, sessions, &request, zxid, now, |job, out| job.remove_expired(out, path, &node)))
     }
 
-    fn run(
+    /// Like `prepare`, with `write` to append the txn's change.
+    pub(crate) fn run(
         &mut self,
         tree: &Tree,
         sessions: &mut SessionTracker,
@@ -547,8 +550,12 @@ impl Job<'_> {
         Ok(())
     }
 
-    /// Writes a result for every operation of a multi. When one fails, the changes of those before it are rolled back,
-    /// and those after it get RUNTIMEINCONSISTENCY.
+    /// The stat that a znode will have when this request is applied up to here.
+    pub(crate) fn stat(&self, path: &str) -> Result<Stat, ErrorCode> {
+        let node = self.node(path)?;
+        Ok(tree::client_stat(&node.stat, node.data_len, node.children as u32, self.tree.options()))
+    }
+
     fn multi(&mut self, out: &mut Vec<u8>) -> Checked {
         let ops = MultiOps::new(self.request.body);
         let mut count = 0;
@@ -558,33 +565,49 @@ impl Job<'_> {
             }
             count += 1;
         }
+        self.parts(out, count, ops.map_while(Result::ok), Job::part)
+    }
+
+    /// Writes the change of one operation of a multi. Returns the type that it has in the txn.
+    pub(crate) fn part(&mut self, out: &mut Vec<u8>, op: MultiOp<'_>) -> Result<OpCode, ErrorCode> {
+        let op = as_in_txn(op);
+        match &op {
+            MultiOp::Create(op, create) => self.create(out, *op, create)?,
+            MultiOp::Delete(delete) => self.delete(out, delete)?,
+            MultiOp::SetData(set) => self.set_data(out, set)?,
+            MultiOp::Check(check) => self.check(out, check)?,
+            MultiOp::GetData(_) | MultiOp::GetChildren(_) => return Err(ErrorCode::MARSHALLINGERROR),
+        }
+        Ok(op.op())
+    }
+
+    /// Writes a result for each of the `count` operations of a multi, by `write`. When one fails, the changes of those before it are
+    /// rolled back, and those after it get RUNTIMEINCONSISTENCY.
+    pub(crate) fn parts<T>(
+        &mut self,
+        out: &mut Vec<u8>,
+        count: usize,
+        ops: impl Iterator<Item = T>,
+        write: impl Fn(&mut Self, &mut Vec<u8>, T) -> Result<OpCode, ErrorCode>,
+    ) -> Checked {
         jute::put_vec_len(out, count);
         let mut failed = false;
         for op in ops {
-            let op = as_in_txn(op.map_err(marshalling_error)?);
+            // The type and the length are filled in last.
             let at = out.len();
-            jute::put_i32(out, op.op().wire());
-            jute::put_i32(out, 0);
-            let result = match &op {
-                _ if failed => Err(ErrorCode::RUNTIMEINCONSISTENCY),
-                MultiOp::Create(op, create) => self.create(out, *op, create),
-                MultiOp::Delete(delete) => self.delete(out, delete),
-                MultiOp::SetData(set) => self.set_data(out, set),
-                MultiOp::Check(check) => self.check(out, check),
-                MultiOp::GetData(_) | MultiOp::GetChildren(_) => Err(ErrorCode::MARSHALLINGERROR),
-            };
+            out.extend_from_slice(&[0; 8]);
+            let result = if failed { Err(ErrorCode::RUNTIMEINCONSISTENCY) } else { write(self, out, op) };
             if let Err(err) = result {
                 if !failed {
                     self.outstanding.roll_back();
                     self.growth = Growth::default();
                 }
                 failed = true;
-                out.truncate(at);
-                jute::put_i32(out, OpCode::Error.wire());
-                jute::put_i32(out, 0);
+                out.truncate(at + 8);
                 Txn::Error { err }.write(out);
             }
             let len = (out.len() - at - 8) as i32;
+            out[at..at + 4].copy_from_slice(&result.unwrap_or(OpCode::Error).wire().to_be_bytes());
             out[at + 4..at + 8].copy_from_slice(&len.to_be_bytes());
             // Not only at the end: each part can be much larger than its request, by the ACL `auth`.
             if out.len() > self.txn_max || self.access.cost() > limits::READ_ACL_COST_MAX {

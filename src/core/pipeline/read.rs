@@ -24,11 +24,11 @@ use zkctl_proto::wire::reply::{self, EventKind, ReplyFrame, Stat};
 use zkctl_proto::wire::request::{self, MultiOp, MultiOps, PathIntRequest, SetWatches, WatchedRequest};
 
 /// Beyond this many bytes of a multiRead's answer, the size of the rest is checked before it is copied.
-const MULTI_READ_UNSIZED: usize = 1 << 20;
+pub(crate) const MULTI_READ_UNSIZED: usize = 1 << 20;
 /// Likewise for a list of children.
 pub(crate) const LIST_UNSIZED: usize = limits::CLIENT_OUT_BYTES_MAX;
 /// A multiRead fails if it goes on after listing so many children. Each costs a cache miss, however short its name is.
-const MULTI_READ_CHILDREN_MAX: usize = 1_000_000;
+pub(crate) const MULTI_READ_CHILDREN_MAX: usize = 1_000_000;
 /// Type, end flag and error of one result.
 const MULTI_HEADER_LEN: usize = 9;
 
@@ -43,13 +43,13 @@ pub struct ReadRequest<'a> {
 }
 
 /// A request with the state of its ACL checks.
-struct ReadJob<'a> {
+pub(crate) struct ReadJob<'a> {
     request: &'a ReadRequest<'a>,
     access: Access<'a>,
 }
 
 impl<'a> ReadJob<'a> {
-    fn new(request: &'a ReadRequest<'a>, rules: &'a AuthRules) -> ReadJob<'a> {
+    pub(crate) fn new(request: &'a ReadRequest<'a>, rules: &'a AuthRules) -> ReadJob<'a> {
         ReadJob { request, access: Access::new(rules, request.identities) }
     }
 }
@@ -110,7 +110,7 @@ impl<'a, W> Reading<'a, W> {
         self.acl_cost.get() > self.acl_cost_max
     }
 
-    fn room(&self, out: &[u8]) -> usize {
+    pub(crate) fn room(&self, out: &[u8]) -> usize {
         self.buffer_max.saturating_sub(out.len())
     }
 
@@ -119,7 +119,7 @@ impl<'a, W> Reading<'a, W> {
         ErrorCode::MARSHALLINGERROR
     }
 
-    fn leave_gap(&mut self, make: impl FnOnce() -> Gap) -> Answered {
+    pub(crate) fn leave_gap(&mut self, make: impl FnOnce() -> Gap) -> Answered {
         let Some(gaps) = &mut self.gaps else { return Err(self.refuse_length(self.buffer_max)) };
         let gap = make();
         self.gap_bytes += gap.len;
@@ -129,7 +129,7 @@ impl<'a, W> Reading<'a, W> {
 
     /// Appends a reply whose body `write` appends. Its length includes the gaps.
     #[inline]
-    fn reply(
+    pub(crate) fn reply(
         &mut self,
         xid: i32,
         out: &mut Vec<u8>,
@@ -151,7 +151,7 @@ impl<'a, W> Reading<'a, W> {
         err
     }
 
-    fn allows(&self, request: &ReadJob<'_>, node: Znode<'_>, wanted: i32) -> bool {
+    pub(crate) fn allows(&self, request: &ReadJob<'_>, node: Znode<'_>, wanted: i32) -> bool {
         let before = request.access.cost();
         let is_allowed = request.access.allows(node.shared_acl(), wanted);
         self.acl_cost.set(self.acl_cost.get() + request.access.cost() - before);
@@ -175,7 +175,7 @@ pub fn is_plain_read(op: OpCode) -> bool {
     matches!(op, GetData | Exists | GetChildren | GetChildren2 | GetAcl | MultiRead | Ping)
 }
 
-type Answered = Result<(), ErrorCode>;
+pub(crate) type Answered = Result<(), ErrorCode>;
 
 fn marshalling_error(_: jute::Error) -> ErrorCode {
     ErrorCode::MARSHALLINGERROR
@@ -351,7 +351,7 @@ impl<'a, W: AddWatch> Reading<'a, W> {
     }
 
     /// The znode at `path`. Fails with NONODE if there is none, and with NOAUTH if the client may not READ it.
-    fn readable(&self, request: &ReadJob<'_>, path: &str) -> Result<Znode<'a>, ErrorCode> {
+    pub(crate) fn readable(&self, request: &ReadJob<'_>, path: &str) -> Result<Znode<'a>, ErrorCode> {
         let node = self.tree.find(path).ok_or(ErrorCode::NONODE)?;
         if !self.allows(request, node, perms::READ) {
             return Err(ErrorCode::NOAUTH);
@@ -359,7 +359,12 @@ impl<'a, W: AddWatch> Reading<'a, W> {
         Ok(node)
     }
 
-    fn get_data(&mut self, request: &ReadJob<'_>, get: &WatchedRequest<'_>, out: &mut Vec<u8>) -> Answered {
+    pub(crate) fn get_data(
+        &mut self,
+        request: &ReadJob<'_>,
+        get: &WatchedRequest<'_>,
+        out: &mut Vec<u8>,
+    ) -> Answered {
         let node = self.readable(request, get.path)?;
         self.put_data(out, node)?;
         if get.watch {
@@ -368,7 +373,12 @@ impl<'a, W: AddWatch> Reading<'a, W> {
         Ok(())
     }
 
-    fn exists(&mut self, request: &ReadJob<'_>, get: &WatchedRequest<'_>, out: &mut Vec<u8>) -> Answered {
+    pub(crate) fn exists(
+        &mut self,
+        request: &ReadJob<'_>,
+        get: &WatchedRequest<'_>,
+        out: &mut Vec<u8>,
+    ) -> Answered {
         if get.path.contains('\0') {
             return Err(ErrorCode::BADARGUMENTS);
         }
@@ -387,7 +397,7 @@ impl<'a, W: AddWatch> Reading<'a, W> {
         found
     }
 
-    fn get_children(
+    pub(crate) fn get_children(
         &mut self,
         request: &ReadJob<'_>,
         get: &WatchedRequest<'_>,
@@ -564,7 +574,7 @@ impl<'a, W: AddWatch> Reading<'a, W> {
         Ok(())
     }
 
-    fn put_children(&mut self, out: &mut Vec<u8>, node: Znode<'_>) -> Answered {
+    pub(crate) fn put_children(&mut self, out: &mut Vec<u8>, node: Znode<'_>) -> Answered {
         jute::put_vec_len(out, node.child_count());
         let (from, room) = (out.len(), self.room(out));
         let mut checked_upto = from + room.min(LIST_UNSIZED);

@@ -78,7 +78,7 @@ fn put_body(out: &mut Vec<u8>, request: &AnsweredRequest<'_>, record: &TxnRecord
 }
 
 /// Writes one result of a multi: type, error and body. `requested` is the operation that the client asked for.
-fn put_result(out: &mut Vec<u8>, requested: Option<OpCode>, txn: &Txn<'_>, sub: &SubOutcome) {
+pub(crate) fn put_result(out: &mut Vec<u8>, requested: Option<OpCode>, txn: &Txn<'_>, sub: &SubOutcome) {
     let kind = match (sub.op, requested) {
         (OpCode::CreateContainer | OpCode::CreateTtl, _) | (OpCode::Create, Some(OpCode::Create2)) => {
             OpCode::Create2

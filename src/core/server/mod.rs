@@ -167,6 +167,13 @@ pub fn limit_multi_reads(server: &mut Server, limits: MultiReadLimits) {
     server.db.limit_multi_reads(limits);
 }
 
+/// Tells the other servers that this one evaluates ClickHouse Keeper's writes when it leads. `are_offered` is `zkctl.keeperExtensions`.
+/// Must be called before `Server::start`.
+pub fn know_keeper_extensions(server: &mut Server, are_offered: bool) {
+    server.replica.drive(|zab, _| zab.know_keeper_writes());
+    server.connections.set_keeper_extensions(are_offered);
+}
+
 /// Lets a server keep the files for its next start few, and replace those that something else deletes.
 pub fn watch_needed_files(server: &mut Server) {
     server.db.watch_needed_files();

@@ -199,6 +199,7 @@ impl Server {
         if service != Service::Standalone && !members.is_outdated() {
             ctx.db.set_config(now, members.list());
         }
+        self.connections.warn_of_real_keeper_znode(ctx);
         self.connections.on_leader_found(ctx, &mut self.writes, before);
     }
 

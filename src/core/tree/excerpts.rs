@@ -5,55 +5,18 @@
 //! name can be sent at any time. A list of children is walked only as it is copied, so millions of them pause no turn.
 
 use super::arena::{Arena, NIL};
+use super::columns::{Column, UncopiedColumn};
 use super::saved::{SavedNames, SavedValues, ValuePlace};
+use super::slots::{ENTRY_BYTES, Slots};
 use super::{Tree, Znode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use zkctl_proto::jute;
 use zkctl_proto::memory::SHARED_ALLOCATION_MAX;
 
-/// The memory of an entry of `Slots` or `Excerpts::users`.
-const ENTRY_BYTES: usize = 32;
-
 /// Chosen by the caller, so that it is not used again after the tree was replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ExcerptId(pub(crate) u64);
-
-/// A set of slots, as a bitmap without its empty words.
-#[derive(Default)]
-struct Slots(BTreeMap<u32, u64>);
-
-impl Slots {
-    fn insert(&mut self, slot: u32) {
-        *self.0.entry(slot / 64).or_default() |= 1 << (slot % 64);
-    }
-
-    fn contains(&self, slot: u32) -> bool {
-        self.0.get(&(slot / 64)).is_some_and(|word| word >> (slot % 64) & 1 == 1)
-    }
-
-    /// False if the slot was not in the set.
-    fn remove(&mut self, slot: u32) -> bool {
-        let Some(word) = self.0.get_mut(&(slot / 64)) else { return false };
-        let was_listed = *word >> (slot % 64) & 1 == 1;
-        *word &= !(1 << (slot % 64));
-        if *word == 0 {
-            self.0.remove(&(slot / 64));
-        }
-        was_listed
-    }
-
-    fn pop(&mut self) -> Option<u32> {
-        let mut word = self.0.last_entry()?;
-        let bit = word.get().ilog2();
-        let slot = word.key() * 64 + bit;
-        *word.get_mut() ^= 1 << bit;
-        if *word.get() == 0 {
-            word.remove();
-        }
-        Some(slot)
-    }
-}
 
 /// The znodes of a list that are still to be copied.
 enum Uncopied {
@@ -91,7 +54,7 @@ impl Uncopied {
 
     fn memory_bytes(&self) -> usize {
         let (Uncopied::Listed(slots) | Uncopied::Children { passed: slots, .. }) = self;
-        slots.0.len() * ENTRY_BYTES
+        slots.memory_bytes()
     }
 }
 
@@ -115,6 +78,7 @@ enum Source {
         saved: Option<OldData>,
     },
     List(List),
+    Column(Box<UncopiedColumn>),
 }
 
 /// A part of an answer that is still in the tree.
@@ -153,13 +117,29 @@ impl Gap {
         Gap::of_list(at, len, NIL, Uncopied::Listed(slots))
     }
 
+    /// One vector of a list of these children of `parent`. Their entries take `len` bytes.
+    pub(crate) fn of_column<'a>(
+        at: usize,
+        len: usize,
+        parent: Znode<'a>,
+        column: Column,
+        children: impl Iterator<Item = Znode<'a>>,
+    ) -> Gap {
+        let uncopied = UncopiedColumn::new(column, parent.tree.options, children.map(Znode::index));
+        Gap { at, len, slot: parent.index, source: Source::Column(Box::new(uncopied)) }
+    }
+
     fn of_list(at: usize, len: usize, slot: u32, uncopied: Uncopied) -> Gap {
         Gap { at, len, slot, source: Source::List(List { uncopied, saved: SavedNames::default() }) }
     }
 
     /// Without saved names and values.
-    fn memory_bytes(&self) -> usize {
-        let slots = if let Source::List(list) = &self.source { list.uncopied.memory_bytes() } else { 0 };
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let slots = match &self.source {
+            Source::Data { .. } => 0,
+            Source::List(list) => list.uncopied.memory_bytes(),
+            Source::Column(column) => column.memory_bytes(),
+        };
         size_of::<Gap>() + ENTRY_BYTES + slots
     }
 
@@ -176,6 +156,7 @@ impl Gap {
                 out.extend_from_slice(&data[*copied..][..self.len.min(enough - before)]);
                 *copied += out.len() - before;
             }
+            Source::Column(column) => freed = column.copy(arena, enough, out),
             Source::List(list) => {
                 while out.len() < enough.min(before + self.len) {
                     if let Some(saved) = list.saved.pop() {
@@ -261,6 +242,7 @@ impl Excerpts {
         if self.open.is_empty() {
             return;
         }
+        self.save_entry(arena, slot, Column::Data);
         let mut copy = None;
         let users = self.users_of(slot);
         for &(id, at) in &users {
@@ -284,6 +266,27 @@ impl Excerpts {
         }
         self.bytes += copy.map_or(0, |copy| copy.len());
         self.enforce_limit();
+    }
+
+    /// Must precede any change of a znode's stat, and its removal.
+    #[inline]
+    pub(super) fn save_stat(&mut self, arena: &Arena, slot: u32) {
+        if !self.open.is_empty() {
+            self.save_entry(arena, slot, Column::Stats);
+        }
+    }
+
+    fn save_entry(&mut self, arena: &Arena, slot: u32, changed: Column) {
+        for (id, at) in self.users_of(arena.node(slot).parent()) {
+            if let Some(excerpt) = self.open.get_mut(&id)
+                && let Source::Column(column) = &mut excerpt.gaps[at].source
+            {
+                let grown = column.save(arena, slot, changed);
+                excerpt.own_bytes += grown;
+                self.bytes += grown;
+                self.enforce_limit();
+            }
+        }
     }
 
     /// Must follow the creation of a znode.
@@ -313,6 +316,7 @@ impl Excerpts {
         if self.open.is_empty() {
             return;
         }
+        self.save_entry(arena, slot, Column::Names);
         for parent in [arena.node(slot).parent(), NIL] {
             for (id, at) in self.users_of(parent) {
                 if let Some(excerpt) = self.open.get_mut(&id)

@@ -181,8 +181,9 @@ impl Tree {
         self.save_for_cursors(index);
     }
 
-    /// Like `save_before_image`, for a change that leaves the data as it is. An excerpt has its own copy of the stat and the ACL.
+    /// Like `save_before_image`, for a change that leaves the data as it is.
     pub(super) fn save_for_cursors(&mut self, index: u32) {
+        self.excerpts.save_stat(&self.arena, index);
         if self.cursors.open.is_empty() || !self.cursors.open.values().any(|c| c.needs_before_image(index)) {
             return;
         }

@@ -10,6 +10,7 @@ mod audit;
 mod blocks;
 pub mod charsets;
 mod chunks;
+mod columns;
 mod excerpts;
 mod expiry;
 mod hint;
@@ -25,11 +26,13 @@ mod prefetch;
 mod quota;
 mod saved;
 pub mod shared;
+mod slots;
 mod sync;
 pub mod watch;
 
 pub use apply::{DigestCheck, Outcome, SubOutcome, Trigger};
 pub(crate) use apply::{Events, new_stat, owner_of};
+pub(crate) use columns::Column;
 pub(crate) use excerpts::{ExcerptId, Gap};
 pub use expiry::{ExpiryRule, Search};
 pub(crate) use hint::{Hint, Hints};
@@ -448,6 +451,11 @@ impl<'a> Znode<'a> {
     /// Names of the children, in no particular order.
     pub fn children(self) -> impl Iterator<Item = &'a [u8]> {
         self.tree.arena.children(self.index).map(|i| self.tree.arena.node(i).name())
+    }
+
+    /// The children, in the order of `children`.
+    pub(crate) fn child_znodes(self) -> impl Iterator<Item = Znode<'a>> {
+        self.tree.arena.children(self.index).map(|index| self.tree.znode(index))
     }
 
     /// The bytes that the names of the children take in an answer. A long list is not walked for that.

@@ -20,6 +20,7 @@ impl Learners {
     /// On a leader: finds the features that all voters and all connected learners have, and announces them.
     pub(super) fn agree(&mut self, ctx: &mut Ctx<'_>) {
         self.look_for_outsiders(ctx);
+        self.review_older_voters(ctx);
         let shared = &mut *ctx.shared;
         for learner in self.active().filter(|learner| shared.members.find(learner.sid).is_some()) {
             shared.failover.on_member_joined(learner.sid, learner.features);
@@ -40,6 +41,7 @@ impl Learners {
                 learner.ping_with(ctx, *link, agreed.announcement());
             }
         }
+        self.announce_older_voters(ctx);
     }
 }
 

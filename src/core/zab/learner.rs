@@ -16,6 +16,7 @@ use super::learners::Learners;
 use super::message::Message;
 use super::shared::{Ctx, DatabaseState, DiskWrite, FailedJoins, NextRole, Shared};
 use crate::failover::{Features, read_notice, read_receipt};
+use crate::keeper::VotersNotice;
 use bytes::Bytes;
 use observer_master::next_master;
 use std::collections::VecDeque;
@@ -123,6 +124,8 @@ pub(super) struct Learner {
     diff_bytes: u64,
     /// The leader has said that it is established: what it commits before UPTODATE is final.
     leader_is_established: bool,
+    /// What the server at the other end has said about ClickHouse Keeper's writes; `None` if it does not know them.
+    takes_keeper_writes: Option<bool>,
 }
 
 impl Learner {
@@ -159,6 +162,7 @@ impl Learner {
             last_shared: None,
             diff_bytes: 0,
             leader_is_established: false,
+            takes_keeper_writes: None,
         };
         if retry_at.is_none() {
             learner.dial(ctx);
@@ -245,6 +249,10 @@ impl Learner {
         self.leader_is_zkctl
     }
 
+    pub(super) fn takes_keeper_writes(&self) -> bool {
+        self.takes_keeper_writes == Some(true)
+    }
+
     /// Leaves the leader if our disk is full. Only a follower of a zkctl leader stays: that leader knows whether the
     /// quorum needs this server, and closes the link if not.
     pub(super) fn leave_if_disk_full(&self, shared: &Shared) -> NextRole {
@@ -264,7 +272,7 @@ impl Learner {
         let shared = &ctx.shared;
         let info = LearnerInfo {
             sid: shared.cfg.me,
-            protocol: shared.failover.protocol(ctx.now),
+            protocol: shared.failover.protocol(ctx.now, shared.older_voters.is_some()),
             config_version: shared.members.list().version as i64,
             zkctl: true,
             joined: Some(shared.cfg.joined.get(&shared.cfg.me).copied().unwrap_or(0)),
@@ -285,6 +293,7 @@ impl Learner {
     }
 
     fn on_ping(&mut self, ctx: &mut Ctx<'_>, link: LinkId, zxid: i64, body: Option<Bytes>) -> NextRole {
+        let body = body.filter(|body| !self.on_voters_notice(ctx, body));
         if self.phase == Phase::Promised && self.leader_is_zkctl {
             self.leader_is_established |=
                 body.as_deref().and_then(|body| read_notice(PingKey::Established, body)).is_some();
@@ -307,6 +316,19 @@ impl Learner {
             ctx.out.push(Action::ForClients { link, learner: None, message });
         }
         self.leave_if_disk_full(ctx.shared)
+    }
+
+    /// False if the body of a PING is no notice of `zab::keeper`.
+    fn on_voters_notice(&mut self, ctx: &mut Ctx<'_>, body: &[u8]) -> bool {
+        let (Some(notice), Some(older)) = (VotersNotice::decode(body), &mut ctx.shared.older_voters) else {
+            return false;
+        };
+        self.takes_keeper_writes = Some(notice.takes_writes);
+        older.on_notice(ctx.shared.cfg.me, notice);
+        if let Some(observers) = &mut self.observers {
+            observers.announce_older_voters(ctx);
+        }
+        true
     }
 
     /// Handles the body of a PING that is a receipt or an announcement. Returns any other, which lists refused writes.

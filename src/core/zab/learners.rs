@@ -33,6 +33,8 @@ pub(super) struct Learners {
     /// The last txn announced to learners as committed.
     pub(super) committed: Zxid,
     pub(super) is_established: bool,
+    /// False on an observer master whose leader does not know ClickHouse Keeper's writes.
+    pub(super) takes_keeper_writes: bool,
     pub(super) by_link: BTreeMap<LinkId, LearnerProgress>,
     next_ping: Millis,
 }
@@ -63,7 +65,14 @@ fn last_shared(shared: &Shared, learner: &LearnerProgress, chosen: SyncPlan) -> 
 impl Learners {
     pub(super) fn new(ctx: &Ctx<'_>, epoch: Epoch, committed: Zxid) -> Learners {
         let next_ping = ctx.now + ctx.shared.ping_ms();
-        Learners { epoch, committed, is_established: false, by_link: BTreeMap::new(), next_ping }
+        Learners {
+            epoch,
+            committed,
+            is_established: false,
+            takes_keeper_writes: true,
+            by_link: BTreeMap::new(),
+            next_ping,
+        }
     }
 
     pub(super) fn end(&self, ctx: &mut Ctx<'_>, reason: &str) {
@@ -302,6 +311,7 @@ impl Learners {
         if matches!(told, SyncPlan::Trunc(_) | SyncPlan::Snap) {
             self.drop_earlier_attempts(ctx, link);
         }
+        self.introduce_older_voters(ctx, link);
         self.allow_slices(ctx, link);
         // Without the end of our history, the snapshot could replace a longer database: until the rest has arrived, the
         // learner could not vote. The tree may be ahead of what is committed, as it is after a restart.

@@ -13,6 +13,7 @@ mod divergence;
 mod election;
 mod file_copy;
 mod history;
+mod keeper;
 mod leader;
 mod leader_transfer;
 mod learner;

@@ -7,6 +7,7 @@ use super::message::Message;
 use super::quorum::Majority;
 use super::shared::Ctx;
 use crate::failover::{Features, LeaseGrant};
+use crate::keeper::VotersNotice;
 use bytes::Bytes;
 use std::collections::VecDeque;
 use zkctl_proto::ids::{LinkId, Sid};
@@ -72,6 +73,8 @@ pub(super) struct LearnerProgress {
     pub(super) features: Features,
     /// The last announcement that it was sent.
     pub(super) announced: Option<Features>,
+    /// The last notice of `zab::keeper` that it was sent; `None` if it reads none.
+    pub(super) told_older_voters: Option<VotersNotice>,
     pub(super) stage: Stage,
     pub(super) conflict: Option<SidConflict>,
     pub(super) accepted_epoch: Epoch,
@@ -119,6 +122,7 @@ impl LearnerProgress {
             zkctl: false,
             features: Features::NONE,
             announced: None,
+            told_older_voters: None,
             stage: Stage::Silent,
             conflict: None,
             accepted_epoch: Epoch(0),

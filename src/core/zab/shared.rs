@@ -8,6 +8,7 @@ use super::members::Members;
 use super::message::Message;
 use super::votes::Appointment;
 use crate::failover::{FailoverState, Limits};
+use crate::keeper::OlderVoters;
 use std::collections::{BTreeMap, VecDeque};
 use zkctl_proto::config::SyncsMax;
 use zkctl_proto::ids::{LinkId, Sid};
@@ -203,6 +204,8 @@ pub(super) struct Shared {
     /// This server has too little memory for the tree.
     pub(super) is_undersized: bool,
     pub(super) failover: FailoverState,
+    /// `None` in a server that does not tell its peers that it knows ClickHouse Keeper's writes.
+    pub(super) older_voters: Option<OlderVoters>,
     /// When the disk last completed a write.
     last_completion: Millis,
     /// The write for which the disk got more time, after this server was suspended.
@@ -216,6 +219,7 @@ impl Shared {
         Shared {
             history: History::recovered(recovered.last, recovered.window).with_window(cfg.window),
             failover: FailoverState::new(cfg.limits()),
+            older_voters: None,
             members,
             cfg,
             accepted_epoch: recovered.accepted_epoch,

@@ -247,6 +247,7 @@ pub(super) const KNOWN: &[&str] = &[
     "zkctl.disk.softMb",
     "zkctl.election.holdMs",
     "zkctl.fronts",
+    "zkctl.keeperExtensions",
     "zkctl.kerberos.allowDigest",
     "zkctl.kerberos.peerRealms",
     "zkctl.kerberos.peerServices",

@@ -43,6 +43,8 @@ pub struct ExtraSettings {
     pub election_hold_ms: Option<u64>,
     /// `zkctl.leader.silenceMs=off`: only `syncLimit` replaces a silent leader.
     pub leader_silence_is_off: bool,
+    /// `zkctl.keeperExtensions`: whether clients are offered ClickHouse Keeper's extensions.
+    pub keeper_extensions: bool,
     multi_read: MultiReadLimits,
     pub(super) client_stores: DirectedStores,
     pub(super) server_stores: DirectedStores,
@@ -57,6 +59,10 @@ impl ExtraSettings {
     pub(super) fn apply(&mut self, s: &mut Setting<'_>) -> bool {
         if s.key == "zkctl.treeLimitMb" {
             self.tree_limit_mb = s.number(0..=i32::MAX.into(), "megabytes, or 0 for no limit");
+            return true;
+        }
+        if s.key == "zkctl.keeperExtensions" {
+            s.bool(&mut self.keeper_extensions);
             return true;
         }
         if s.key == "fips-mode" {

@@ -1,6 +1,8 @@
 //! Requests with strings that are not UTF-8. Apache ZooKeeper reads U+FFFD for the malformed bytes, and goes on.
 
+use super::keeper::op as keeper_op;
 use super::opcode::OpCode;
+use super::reply::Stat;
 use crate::jute::{self, Error, Reader};
 
 /// A part of a request's body.
@@ -35,6 +37,20 @@ fn fields_of(op: OpCode) -> &'static [Field] {
         OpCode::Auth => &[Fixed(4), Text],
         OpCode::Multi | OpCode::MultiRead => &[Operations],
         _ => &[],
+    }
+}
+
+/// The fields of the operation with this number in a multi; `None` if nothing after it can be read.
+fn fields_in_multi(number: i32) -> Option<&'static [Field]> {
+    use Field::{Fixed, Text};
+    match number {
+        keeper_op::CREATE_IF_NOT_EXISTS => Some(fields_of(OpCode::Create)),
+        keeper_op::CHECK_STAT => Some(&[Text, Fixed(4 + Stat::LEN)]),
+        keeper_op::FILTERED_LIST => Some(&[Text, Fixed(2)]),
+        keeper_op::DETAILED_LIST => Some(&[Text, Fixed(4)]),
+        _ => OpCode::from_wire(number)
+            .filter(|op| !matches!(op, OpCode::Multi | OpCode::MultiRead))
+            .map(fields_of),
     }
 }
 
@@ -91,9 +107,9 @@ impl Repair<'_> {
     fn read_operations(&mut self) -> Result<(), Error> {
         loop {
             let (number, is_end, _) = (self.reader.i32()?, self.reader.bool()?, self.reader.i32()?);
-            match OpCode::from_wire(number).filter(|_| !is_end) {
-                None | Some(OpCode::Multi | OpCode::MultiRead) => return Ok(()),
-                Some(op) => self.read(fields_of(op))?,
+            match fields_in_multi(number).filter(|_| !is_end) {
+                Some(fields) => self.read(fields)?,
+                None => return Ok(()),
             }
         }
     }

@@ -4,6 +4,7 @@ pub mod acl;
 pub mod connect;
 pub mod errcode;
 pub mod frame;
+pub mod keeper;
 pub mod malformed_text;
 pub mod measure;
 pub mod opcode;

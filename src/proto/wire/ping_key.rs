@@ -31,6 +31,8 @@ pub enum PingKey {
     LastShared,
     /// From a leader, before it sends its history: it is established, so whatever it commits during the synchronization is final.
     Established,
+    /// From a leader: one number of the list of voters that do not know ClickHouse Keeper's writes.
+    OlderVoters,
 }
 
 impl PingKey {
@@ -48,6 +50,7 @@ impl PingKey {
             PingKey::Inquiry => 19,
             PingKey::LastShared => 24,
             PingKey::Established => 32,
+            PingKey::OlderVoters => 33,
         };
         SessionId(i64::MIN + offset as i64)
     }

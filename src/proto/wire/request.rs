@@ -43,7 +43,7 @@ pub struct CreateRequest<'a> {
 }
 
 impl<'a> CreateRequest<'a> {
-    fn read(reader: &mut Reader<'a>, with_ttl: bool) -> Result<CreateRequest<'a>, Error> {
+    pub(super) fn read(reader: &mut Reader<'a>, with_ttl: bool) -> Result<CreateRequest<'a>, Error> {
         Ok(CreateRequest {
             path: reader.string()?,
             data: reader.buffer()?,
@@ -77,7 +77,7 @@ pub struct PathIntRequest<'a> {
 }
 
 impl<'a> PathIntRequest<'a> {
-    fn read(reader: &mut Reader<'a>) -> Result<PathIntRequest<'a>, Error> {
+    pub(super) fn read(reader: &mut Reader<'a>) -> Result<PathIntRequest<'a>, Error> {
         Ok(PathIntRequest { path: reader.string()?, value: reader.i32()? })
     }
 
@@ -99,7 +99,7 @@ pub struct WatchedRequest<'a> {
 }
 
 impl<'a> WatchedRequest<'a> {
-    fn read(reader: &mut Reader<'a>) -> Result<WatchedRequest<'a>, Error> {
+    pub(super) fn read(reader: &mut Reader<'a>) -> Result<WatchedRequest<'a>, Error> {
         Ok(WatchedRequest { path: reader.string()?, watch: reader.bool()? })
     }
 
@@ -285,7 +285,30 @@ pub enum MultiOp<'a> {
     GetChildren(WatchedRequest<'a>),
 }
 
-impl MultiOp<'_> {
+impl<'a> MultiOp<'a> {
+    /// Reads the body of the operation with this number.
+    #[inline]
+    pub(super) fn read(number: i32, reader: &mut Reader<'a>) -> Result<MultiOp<'a>, Error> {
+        let op = match OpCode::from_wire(number) {
+            Some(op @ (OpCode::Create | OpCode::Create2 | OpCode::CreateContainer)) => {
+                MultiOp::Create(op, CreateRequest::read(reader, false)?)
+            }
+            Some(op @ OpCode::CreateTtl) => MultiOp::Create(op, CreateRequest::read(reader, true)?),
+            Some(OpCode::Delete) => MultiOp::Delete(PathIntRequest::read(reader)?),
+            Some(OpCode::SetData) => MultiOp::SetData(SetDataRequest::read(reader)?),
+            Some(OpCode::Check) => MultiOp::Check(PathIntRequest::read(reader)?),
+            Some(OpCode::GetData) => MultiOp::GetData(WatchedRequest::read(reader)?),
+            Some(OpCode::GetChildren) => MultiOp::GetChildren(WatchedRequest::read(reader)?),
+            _ => return Err(Error::Value { field: "type", value: number.into() }),
+        };
+        if let MultiOp::Create(op, request) = &op
+            && !(0..=if *op == OpCode::CreateTtl { 6 } else { 4 }).contains(&request.flags)
+        {
+            return Err(Error::Value { field: "flags", value: request.flags.into() });
+        }
+        Ok(op)
+    }
+
     pub fn op(&self) -> OpCode {
         match self {
             MultiOp::Create(op, _) => *op,
@@ -335,26 +358,9 @@ impl<'a> MultiOps<'a> {
         if done {
             return Ok(None);
         }
-        let unknown = Error::Value { field: "type", value: number.into() };
-        let op = match OpCode::from_wire(number) {
-            Some(op @ (OpCode::Create | OpCode::Create2 | OpCode::CreateContainer)) => {
-                MultiOp::Create(op, CreateRequest::read(reader, false)?)
-            }
-            Some(op @ OpCode::CreateTtl) => MultiOp::Create(op, CreateRequest::read(reader, true)?),
-            Some(OpCode::Delete) => MultiOp::Delete(PathIntRequest::read(reader)?),
-            Some(OpCode::SetData) => MultiOp::SetData(SetDataRequest::read(reader)?),
-            Some(OpCode::Check) => MultiOp::Check(PathIntRequest::read(reader)?),
-            Some(OpCode::GetData) => MultiOp::GetData(WatchedRequest::read(reader)?),
-            Some(OpCode::GetChildren) => MultiOp::GetChildren(WatchedRequest::read(reader)?),
-            _ => return Err(unknown),
-        };
-        if let MultiOp::Create(op, request) = &op
-            && !(0..=if *op == OpCode::CreateTtl { 6 } else { 4 }).contains(&request.flags)
-        {
-            return Err(Error::Value { field: "flags", value: request.flags.into() });
-        }
+        let op = MultiOp::read(number, reader)?;
         if *self.reads.get_or_insert(op.is_read()) != op.is_read() {
-            return Err(unknown);
+            return Err(Error::Value { field: "type", value: number.into() });
         }
         Ok(Some(op))
     }

@@ -1,16 +1,17 @@
 //! Requests to bytes and replies back, with the product's codecs, which golden dialogues prove.
 
 use super::acl::Acl;
+use super::keeper::{self, KeeperOp};
 use super::{NotOffered, Op, Outcome, Registered};
 use std::collections::BTreeSet;
 use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::wire::acl::AclList;
+use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::frame;
 use zkctl_proto::wire::opcode::{OpCode, xid};
-use zkctl_proto::wire::reply::Stat;
+use zkctl_proto::wire::reply::{Stat, put_multi_end, put_multi_header};
 use zkctl_proto::wire::request::{
-    AuthPacket, CreateRequest, MultiOp, PathIntRequest, ReconfigRequest, SetAclRequest, SetDataRequest,
-    WatchedRequest,
+    AuthPacket, CreateRequest, PathIntRequest, ReconfigRequest, SetAclRequest, SetDataRequest, WatchedRequest,
 };
 
 /// The xid that an operation's answer bears.
@@ -23,8 +24,10 @@ pub fn answered_xid(op: &Op, xid: i32) -> i32 {
     }
 }
 
-fn code(op: &Op) -> OpCode {
-    match op {
+/// The number of an operation on the wire.
+fn number(op: &Op) -> i32 {
+    let code = match op {
+        Op::Keeper(extended) => return extended.number(),
         Op::Create { ttl_ms: Some(_), .. } => OpCode::CreateTtl,
         Op::Create { flags: 4, .. } => OpCode::CreateContainer,
         Op::Create { with_stat: false, .. } => OpCode::Create,
@@ -58,7 +61,8 @@ fn code(op: &Op) -> OpCode {
         },
         Op::AddAuth { .. } => OpCode::Auth,
         Op::CloseSession => OpCode::CloseSession,
-    }
+    };
+    code.wire()
 }
 
 /// A request as one frame.
@@ -66,7 +70,7 @@ pub fn request(op: &Op, xid: i32) -> Vec<u8> {
     let mut out = Vec::new();
     let open = frame::begin(&mut out);
     jute::put_i32(&mut out, answered_xid(op, xid));
-    jute::put_i32(&mut out, code(op).wire());
+    jute::put_i32(&mut out, number(op));
     body(op, &mut out);
     open.end(&mut out);
     out
@@ -94,7 +98,8 @@ fn body(op: &Op, out: &mut Vec<u8>) {
         Op::Exists { path, watch } | Op::GetData { path, watch } | Op::GetChildren { path, watch, .. } => {
             WatchedRequest { path, watch: *watch }.encode(out);
         }
-        Op::Multi(ops) | Op::MultiRead(ops) => multi(ops, out),
+        Op::Multi(ops) | Op::MultiRead(ops) | Op::Keeper(KeeperOp::MultiRead(ops)) => multi(ops, out),
+        Op::Keeper(extended) => extended.put_body(out),
         Op::GetAcl { path } | Op::CountBelow { path } | Op::Sync { path } => jute::put_string(out, path),
         Op::GetEphemerals { prefix } => jute::put_string(out, prefix),
         Op::SetWatches(watches) => set_watches(watches, out),
@@ -129,30 +134,10 @@ fn set_watches(watches: &Registered, out: &mut Vec<u8>) {
 
 fn multi(ops: &[Op], out: &mut Vec<u8>) {
     for op in ops {
-        let kind = code(op);
-        match op {
-            Op::Create { path, data, flags, ttl_ms, acl, .. } => {
-                let (acl, flags, ttl_ms) = (acl.bytes(), *flags, *ttl_ms);
-                let create = CreateRequest { path, data: Some(data), acl: acl.list(), flags, ttl_ms };
-                MultiOp::Create(kind, create).encode(out);
-            }
-            Op::Delete { path, version } => {
-                MultiOp::Delete(PathIntRequest { path, value: *version }).encode(out);
-            }
-            Op::Check { path, version } => {
-                MultiOp::Check(PathIntRequest { path, value: *version }).encode(out)
-            }
-            Op::SetData { path, data, version } => {
-                MultiOp::SetData(SetDataRequest { path, data: Some(data), version: *version }).encode(out);
-            }
-            Op::GetData { path, .. } => MultiOp::GetData(WatchedRequest { path, watch: false }).encode(out),
-            Op::GetChildren { path, .. } => {
-                MultiOp::GetChildren(WatchedRequest { path, watch: false }).encode(out);
-            }
-            other => panic!("{other:?} cannot stand in a multi"),
-        }
+        put_multi_header(out, number(op), false, ErrorCode(-1));
+        body(op, out);
     }
-    zkctl_proto::wire::reply::put_multi_end(out);
+    put_multi_end(out);
 }
 
 /// A reply's body behind its header.
@@ -162,6 +147,7 @@ pub fn outcome(op: &Op, err: i32, reader: &mut Reader<'_>) -> Result<Outcome, ju
     }
     Ok(match op {
         Op::Multi(ops) | Op::MultiRead(ops) => Outcome::Many(many(ops, reader)?),
+        Op::Keeper(KeeperOp::MultiRead(ops)) => Outcome::Many(many_of_keeper(ops, reader)?),
         single => one(single, reader)?,
     })
 }
@@ -194,6 +180,13 @@ fn one(op: &Op, reader: &mut Reader<'_>) -> Result<Outcome, jute::Error> {
             let one = |_| Ok((reader.string()?.to_owned(), reader.string()?.to_owned()));
             Outcome::Identities((0..count).map(one).collect::<Result<_, jute::Error>>()?)
         }
+        Op::Keeper(KeeperOp::ReadFlags) => {
+            Outcome::Data { data: reader.buffer()?.unwrap_or_default().to_vec(), stat: Stat::read(reader)? }
+        }
+        Op::Keeper(KeeperOp::CreateIfNotExists { .. }) => {
+            Outcome::Created { path: reader.string()?.to_owned(), stat: None }
+        }
+        Op::Keeper(KeeperOp::List { details, .. }) => keeper::read_list(*details, reader)?,
         _ => Outcome::Done,
     })
 }
@@ -202,15 +195,32 @@ fn strings(reader: &mut Reader<'_>) -> Result<BTreeSet<String>, jute::Error> {
     Ok(reader.strings()?.iter().map(str::to_owned).collect())
 }
 
+/// The results of a multiRead in Keeper's form: one that has failed has its operation's type, and no body.
+fn many_of_keeper(ops: &[Op], reader: &mut Reader<'_>) -> Result<Vec<Outcome>, jute::Error> {
+    let mut out = Vec::new();
+    for op in ops {
+        let (kind, _is_end, err) = (reader.i32()?, reader.bool()?, reader.i32()?);
+        let is_filtered = matches!(op, Op::Keeper(KeeperOp::List { details: None, .. }));
+        if kind != if is_filtered { OpCode::GetChildren2.wire() } else { number(op) } {
+            return Err(jute::Error::Value { field: "type", value: kind.into() });
+        }
+        out.push(if err == 0 { one(op, reader)? } else { Outcome::Failed(err) });
+    }
+    Ok(out)
+}
+
 fn many(ops: &[Op], reader: &mut Reader<'_>) -> Result<Vec<Outcome>, jute::Error> {
     let mut out = Vec::new();
     for op in ops {
         let kind = reader.i32()?;
         reader.bool()?;
-        reader.i32()?;
+        let err = reader.i32()?;
         if kind == OpCode::Error.wire() {
             out.push(Outcome::Failed(reader.i32()?));
             continue;
+        }
+        if err != 0 || matches!(op, Op::Keeper(_)) && kind != number(op) {
+            return Err(jute::Error::Value { field: "type", value: kind.into() });
         }
         // In a multiRead data come with their stat, children without.
         let op = match op {

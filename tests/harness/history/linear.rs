@@ -6,6 +6,7 @@
 //! their order. Checked are creates, deletes, sets with and without a version, and reads right behind a
 //! sync; a plain read may be stale and is not looked at.
 
+use super::keeper::KeeperOp;
 use super::{History, Op, Outcome, Record};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -238,6 +239,7 @@ fn keys(history: &History) -> BTreeMap<String, Vec<Call>> {
                 }
             }
             Op::Multi(ops) => spoilt.extend(ops.iter().filter_map(path_of)),
+            Op::Keeper(_) => spoilt.extend(path_of(&record.op)),
             Op::Create { flags, path, .. } if flags & 1 == 1 && flags & 2 == 0 => {
                 spoilt.insert(path.clone());
             }
@@ -259,6 +261,7 @@ fn is_born(key: &str, calls: &[Call]) -> bool {
 fn path_of(op: &Op) -> Option<String> {
     match op {
         Op::Create { path, .. } | Op::Delete { path, .. } | Op::SetData { path, .. } => Some(path.clone()),
+        Op::Keeper(KeeperOp::CreateIfNotExists { path, .. }) => Some(path.clone()),
         _ => None,
     }
 }

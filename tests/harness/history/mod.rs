@@ -7,12 +7,14 @@
 
 pub mod acl;
 pub mod codec;
+pub mod keeper;
 pub mod linear;
 pub mod model;
 pub mod replay;
 pub mod watches;
 
 use acl::Acl;
+use keeper::{Child, KeeperOp};
 use std::collections::{BTreeMap, BTreeSet};
 use zkctl_core::auth::digest_id;
 use zkctl_proto::jute;
@@ -107,6 +109,7 @@ pub enum Op {
         path: String,
     },
     CloseSession,
+    Keeper(KeeperOp),
 }
 
 impl Op {
@@ -132,6 +135,7 @@ impl Op {
                 | Op::Multi(_)
                 | Op::NotOffered { .. }
                 | Op::CloseSession
+                | Op::Keeper(KeeperOp::CreateIfNotExists { .. })
         )
     }
 }
@@ -216,7 +220,11 @@ impl Registered {
             (Op::GetData { path, watch: true } | Op::Exists { path, watch: true }, _) => {
                 (&mut self.data, path)
             }
-            (Op::GetChildren { path, watch: true, .. }, _) => (&mut self.child, path),
+            (
+                Op::GetChildren { path, watch: true, .. }
+                | Op::Keeper(KeeperOp::List { path, watch: true, .. }),
+                _,
+            ) => (&mut self.child, path),
             (Op::AddWatch { path, recursive: false }, _) => (&mut self.persistent, path),
             (Op::AddWatch { path, recursive: true }, _) => (&mut self.recursive, path),
             _ => return,
@@ -251,6 +259,11 @@ pub enum Outcome {
     Children {
         names: BTreeSet<String>,
         stat: Option<Stat>,
+    },
+    /// One of ClickHouse Keeper's lists.
+    List {
+        children: BTreeMap<String, Child>,
+        stat: Stat,
     },
     Acl {
         acl: Acl,
@@ -359,6 +372,8 @@ pub struct History {
     pub local_sessions: bool,
     /// Writes that grow the tree may fail with BADARGUMENTS.
     pub limits_tree: bool,
+    /// Some servers may not offer ClickHouse Keeper's extensions.
+    pub may_lack_flags: bool,
     pub records: Vec<Record>,
     /// Of each client.
     pub arrivals: BTreeMap<u64, Vec<Arrival>>,

@@ -5,6 +5,7 @@
 //! what is below `/zookeeper` moves it.
 
 use super::acl::{ADMIN, Acl, CREATE, DELETE, READ, WRITE, user};
+use super::keeper::{Child, KeeperOp, passes};
 use super::{NotOffered, Op, Outcome};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -322,6 +323,13 @@ impl Model {
                 expect(node.version, *version)?;
                 Ok(Outcome::Done)
             }
+            Op::Keeper(KeeperOp::CreateIfNotExists { path, data, flags, acl }) => {
+                match self.create(path, data, (*flags, Life::Unlimited, acl, false), at) {
+                    Err(NODE_EXISTS) => Ok(Outcome::Created { path: path.clone(), stat: None }),
+                    other => other,
+                }
+            }
+            Op::Keeper(KeeperOp::CheckStat { .. }) => self.read_one(op, (at.session, at.who), false),
             other => panic!("{other:?} is no write"),
         }
     }
@@ -433,6 +441,12 @@ impl Model {
                     .map(|op| self.read_one(op, (session, who), false).unwrap_or_else(Outcome::Failed))
                     .collect(),
             )),
+            Op::Keeper(KeeperOp::MultiRead(ops)) => Ok(Outcome::Many(
+                ops.iter()
+                    .map(|op| self.read_one(op, (session, who), true).unwrap_or_else(Outcome::Failed))
+                    .collect(),
+            )),
+            Op::Keeper(KeeperOp::ReadFlags) => return None,
             Op::Exists { path, .. } | Op::GetData { path, .. } if path == "/" => return None,
             Op::Sync { .. } | Op::Ping | Op::SetWatches(_) | Op::AddWatch { .. } => return None,
             // What is watched, the checker of watches knows.
@@ -481,6 +495,29 @@ impl Model {
             Op::WhoAmI { address } => {
                 let users = who.iter().map(|id| ("digest".to_owned(), user(id).to_owned()));
                 Outcome::Identities([("ip".to_owned(), address.clone())].into_iter().chain(users).collect())
+            }
+            Op::Keeper(KeeperOp::CheckStat { path, version, stat }) => {
+                let actual = self.shown(path, readable(path)?).1;
+                expect(actual.version, *version)?;
+                if passes(stat, &actual) { Outcome::Done } else { return Err(BAD_VERSION) }
+            }
+            Op::Keeper(KeeperOp::List { path, only_ephemeral, details, .. }) => {
+                let (parent, mut children) = (readable(path)?, BTreeMap::new());
+                let (with_stat, with_data) = details.unwrap_or_default();
+                let tells_more_than_names = only_ephemeral.is_some() || with_stat || with_data;
+                for name in &parent.children {
+                    let path = format!("{path}/{name}");
+                    let node = if tells_more_than_names { readable(&path)? } else { &self.znodes[&path] };
+                    if only_ephemeral.is_none_or(|wanted| wanted == (node.owner != 0)) {
+                        let (data, stat) = self.shown(&path, node);
+                        let child = Child {
+                            stat: with_stat.then_some(stat),
+                            data: with_data.then(|| data.into_owned()),
+                        };
+                        children.insert(name.clone(), child);
+                    }
+                }
+                Outcome::List { children, stat: self.shown(path, parent).1 }
             }
             other => panic!("{other:?} is no read"),
         })

@@ -5,7 +5,10 @@
 //! the zxid of its reply); what was acknowledged is in the sequence, once; sync makes the next read as fresh
 //! as anything acknowledged before the sync began, over changes of leaders too (ZOOKEEPER-1675).
 
-use super::model::{Model, NO_WATCHER, QUOTA_EXCEEDED, RECONFIG_DISABLED, TxnContext, UNIMPLEMENTED};
+use super::keeper::KeeperOp;
+use super::model::{
+    Model, NO_NODE, NO_WATCHER, QUOTA_EXCEEDED, RECONFIG_DISABLED, TxnContext, UNIMPLEMENTED,
+};
 use super::{Arrival, History, Op, Outcome, Record, Witness};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -101,7 +104,9 @@ impl<'a> Replay<'a> {
             }
             let Some(expected) = self.model.read(&record.op, record.session, &record.who) else {
                 let of_watches = matches!(record.op, Op::CheckWatches { .. } | Op::RemoveWatches { .. });
+                let may_lack = self.history.may_lack_flags && record.op == Op::Keeper(KeeperOp::ReadFlags);
                 if let Outcome::Failed(err) = back.outcome
+                    && !(may_lack && err == NO_NODE)
                     && !(of_watches && err == NO_WATCHER)
                 {
                     return Err(format!("Sequential: {} was refused with {err}", name(record)));
@@ -265,7 +270,13 @@ impl Replay<'_> {
 fn can_grow_tree(op: &Op) -> bool {
     match op {
         Op::Multi(ops) => ops.iter().any(can_grow_tree),
-        _ => matches!(op, Op::Create { .. } | Op::SetData { .. } | Op::SetAcl { .. }),
+        _ => matches!(
+            op,
+            Op::Create { .. }
+                | Op::SetData { .. }
+                | Op::SetAcl { .. }
+                | Op::Keeper(KeeperOp::CreateIfNotExists { .. })
+        ),
     }
 }
 

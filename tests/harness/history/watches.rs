@@ -5,6 +5,7 @@
 //! that was removed hears nothing more, and nobody of what he may not read (ZOOKEEPER-4799). Of a removal the client tells itself: the server sends no event.
 
 use super::acl::{Acl, READ};
+use super::keeper::KeeperOp;
 use super::model::{
     ACL_CHANGED, CHILDREN_CHANGED, CREATED, DATA_CHANGED, DELETED, NO_NODE, NO_WATCHER, Trigger,
 };
@@ -209,7 +210,12 @@ impl<'a> Stream<'a> {
             Op::Exists { path, watch: true } if found || back.outcome == Outcome::Failed(NO_NODE) => {
                 self.arm(path, Mode::Data, back.zxid);
             }
-            Op::GetChildren { path, watch: true, .. } if found => self.arm(path, Mode::Child, back.zxid),
+            Op::GetChildren { path, watch: true, .. }
+            | Op::Keeper(KeeperOp::List { path, watch: true, .. })
+                if found =>
+            {
+                self.arm(path, Mode::Child, back.zxid)
+            }
             Op::AddWatch { path, recursive } if found => {
                 let mode = if *recursive { Mode::Recursive } else { Mode::Persistent };
                 self.arm(path, mode, back.zxid);

@@ -20,6 +20,7 @@ mod formats;
 mod full_disk;
 mod identities;
 mod io_threads;
+mod keeper;
 mod kerberos;
 mod long_answers;
 mod long_lists;

@@ -7,6 +7,7 @@ use crate::invariants::client_fifo;
 use crate::kerberos::ClientLogin;
 use crate::options::Options;
 use harness::history::acl::Acl;
+use harness::history::keeper::{ANY_STAT, KeeperOp};
 use harness::history::{Arrival, History, NotOffered, Op, Outcome, Registered, WatcherType, codec};
 use std::collections::VecDeque;
 use zkctl_core::auth::digest_id;
@@ -16,7 +17,7 @@ use zkctl_proto::prng::Prng;
 use zkctl_proto::wire::connect::{ConnectRequest, ConnectResponse};
 use zkctl_proto::wire::frame;
 use zkctl_proto::wire::opcode::xid;
-use zkctl_proto::wire::reply::{ReplyHeader, WatcherEvent};
+use zkctl_proto::wire::reply::{ReplyHeader, Stat, WatcherEvent};
 
 const TOP: &str = "/w";
 const PATHS: [&str; 7] = ["/w", "/w/a", "/w/b", "/w/c", "/w/a/x", "/w/a/y", "/w/q"];
@@ -80,6 +81,13 @@ pub(crate) struct SimClient {
     login: Option<ClientLogin>,
     /// What it shows on every new connection.
     proofs: Vec<&'static str>,
+    /// It asks for ClickHouse Keeper's flags on every connection.
+    reads_flags: bool,
+    /// Whether this connection has got them; `None` until the answer is there.
+    has_flags: Option<bool>,
+    /// The znode whose stat it has seen last, for checkStat.
+    seen: Option<(String, Stat)>,
+    pub(crate) keeper_answers: u64,
     pub(crate) operations: u64,
     /// Sessions that it found over without having closed them.
     pub(crate) expiries: u64,
@@ -122,6 +130,10 @@ impl SimClient {
             turned_away: false,
             login: options.kerberos.then(ClientLogin::default),
             proofs: (0..2).filter(|nth| held >> nth & 1 == 1).map(|nth| PROOFS[nth]).collect(),
+            reads_flags: options.keeper.is_some() && id != 3,
+            has_flags: None,
+            seen: None,
+            keeper_answers: 0,
             operations: 0,
             expiries: 0,
             served_at: 0,
@@ -139,6 +151,7 @@ impl SimClient {
     pub(crate) fn hello(&mut self, may_return: bool) -> Vec<u8> {
         self.connected = false;
         self.turned_away = false;
+        self.has_flags = (!self.reads_flags).then_some(false);
         self.inbound.clear();
         let (session, password) = self.credentials(may_return);
         let request = ConnectRequest {
@@ -207,6 +220,7 @@ impl SimClient {
         let mut may_add_auth = self.auth_in_pipelines && self.registered.is_empty() && !self.turned_away;
         for _ in 0..self.prng.between(1, most) {
             let op = self.draw();
+            let op = if self.has_flags == Some(false) { op } else { self.extend(op) };
             let last = op == Op::CloseSession;
             may_add_auth &= !last && !sets_watch(&op);
             out.extend(self.ask(op, history, now));
@@ -288,6 +302,52 @@ impl SimClient {
             60 if self.prng.chance(1, 4) => Op::CloseSession,
             60..=62 => Op::AddWatch { path: self.path(), recursive: self.prng.chance(1, 2) },
             _ => self.draw_read(),
+        }
+    }
+
+    /// Turns an operation into one of Keeper's: now and then, and always if the flags change what it means.
+    fn extend(&mut self, op: Op) -> Op {
+        let has_flags = self.has_flags == Some(true);
+        match op {
+            Op::MultiRead(_) if has_flags => {
+                let count = self.prng.between(1, 4);
+                Op::Keeper(KeeperOp::MultiRead((0..count).map(|_| self.draw_part_of_multi_read()).collect()))
+            }
+            Op::NotOffered { what: NotOffered::Check, .. } if has_flags => self.draw_check_stat(),
+            Op::MultiRead(_) | Op::NotOffered { what: NotOffered::Check, .. } => Op::Ping,
+            _ if !has_flags || self.prng.chance(1, 3) => op,
+            Op::Multi(ops) => Op::Multi(ops.into_iter().map(|op| self.extend(op)).collect()),
+            Op::Create { path, data, flags: flags @ (0 | 1), acl, .. } => {
+                Op::Keeper(KeeperOp::CreateIfNotExists { path, data, flags, acl })
+            }
+            Op::Check { .. } => self.draw_check_stat(),
+            Op::GetChildren { path, watch, .. } => self.draw_list(path, watch),
+            _ => op,
+        }
+    }
+
+    /// Mostly of a stat that it has seen. The server's own count of a quota's usage changes a stat without a txn.
+    fn draw_check_stat(&mut self) -> Op {
+        let (path, stat) = match self.seen.clone().filter(|(path, _)| !QUOTAS.contains(&path.as_str())) {
+            Some(seen) if self.prng.chance(2, 3) => seen,
+            _ => (self.path(), Stat { num_children: self.version(), ..ANY_STAT }),
+        };
+        Op::Keeper(KeeperOp::CheckStat { path, version: self.version(), stat })
+    }
+
+    fn draw_list(&mut self, path: String, watch: bool) -> Op {
+        let only_ephemeral = [None, None, Some(false), Some(true)][self.prng.below(4) as usize];
+        let details = self.prng.chance(2, 3).then(|| (self.prng.chance(2, 3), self.prng.chance(2, 3)));
+        Op::Keeper(KeeperOp::List { path, watch, only_ephemeral, details })
+    }
+
+    fn draw_part_of_multi_read(&mut self) -> Op {
+        let path = self.path();
+        match self.prng.below(5) {
+            0 => Op::GetData { path, watch: false },
+            1 => Op::Exists { path, watch: false },
+            2 => Op::GetChildren { path, watch: false, with_stat: self.prng.chance(1, 2) },
+            _ => self.draw_list(path, false),
         }
     }
 
@@ -496,6 +556,9 @@ impl SimClient {
             let op = Op::AddAuth { scheme: "digest".into(), proof: proof.into() };
             out.extend(self.ask(op, history, now));
         }
+        if self.reads_flags {
+            out.extend(self.ask(Op::Keeper(KeeperOp::ReadFlags), history, now));
+        }
         if self.registered.is_empty() {
             return Ok(out);
         }
@@ -557,7 +620,14 @@ impl SimClient {
 
     /// What it remembers of an answer.
     fn learn(&mut self, op: &Op, outcome: &Outcome) {
+        let is_keepers = |op: &Op| matches!(op, Op::Keeper(extended) if *extended != KeeperOp::ReadFlags);
+        self.keeper_answers +=
+            u64::from(is_keepers(op) || matches!(op, Op::Multi(ops) if ops.iter().any(is_keepers)));
+        if let (Op::Exists { path, .. } | Op::SetData { path, .. }, Outcome::Stat(stat)) = (op, outcome) {
+            self.seen = Some((path.clone(), *stat));
+        }
         match (op, outcome) {
+            (Op::Keeper(KeeperOp::ReadFlags), _) => self.has_flags = Some(outcome.error() == 0),
             (Op::CloseSession, Outcome::Done) => self.forget(),
             (Op::Create { flags: 2, .. }, Outcome::Created { path, .. }) => self.made.push(path.clone()),
             _ => self.registered.learn(op, outcome),
@@ -573,5 +643,6 @@ fn sets_watch(op: &Op) -> bool {
             | GetData { watch: true, .. }
             | Exists { watch: true, .. }
             | GetChildren { watch: true, .. }
+            | Op::Keeper(KeeperOp::List { watch: true, .. })
     )
 }

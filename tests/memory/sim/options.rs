@@ -140,6 +140,17 @@ pub(crate) struct Options {
     pub(crate) oracle: Option<u64>,
     /// Messages arrive whole within 1 ms, no tick comes early, and a killed server stays down. Never drawn: `locks` sets it.
     pub(crate) scheduled: bool,
+    /// Most clients use ClickHouse Keeper's extensions. Never drawn: `World::new` sets it for `KEEPER_SEEDS`.
+    pub(crate) keeper: Option<KeeperServers>,
+}
+
+/// The servers that do not offer ClickHouse Keeper's extensions.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct KeeperServers {
+    /// This one lacks the setting.
+    pub(crate) off: Option<u64>,
+    /// This one is of an earlier release in about half of its lives.
+    pub(crate) older: Option<u64>,
 }
 
 /// A server that is about to join: new, and named by its own list only.
@@ -210,6 +221,7 @@ impl Options {
             pauses_links: false,
             oracle: None,
             scheduled: false,
+            keeper: None,
             skew: prng.chance(1, 4),
             naps: prng.chance(1, 3),
             intruders: prng.chance(1, 4),

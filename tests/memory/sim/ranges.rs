@@ -2,6 +2,7 @@
 
 use crate::report;
 use crate::run;
+use crate::world::KEEPER_SEEDS;
 use harness::ledger;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -22,6 +23,7 @@ struct Totals {
     expired: u64,
     front_answers: u64,
     holds: u64,
+    keeper_answers: u64,
     faults: BTreeMap<String, u64>,
     /// Failing seeds, each with its first line, and the story of the smallest.
     failed: BTreeMap<u64, String>,
@@ -43,6 +45,7 @@ fn one(seed: u64, totals: &Mutex<Totals>) {
             totals.watch_events += world.judged.1;
             totals.expired += world.expired;
             totals.front_answers += world.front_answers;
+            totals.keeper_answers += world.clients.values().map(|c| c.keeper_answers).sum::<u64>();
             totals.holds += world.observed.holds;
             for (kind, n) in world.faults {
                 *totals.faults.entry(format!("fault: {kind}")).or_default() += n;
@@ -90,6 +93,7 @@ pub(crate) fn range(from: u64, to: u64) {
         ("watch events as the model's", totals.watch_events),
         ("batches of reads that fronts answered", totals.front_answers),
         ("elections through which a server kept clients", totals.holds),
+        ("answers to ClickHouse Keeper's requests", totals.keeper_answers),
         ("znodes that expired", totals.expired),
         ("writes refused for want of room", totals.refused),
         ("writes refused at the limit of the tree", totals.too_large),
@@ -103,6 +107,10 @@ pub(crate) fn range(from: u64, to: u64) {
     }
     let seeds = totals.seeds;
     assert!(totals.operations > seeds * 50, "the clients hardly did anything: the run is void");
+    assert!(
+        totals.keeper_answers > seeds * 10 || !KEEPER_SEEDS.contains(&from),
+        "Keeper's requests were hardly drawn: the run is void"
+    );
     assert!(totals.expired > 0 || seeds < 20, "no container or TTL znode was removed: the run is void");
     assert!(totals.front_answers > seeds || seeds < 20, "fronts hardly answered: the run is void");
     assert!(totals.too_large > 0 || seeds < 100, "no tree reached its limit: the run is void");

@@ -143,6 +143,11 @@ fn fixed_seeds_hold_every_invariant() {
     range(0, 100);
 }
 
+#[test]
+fn seeds_with_keepers_extensions_hold_every_invariant() {
+    range(world::KEEPER_SEEDS.start, world::KEEPER_SEEDS.start + 14);
+}
+
 /// One more server, in its own member list only, below or above all others, with a vote by that list or as
 /// an observer: it learns through all faults, and counts for nothing. `SIM_NEWCOMER_SEEDS` asks for more seeds.
 #[test]

@@ -9,7 +9,7 @@ use crate::io_threads::AtFront;
 use crate::kerberos::{self, Gss};
 use crate::memory::Output;
 use crate::network::{Throttle, Wire};
-use crate::options::{Newcomer, Options};
+use crate::options::{KeeperServers, Newcomer, Options};
 use crate::votes;
 use foldhash::fast::FixedState;
 use harness::history::History;
@@ -22,7 +22,8 @@ use std::hash::BuildHasher;
 use std::ops::Range;
 use zkctl_core::server::{
     Action, Cause, Event, ExpirySettings, Front, Level, Party, ProcessFacts, Server, ServerParts, Settings,
-    limit_memory, share_client_ports, start_from_copy, watch_needed_files, with_failover,
+    know_keeper_extensions, limit_memory, share_client_ports, start_from_copy, watch_needed_files,
+    with_failover,
 };
 use zkctl_core::storage::{
     self, Batch, BatchDone, Dir, Disk, DiskOp, DiskSpaceMarks, Found, Lane, RecoveryOptions, StorageOptions,
@@ -240,6 +241,10 @@ pub(crate) struct World {
     pub(crate) faults: BTreeMap<&'static str, u64>,
 }
 
+/// The seeds in which clients use ClickHouse Keeper's extensions. The servers then exchange more messages, which would change the
+/// stories of the seeds that tests and mutants name.
+pub(crate) const KEEPER_SEEDS: Range<u64> = 4_000_000_000..1 << 32;
+
 impl World {
     pub(crate) fn new(seed: u64) -> World {
         World::changed(seed, |options| {
@@ -247,6 +252,13 @@ impl World {
                 options.with_many_failovers();
             }
             options.pauses_links = matches!(seed % 10, 3 | 6) || seed >= 10_000_000;
+            options.keeper = KEEPER_SEEDS.contains(&seed).then(|| {
+                let (kind, server) = (seed % 7, 1 + seed / 7 % (options.voters + options.observers));
+                KeeperServers {
+                    off: (kind == 0).then_some(server),
+                    older: matches!(kind, 1 | 2).then_some(server),
+                }
+            });
             match seed % 50 {
                 7 => options.with_oracle(1 + seed / 50 % 2),
                 // With that setting, members do not change by edited files.
@@ -321,6 +333,8 @@ impl World {
             prng,
         };
         world.history.limits_tree = options.tree_limit.is_some();
+        world.history.may_lack_flags =
+            options.keeper.is_some_and(|servers| servers.off.or(servers.older).is_some());
         for sid in options.all() {
             let mut disk = SimDisk::new();
             disk.share(options.one_volume);
@@ -614,6 +628,11 @@ impl World {
             watch_needed_files(&mut server);
             share_client_ports(&mut server);
         }
+        if let Some(servers) = self.options.keeper
+            && !(servers.older == Some(sid) && self.prng.chance(1, 2))
+        {
+            know_keeper_extensions(&mut server, servers.off != Some(sid));
+        }
         if storage::is_copy(&mut node.disk).unwrap() {
             start_from_copy(&mut server);
             // Its currentEpoch may have been lowered.
@@ -734,6 +753,9 @@ impl World {
                 Action::Log(_, text) => {
                     if let Some(epoch) = text.strip_prefix("leading epoch ") {
                         self.nodes.get_mut(&sid).unwrap().begun_epoch = Some(Epoch(epoch.parse().unwrap()));
+                    }
+                    if text.starts_with("ignored a request that learner") {
+                        return Err(format!("KnownPackets: server {sid} {text}"));
                     }
                     self.observe_log(sid, &text);
                     self.note(format!("{sid} {text}"));

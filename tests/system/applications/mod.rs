@@ -3,6 +3,7 @@
 //!
 //! `make platform-applications`, or `make platform-applications-solr` for one of them.
 
+mod clickhouse;
 mod driver;
 mod scenario;
 

@@ -77,7 +77,7 @@ pub(super) fn run(class: &str, flags: &[&str]) {
     ledger::record("migrations", &format!("with {class}"), [("migrations", 2), ("lost", 0)]);
 }
 
-fn migrate(project: &Project, engine: &str) {
+pub(super) fn migrate(project: &Project, engine: &str) {
     project.wait_until_healthy();
     project.expect(&format!("migrate --to {engine} --yes"), 0);
     let status = project.json("status");
@@ -87,7 +87,7 @@ fn migrate(project: &Project, engine: &str) {
     }
 }
 
-fn kill_leader(project: &Project) {
+pub(super) fn kill_leader(project: &Project) {
     project.wait_until_healthy();
     kill_processes_in(&project.path.join(project.leader()));
     let listening = addresses(project).into_iter().filter(|address| TcpStream::connect(address).is_ok());
@@ -95,7 +95,7 @@ fn kill_leader(project: &Project) {
 }
 
 /// Each server compares the digest of its tree with the leader's as it applies transactions.
-fn assert_digests_agree(project: &Project) {
+pub(super) fn assert_digests_agree(project: &Project) {
     for address in addresses(project) {
         let mut stream = TcpStream::connect(address).unwrap();
         stream.set_read_timeout(Some(DEADLINE)).unwrap();
@@ -105,7 +105,7 @@ fn assert_digests_agree(project: &Project) {
     }
 }
 
-fn addresses(project: &Project) -> [SocketAddr; 3] {
+pub(super) fn addresses(project: &Project) -> [SocketAddr; 3] {
     project.ports.map(|port| SocketAddr::from(([127, 0, 0, 1], port)))
 }
 

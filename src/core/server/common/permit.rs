@@ -29,6 +29,8 @@ pub(crate) struct Holder {
     pub(crate) scope: SessionScope,
     pub(crate) timeout_ms: i32,
     pub(crate) identities: Vec<AuthInfo>,
+    /// The client has read ClickHouse Keeper's flags, so its multiReads have another form.
+    pub(crate) has_read_flags: bool,
     /// Permits of earlier generations are revoked.
     pub(crate) generation: Generation,
 }

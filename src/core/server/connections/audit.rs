@@ -11,9 +11,10 @@ use crate::tree::Outcome;
 use std::fmt::Write;
 use zkctl_proto::ids::SessionId;
 use zkctl_proto::wire::acl::{AclList, perms};
+use zkctl_proto::wire::keeper::plain_operations;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::quorum::AuthInfo;
-use zkctl_proto::wire::request::{CreateRequest, MultiOp, MultiOps, SetAclRequest, path_of};
+use zkctl_proto::wire::request::{CreateRequest, MultiOp, SetAclRequest, path_of};
 use zkctl_proto::wire::txn::{Txn, TxnRecord};
 
 /// The lines of one turn.
@@ -139,7 +140,7 @@ impl Audit {
             if common.failed {
                 return self.lines.push(Fields { operation: "multiOperation", ..common }.line());
             }
-            for ((_, txn), requested) in multi.iter().zip(MultiOps::new(request.body).flatten()) {
+            for ((_, txn), requested) in multi.iter().zip(plain_operations(request.body)) {
                 self.lines.extend(of_multi(&common, &txn, &requested).map(|fields| fields.line()));
             }
             return;

@@ -5,6 +5,7 @@ use super::large_requests::{LARGE_FRAME_BYTES, UploadId};
 use super::read_window::ReadWindow;
 use crate::auth::AuthRules;
 use crate::auth::digest_md5::Login;
+use crate::keeper::Extension;
 use crate::pipeline::After;
 use crate::server::common::{LongRead, Permit, SessionScope};
 use crate::server::front::AtFront;
@@ -63,6 +64,7 @@ pub(super) enum RequestState {
 pub(super) struct PendingRequest {
     pub(super) xid: i32,
     pub(super) op: OpCode,
+    pub(super) extension: Option<Extension>,
     /// When the request arrived, in microseconds.
     pub(super) since: u64,
     pub(super) identities: IdentityCount,
@@ -81,6 +83,7 @@ pub(super) struct PendingRequest {
 pub(super) struct Arrival {
     pub(super) xid: i32,
     pub(super) op: OpCode,
+    pub(super) extension: Option<Extension>,
     /// In microseconds.
     pub(super) since: u64,
     pub(super) identities: IdentityCount,
@@ -136,6 +139,8 @@ pub(crate) struct Client {
     pub(super) waits_for_leader: bool,
     /// The response's field `readOnly`; `None` if the ConnectRequest does not have it.
     pub(super) read_only: Option<bool>,
+    /// `Some` once the client has read ClickHouse Keeper's flags: the longest request that it was promised, in bytes.
+    pub(super) keeper_request_max: Option<u32>,
     pub(super) identities: Identities,
     pub(super) login: Login,
     pub(super) pending: VecDeque<PendingRequest>,
@@ -189,6 +194,7 @@ impl Client {
             cxid_offset: 0,
             waits_for_leader: false,
             read_only: None,
+            keeper_request_max: None,
             identities: Identities::of(ip),
             login: Login::default(),
             pending: VecDeque::new(),
@@ -332,12 +338,19 @@ impl Client {
 
     /// A permit, if the connection is at a front and everything that it has sent is answered.
     pub(super) fn next_permit(&mut self, conn: ConnId, rules: &AuthRules) -> Option<Permit> {
+        let has_read_flags = self.has_read_flags();
         let at_front = self.at_front.as_mut()?;
         let is_answered = mutant!(self.pending.is_empty(), PermitBeforeAnswer => true);
         let is_ready =
             self.stage == ClientStage::Open && !self.paused && !self.awaits_gss && self.inbound.is_empty();
-        (is_answered && is_ready && rules.admits(self.identities.all()))
-            .then(|| at_front.issue(conn, (self.session, self.scope, self.timeout_ms), self.identities.all()))
+        (is_answered && is_ready && rules.admits(self.identities.all())).then(|| {
+            at_front.issue(
+                conn,
+                (self.session, self.scope, self.timeout_ms),
+                self.identities.all(),
+                has_read_flags,
+            )
+        })
     }
 
     pub(super) fn revoke_permit(&self) {
@@ -437,7 +450,13 @@ impl Client {
 
 impl PendingRequest {
     pub(super) fn arrival(&self) -> Arrival {
-        Arrival { xid: self.xid, op: self.op, since: self.since, identities: self.identities }
+        Arrival {
+            xid: self.xid,
+            op: self.op,
+            extension: self.extension,
+            since: self.since,
+            identities: self.identities,
+        }
     }
 
     pub(super) fn is_submitted(&self) -> bool {

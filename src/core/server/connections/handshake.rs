@@ -17,6 +17,7 @@ use zkctl_proto::mutant;
 use zkctl_proto::wire::connect::{ConnectRequest, ConnectResponse, PROBE_MARK};
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::frame;
+use zkctl_proto::wire::keeper;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::request::{CreateRequest, MultiOp, MultiOps};
 
@@ -94,6 +95,15 @@ impl Connections {
         request: &ConnectRequest<'_>,
     ) -> AfterFrame {
         let Some(address) = self.clients.get(&conn).map(Client::address) else { return AfterFrame::KeepOpen };
+        let unsupported = keeper::unsupported_setting(request);
+        if let Some(setting) = unsupported {
+            ctx.log(Level::Warn, "handshake", || {
+                format!(
+                    "the handshake of client {address} cannot be read: the client is a ClickHouse with {setting}, which this server \
+                     does not support; remove that setting from the client's <zookeeper> section"
+                )
+            });
+        }
         let mut is_local = match admit(ctx, request) {
             Ok(scope) => scope == SessionScope::Local,
             Err(refusal) => return refuse_session(ctx, address, request, refusal),
@@ -114,9 +124,11 @@ impl Connections {
             if resumes { passwords.of_resumed(session, request.password) } else { passwords.of(session) };
         if resumes {
             if !ctx.settings.passwords.is_valid(session, request.password) {
-                ctx.log(Level::Warn, "password", || {
-                    format!("Incorrect password from {address} for session {session}")
-                });
+                if unsupported.is_none() {
+                    ctx.log(Level::Warn, "password", || {
+                        format!("Incorrect password from {address} for session {session}")
+                    });
+                }
                 return self.finish_handshake(ctx, conn, false);
             }
             self.close_session(ctx, session);
@@ -261,8 +273,8 @@ fn creates_ephemeral(op: OpCode, body: &[u8]) -> bool {
     let is_ephemeral = |create: &CreateRequest<'_>| matches!(create.flags, 1 | 3);
     match op {
         OpCode::Create | OpCode::Create2 => CreateRequest::decode(op, body).is_ok_and(|c| is_ephemeral(&c)),
-        OpCode::Multi => MultiOps::new(body)
-            .any(|op| matches!(op, Ok(MultiOp::Create(_, create)) if is_ephemeral(&create))),
+        OpCode::Multi => keeper::plain_operations(body)
+            .any(|op| matches!(op, MultiOp::Create(_, create) if is_ephemeral(&create))),
         _ => false,
     }
 }

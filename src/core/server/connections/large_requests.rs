@@ -240,7 +240,8 @@ impl Connections {
             self.uploads.end(id, ctx.now.mono);
         }
         // The length is not checked while the connection waits, and before the handshake it may be a four-letter word.
-        let Some(len) = client.next_frame_len().filter(|len| len - 4 <= ctx.settings.frame_max) else {
+        let Some(len) = client.next_frame_len().filter(|len| len - 4 <= client.frame_max(ctx.settings))
+        else {
             return;
         };
         let arrived = client.inbound.len();

@@ -10,6 +10,7 @@ mod cut_off;
 mod handshake;
 mod hold;
 mod identities;
+mod keeper;
 mod kerberos;
 mod large_requests;
 mod leader_transfer;
@@ -90,6 +91,8 @@ pub(crate) struct Connections {
     kerberos: Option<Box<kerberos::ClientKerberos>>,
     /// `Some` while clients wait for the next leader.
     hold: Option<Hold>,
+    /// `zkctl.keeperExtensions`.
+    has_keeper_extensions: bool,
 }
 
 pub(crate) struct Counts {
@@ -129,6 +132,7 @@ impl Connections {
             streaming: Streaming::default(),
             kerberos: None,
             hold: None,
+            has_keeper_extensions: false,
         }
     }
 

@@ -11,6 +11,8 @@
 
 use super::Connections;
 use super::client::{Arrival, Client, PendingRequest, RequestState};
+use super::keeper::is_keeper_read;
+use crate::keeper;
 use crate::tree::{Tree, Znode};
 use std::collections::VecDeque;
 use zkctl_proto::ids::ConnId;
@@ -99,6 +101,7 @@ fn bytes_written_before(pending: &VecDeque<PendingRequest>, at: usize) -> usize 
 impl Client {
     /// Extends the window up to the first held write, or over all requests. False if the reads up to there exceed `room`.
     fn extend_window(&mut self, tree: &Tree, room: usize) -> bool {
+        let has_read_flags = self.has_read_flags();
         let window = &mut self.window;
         while window.bytes <= room {
             let Some(request) = self.pending.get(window.len) else { return true };
@@ -113,6 +116,12 @@ impl Client {
                 (_, OpCode::GetEphemerals) => return false,
                 (_, OpCode::GetAcl) => limits::ACL_BYTES_MAX,
                 (_, OpCode::WhoAmI) => limits::IDENTITIES_BYTES_MAX,
+                (RequestState::WaitingRead(body), op)
+                    if is_keeper_read(op, request.extension, has_read_flags) =>
+                {
+                    keeper::expected_bytes(tree, request.extension, body, limits::CLIENT_OUT_BYTES_MAX)
+                        + written()
+                }
                 (RequestState::WaitingRead(body), op) if is_estimated => estimate(tree, op, body) + written(),
                 (RequestState::WaitingRead(_), _) => 1 + written(),
                 (RequestState::Submitted | RequestState::Answered(..), _) => 0,

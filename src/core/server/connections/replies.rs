@@ -6,6 +6,7 @@
 use super::Connections;
 use super::client::{Client, ClientStage, PendingRequest, RequestState};
 use super::handshake::error_for_client;
+use crate::keeper;
 use crate::pipeline::{After, AnsweredRequest, answer};
 use crate::server::common::{AfterFrame, SessionScope, session_pairs};
 use crate::server::metrics::{Counter, error_of};
@@ -101,7 +102,7 @@ impl Connections {
         if at == 0 {
             client.make_room();
         }
-        let PendingRequest { op, since, identities, ref body, .. } = client.pending[at];
+        let PendingRequest { op, extension, since, identities, ref body, .. } = client.pending[at];
         if !is_txn_of(op, record.header.op) {
             return;
         }
@@ -117,14 +118,18 @@ impl Connections {
                 outcome,
             );
         }
+        let write_answer = |out: &mut Vec<u8>| match extension {
+            None => answer(out, &request, last, record, outcome),
+            Some(extension) => keeper::answer_write(out, &request, extension, last, record, outcome),
+        };
         if at > 0 {
             let mut bytes = Vec::new();
-            let after = answer(&mut bytes, &request, last, record, outcome);
+            let after = write_answer(&mut bytes);
             client.pending[at].state = RequestState::Answered(bytes, after);
             return;
         }
         let before = client.out.len();
-        let after = answer(&mut client.out, &request, last, record, outcome);
+        let after = write_answer(&mut client.out);
         ctx.metrics.tally().reply.record_frame(client.out.len() - before);
         client.traffic.answered(op, xid, last, since);
         client.count_result(ctx.metrics, conn, op, outcome.err);

@@ -16,6 +16,7 @@ use zkctl_proto::vitals;
 use zkctl_proto::wire::connect::ConnectRequest;
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::frame;
+use zkctl_proto::wire::keeper::op::FORWARDED_MULTI;
 use zkctl_proto::wire::malformed_text;
 use zkctl_proto::wire::opcode::{OpCode, xid};
 use zkctl_proto::wire::request::{RequestHeader, path_of};
@@ -112,7 +113,7 @@ impl Connections {
                 self.postpone(conn);
                 break AfterFrame::KeepOpen;
             }
-            match frame::next(rest, ctx.settings.frame_max) {
+            match frame::next(rest, client.frame_max(ctx.settings)) {
                 Ok((payload, n)) => {
                     used += n;
                     match self.on_frame(ctx, writes, conn, payload, &buffer) {
@@ -239,16 +240,24 @@ impl Connections {
         }
         client.traffic.received += 1;
         client.on_request_number(ctx.now, xid);
-        let Some(op) = OpCode::from_wire(op) else {
+        let extended = if self.has_keeper_extensions { client.extension_of(ctx, op, body) } else { None };
+        let Some(op) = extended.as_ref().map(|it| it.op).or(OpCode::from_wire(op)) else {
             client.put_header(xid, zxid, ErrorCode::UNIMPLEMENTED);
             return client.refuse(ctx, "Received packet at server of unknown type");
         };
-        let repaired = malformed_text::repaired(op, body, settings.frame_max - (payload.len() - body.len()));
+        let (extension, body_max) =
+            (extended.as_ref().map(|it| it.extension), settings.frame_max - (payload.len() - body.len()));
+        let body = extended.as_ref().and_then(|it| it.body.as_deref()).unwrap_or(body);
+        if body.len() > body_max && !op.is_write() && op != OpCode::MultiRead {
+            return client.refuse(ctx, "only a multiRead may be longer than jute.maxbuffer");
+        }
+        let repaired = malformed_text::repaired(op, body, body_max);
         let body = repaired.as_deref().unwrap_or(body);
-        let arrival = Arrival { xid, op, since, identities: client.identities.count() };
+        let arrival = Arrival { xid, op, extension, since, identities: client.identities.count() };
         let pending = |state, body| PendingRequest {
             xid,
             op,
+            extension,
             since,
             identities: arrival.identities,
             state,
@@ -279,6 +288,15 @@ impl Connections {
                 return client.refuse(ctx, "the client requested an operation that is reserved for servers");
             }
             _ if op.is_write() => {
+                if self.has_keeper_extensions
+                    && let Some(reply) = client.refusal_of_write(ctx, arrival, body, body_max)
+                {
+                    self.push_request(
+                        conn,
+                        pending(RequestState::Answered(reply, After::Keep), Bytes::new()),
+                    );
+                    return AfterFrame::KeepOpen;
+                }
                 let is_held = ctx.replica.holds_writes() || client.window.has_held_writes();
                 if is_held || !client.pending.is_empty() && !self.has_room_before_write(ctx.db.tree(), conn) {
                     self.push_request(conn, pending(RequestState::HeldWrite(body.to_vec()), Bytes::new()));
@@ -299,7 +317,7 @@ impl Connections {
             self.push_request(conn, pending(RequestState::WaitingRead(body.to_vec()), Bytes::new()));
             return AfterFrame::KeepOpen;
         }
-        match self.answer_read(ctx, conn, arrival, body, op == OpCode::MultiRead) {
+        match self.answer_read(ctx, conn, arrival, body, op == OpCode::MultiRead || extension.is_some()) {
             Some(After::Keep) => {}
             Some(After::Close) => {
                 return AfterFrame::Close("the server has sent its final response on this connection");
@@ -328,12 +346,12 @@ impl Connections {
         }
     }
 
-    /// Answers a read from the tree. `None` if it is a multiRead with a long answer, and `only_short` is set.
+    /// Answers a read from the tree. `None` if it is a multiRead or one of Keeper's lists with a long answer, and `only_short` is set.
     pub(super) fn answer_read(
         &mut self,
         ctx: &mut Ctx<'_>,
         conn: ConnId,
-        Arrival { xid, op, since, identities }: Arrival,
+        Arrival { xid, op, extension, since, identities }: Arrival,
         body: &[u8],
         only_short: bool,
     ) -> Option<After> {
@@ -343,6 +361,8 @@ impl Connections {
             self.collect_watches(ctx.db);
         }
         let Some(client) = self.clients.get_mut(&conn) else { return Some(After::Keep) };
+        let keeper_read =
+            if self.has_keeper_extensions { client.keeper_read(ctx, op, extension, body) } else { None };
         client.make_room();
         let mut reads = Reading::new(ctx.db.tree(), &mut self.watches, &ctx.settings.rules);
         let identities = client.identities.at(identities);
@@ -354,7 +374,11 @@ impl Connections {
         reads.buffer_max = before.min(self.budget.buffered_max()).saturating_add(share);
         reads.gaps = Some(Vec::new());
         reads.multi_limits = ctx.db.multi_limits();
-        let after = if only_short {
+        let mut exceeded = None;
+        let after = if let Some(read) = keeper_read {
+            let memory_max = ctx.db.budget().excerpts_max();
+            read.answer(&mut reads, &request, (only_short, memory_max), &mut exceeded, &mut client.out)
+        } else if only_short {
             reads.answer_short_multi_read(&request, &mut client.out).then_some(After::Keep)
         } else {
             Some(reads.answer(&request, &mut client.out))
@@ -368,6 +392,9 @@ impl Connections {
         if let Some(len) = reads.too_long {
             client.out.truncate(before);
             return Some(client.refuse_long_answer(ctx, op, body, len));
+        }
+        if let Some(limit) = exceeded {
+            client.log_refusal(ctx, op, body, limit);
         }
         if after.is_some() {
             client.long_read.on_answer(&request, len);
@@ -402,11 +429,14 @@ impl Connections {
         ctx: &mut Ctx<'_>,
         writes: &mut WritePath,
         conn: ConnId,
-        Arrival { xid, op, identities, .. }: Arrival,
+        Arrival { xid, op, extension, identities, .. }: Arrival,
         body: &[u8],
         buffer: &Bytes,
     ) -> AfterFrame {
         let Some(client) = self.clients.get_mut(&conn) else { return AfterFrame::KeepOpen };
+        if extension.is_some() && !ctx.replica.zab().takes_keeper_writes() {
+            return client.refuse(ctx, "it has sent one of ClickHouse Keeper's writes, and the leader runs Apache ZooKeeper or an earlier zkctl");
+        }
         client.sample(ctx, conn, op, body);
         client.log_probe_before_change(ctx, op, body);
         if ctx.replica.leads() && ctx.refuses_writes() {
@@ -422,14 +452,19 @@ impl Connections {
         if !ctx.replica.leads() {
             let body = kept_body();
             client.keep_body(xid, body.clone());
-            return writes.submit(ctx, (session, cxid, op), body, client.identities.encoded_at(identities));
+            let number = if extension.is_some() { FORWARDED_MULTI } else { op.wire() };
+            return ctx.forward((session, cxid, number), body, client.identities.encoded_at(identities));
         }
         // If this leader is replaced, the write may have to be submitted to the next one.
         if op == OpCode::Multi || self.audit.is_on() || ctx.replica.zab().failover().may_hold() {
             client.keep_body(xid, kept_body());
         }
         let (identities, owner) = (client.identities.at(identities), ctx.settings.me);
-        let after = writes.propose(ctx, &WriteRequest { session, cxid, op, body, identities, owner });
+        let after = writes.propose_as(
+            ctx,
+            &WriteRequest { session, cxid, op, body, identities, owner },
+            extension.is_some(),
+        );
         self.budget.add_acl_cost(writes.take_acl_cost());
         after
     }

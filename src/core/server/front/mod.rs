@@ -11,6 +11,7 @@ pub(crate) use permits::AtFront;
 pub use permits::FrontClient;
 
 use crate::auth::AuthRules;
+use crate::keeper;
 use crate::pipeline::read::LIST_UNSIZED;
 use crate::pipeline::{ReadRequest, Reading, is_plain_read};
 use crate::server::common::Settings;
@@ -180,13 +181,18 @@ impl Front {
         for _ in 0..BATCH_REQUESTS {
             let Some(read) = self.next_read(rest) else { break };
             let NextRead { xid, op, body, len } = read;
+            if op == OpCode::MultiRead && holder.has_read_flags {
+                return false;
+            }
             let before = output.answers.len();
             let request = ReadRequest { xid, op, body, session, conn, identities };
             reads.buffer_max = before + self.share;
             reads.answer_plain(&request, &mut output.answers);
             let err = error_of(&output.answers[before..]);
-            // The core may be able to repair a request that cannot be read.
-            if reads.discarded > 0 || reads.too_long.is_some() || err == ErrorCode::MARSHALLINGERROR {
+            // The core may be able to repair a request that cannot be read, and may offer a virtual znode.
+            let is_for_core = err == ErrorCode::MARSHALLINGERROR
+                || err == ErrorCode::NONODE && keeper::virtual_read(op, body).is_some();
+            if reads.discarded > 0 || reads.too_long.is_some() || is_for_core {
                 output.answers.truncate(before);
                 output.answers.shrink_to_fit();
                 return false;

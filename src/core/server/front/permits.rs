@@ -77,22 +77,25 @@ impl AtFront {
         self.received == activity.received
     }
 
-    /// The next permit. If the session's scope or the client's identities have changed, earlier ones are revoked.
+    /// The next permit. If a fact of the `Holder` has changed, earlier ones are revoked.
     pub(crate) fn issue(
         &mut self,
         conn: ConnId,
         (session, scope, timeout_ms): (SessionId, SessionScope, i32),
         identities: &[AuthInfo],
+        has_read_flags: bool,
     ) -> Permit {
         let keeps_identities = mutants::on(Mutant::FrontKeepsIdentities);
-        let has_changed =
-            |old: &mut Arc<Holder>| old.scope != scope || old.identities != identities && !keeps_identities;
+        let has_changed = |old: &mut Arc<Holder>| {
+            (old.scope, old.has_read_flags) != (scope, has_read_flags)
+                || old.identities != identities && !keeps_identities
+        };
         if let Some(old) = self.holder.take_if(has_changed) {
             old.generation.raise();
         }
         let holder = self.holder.get_or_insert_with(|| {
             let (identities, generation) = (identities.to_vec(), Generation::default());
-            Arc::new(Holder { conn, session, scope, timeout_ms, identities, generation })
+            Arc::new(Holder { conn, session, scope, timeout_ms, identities, has_read_flags, generation })
         });
         Permit { holder: Arc::clone(holder), generation: holder.generation.get(), received: self.received }
     }

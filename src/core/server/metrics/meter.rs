@@ -9,9 +9,10 @@ use crate::tree::Gap;
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::time::Millis;
 use zkctl_proto::top::{ClientName, Counts};
+use zkctl_proto::wire::keeper::plain_operations;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::reply::{REPLY_HEADER_LEN, Stat};
-use zkctl_proto::wire::request::{CreateRequest, MultiOp, MultiOps, path_of};
+use zkctl_proto::wire::request::{CreateRequest, MultiOp, path_of};
 
 /// The stride is chosen for between so many samples a second and twice as many.
 const SAMPLES_PER_S: u64 = 500;
@@ -211,7 +212,7 @@ impl Sampler {
 
     /// Counts the paths of a multi. They share its bytes equally.
     fn keep_operations(&mut self, conn: ConnId, body: &[u8], counts: Counts) {
-        let operations = MultiOps::new(body).map_while(Result::ok).take(MULTI_PATHS_MAX);
+        let operations = plain_operations(body).take(MULTI_PATHS_MAX);
         let paths = operations.map(|operation| match operation {
             MultiOp::Create(_, create) => created(&create),
             MultiOp::Delete(request) | MultiOp::Check(request) => (request.path, false),

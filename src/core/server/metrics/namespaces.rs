@@ -7,10 +7,11 @@ use super::stats::Latencies;
 use crate::tree::Gap;
 use std::collections::{BTreeMap, BTreeSet};
 use zkctl_proto::jute::{Error, Reader};
+use zkctl_proto::wire::keeper::{ListRequest, Operation, Operations};
 use zkctl_proto::wire::measure::{KeyedMeasure, Value};
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::reply::{ReplyHeader, Stat};
-use zkctl_proto::wire::request::{MultiOp, MultiOps, decode_path};
+use zkctl_proto::wire::request::decode_path;
 use zkctl_proto::wire::txn::Txn;
 
 /// A thread counts the reads of so many namespaces between two collections of its notes.
@@ -29,6 +30,22 @@ fn java_length(text: &str) -> usize {
 /// A `Distribution` takes sizes in thousandths.
 fn size(path: &str, bytes: usize) -> u64 {
     (java_length(path) + bytes) as u64 * 1000
+}
+
+/// Skips what follows the names in the result of one of ClickHouse Keeper's lists.
+fn skip_rest_of_list(list: &ListRequest<'_>, result: &mut Reader<'_>, gaps: &[Gap]) -> Result<(), Error> {
+    result.take(Stat::LEN)?;
+    if list.details.is_none() {
+        return Ok(());
+    }
+    let copied_entries = |result: &mut Reader<'_>| {
+        let count = result.i32()?;
+        let is_gap = gaps.binary_search_by_key(&result.position(), |gap| gap.at).is_ok();
+        Ok(if is_gap { 0 } else { count as usize })
+    };
+    let stats = copied_entries(result)?;
+    result.take(stats * Stat::LEN)?;
+    (0..copied_entries(result)?).try_for_each(|_| result.buffer().map(drop))
 }
 
 /// The sizes of the reads that one thread has answered, by namespace and bucket.
@@ -61,12 +78,20 @@ impl NamespaceReads {
         if op != MultiRead {
             return self.add_result(op, decode_path(body)?, answer, gaps);
         }
-        for operation in MultiOps::new(body) {
-            let (MultiOp::GetData(get) | MultiOp::GetChildren(get)) = operation? else { break };
-            let (op, _is_last, _error) = (answer.i32()?, answer.bool()?, answer.i32()?);
-            match OpCode::from_wire(op) {
-                Some(op @ (GetData | GetChildren)) => self.add_result(op, get.path, answer, gaps)?,
-                _ => drop(answer.i32()?),
+        for operation in Operations::new(body) {
+            let operation = operation?;
+            let (kind, _is_last, error) = (answer.i32()?, answer.bool()?, answer.i32()?);
+            if error != 0 {
+                // Only Apache's form repeats the error.
+                answer.take(if kind == OpCode::Error.wire() { 4 } else { 0 })?;
+            } else if let Operation::Exists(get) = operation {
+                self.add_result(Exists, get.path, answer, gaps)?;
+                answer.take(Stat::LEN)?;
+            } else {
+                self.add_result(operation.as_plain().op(), operation.path(), answer, gaps)?;
+                if let Operation::List(list) = operation {
+                    skip_rest_of_list(&list, answer, gaps)?;
+                }
             }
         }
         Ok(())

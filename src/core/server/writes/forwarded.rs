@@ -19,6 +19,7 @@ use zkctl_proto::ids::{LinkId, SessionId, Sid};
 use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::time::Millis;
+use zkctl_proto::wire::keeper;
 use zkctl_proto::wire::malformed_text;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::ping_key::PingKey;
@@ -109,7 +110,10 @@ impl WritePath {
             }
             Message::Request { session, cxid, opcode, body, auth, observer } => {
                 let owner = observer.unwrap_or(sid);
-                let op = OpCode::from_wire(opcode).filter(|op| op.is_write() || *op == OpCode::CreateSession);
+                let is_keeper_multi =
+                    opcode == keeper::op::FORWARDED_MULTI && ctx.replica.zab().knows_keeper_writes();
+                let op = if is_keeper_multi { Some(OpCode::Multi) } else { OpCode::from_wire(opcode) };
+                let op = op.filter(|op| op.is_write() || *op == OpCode::CreateSession);
                 let Some(op) = op else {
                     let text = format!(
                         "ignored a request that learner {owner} forwarded: operation {opcode} is not a write"
@@ -131,9 +135,10 @@ impl WritePath {
                 // An Apache learner forwards strings as its client has sent them.
                 let body =
                     malformed_text::repaired(op, &body, ctx.settings.frame_max).map_or(body, Into::into);
-                self.propose(
+                self.propose_as(
                     ctx,
                     &WriteRequest { session, cxid, op, body: &body, identities: &identities, owner },
+                    is_keeper_multi,
                 );
                 self.last_identities = (auth, identities);
             }

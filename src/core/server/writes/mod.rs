@@ -10,6 +10,8 @@ mod reconfig;
 
 pub(crate) use moves::SessionMove;
 
+use crate::keeper;
+use crate::pipeline::prepare::Job;
 use crate::pipeline::{Prepare, WriteRequest};
 use crate::server::common::{
     Action, AfterFrame, Level, SessionScope, Settings, encode_session_pairs, shown_path,
@@ -88,6 +90,18 @@ impl Ctx<'_> {
                 op.name()
             )
         });
+    }
+
+    /// On a learner: sends a request to the leader.
+    pub(crate) fn forward(
+        &mut self,
+        (session, cxid, opcode): (SessionId, i32, i32),
+        body: Bytes,
+        auth: Bytes,
+    ) -> AfterFrame {
+        let Some(link) = self.replica.leader_link() else { return AfterFrame::Close(NO_LEADER) };
+        self.peers.send(link, &Message::Request { session, cxid, opcode, body, auth, observer: None });
+        AfterFrame::KeepOpen
     }
 
     /// The zxid for the header of a reply.
@@ -206,6 +220,16 @@ impl WritePath {
 
     /// On a leader: turns a write request into a txn and proposes it.
     pub(crate) fn propose(&mut self, ctx: &mut Ctx<'_>, request: &WriteRequest<'_>) -> AfterFrame {
+        self.propose_as(ctx, request, false)
+    }
+
+    /// Like `propose`. With `is_keeper_multi`, the request is a multi that may hold ClickHouse Keeper's writes.
+    pub(crate) fn propose_as(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        request: &WriteRequest<'_>,
+        is_keeper_multi: bool,
+    ) -> AfterFrame {
         let Some(zxid) = ctx.next_zxid() else {
             return AfterFrame::Close("the zxids of this epoch are used up, and a new epoch begins");
         };
@@ -218,6 +242,11 @@ impl WritePath {
         };
         prepare.limit_tree(ctx.db.tree_limit(), ctx.db.tree());
         let bytes = match members {
+            None if is_keeper_multi => {
+                let write =
+                    |job: &mut Job<'_>, out: &mut Vec<u8>| keeper::prepare_multi(job, request.body, out);
+                prepare.run(ctx.db.tree(), tracker, request, zxid, ctx.now, write)
+            }
             None => prepare.prepare(ctx.db.tree(), tracker, request, zxid, ctx.now),
             Some(members) => {
                 let members = members.as_deref().map_err(|error| *error);
@@ -256,10 +285,7 @@ impl WritePath {
             return self
                 .propose(ctx, &WriteRequest { session, cxid, op, body: &body, identities: &[], owner });
         }
-        let Some(link) = ctx.replica.leader_link() else { return AfterFrame::Close(NO_LEADER) };
-        ctx.peers
-            .send(link, &Message::Request { session, cxid, opcode: op.wire(), body, auth, observer: None });
-        AfterFrame::KeepOpen
+        ctx.forward((session, cxid, op.wire()), body, auth)
     }
 
     /// Submits a client's sync. `Answer::Sync` follows.

@@ -64,6 +64,7 @@ impl Learner {
                 ctx.out.push(Action::Listen(LearnerPort::Observers(port)));
                 let mut observers = Learners::new(ctx, self.epoch(), ctx.shared.history.delivered());
                 observers.is_established = true;
+                observers.takes_keeper_writes = self.takes_keeper_writes();
                 self.observers = Some(observers);
             }
             (None, Some(_)) => self.end_observers(ctx, "this server is no longer a follower"),
