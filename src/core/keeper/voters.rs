@@ -1,7 +1,7 @@
 //! Which voters run Apache ZooKeeper or an earlier release, and so could not evaluate Keeper's writes as leader.
 //!
 //! A leader finds that out when a voter joins, and tells its learners. An entry outlives elections and the voter's absence, so the
-//! flags do not come and go during a migration. A voter of which nothing is known withdraws nothing.
+//! flags do not come and go during a migration. Nothing is stored: a leader that has just started knows only the voters that have joined it.
 
 use bytes::Bytes;
 use std::collections::BTreeSet;

@@ -27,8 +27,8 @@ pub(crate) fn prepare_multi(job: &mut Job<'_>, body: &[u8], out: &mut Vec<u8>) -
 
 fn prepare_part(job: &mut Job<'_>, out: &mut Vec<u8>, operation: Operation<'_>) -> Result<OpCode, ErrorCode> {
     match operation {
-        // As for Keeper, a sequential znode is an invalid argument.
-        Operation::CreateIfNotExists(create) if matches!(create.flags, 2 | 3) => Err(ErrorCode::BADARGUMENTS),
+        // As for Keeper, a sequential znode is an invalid argument, but a fault of its parent is reported first.
+        Operation::CreateIfNotExists(create) if matches!(create.flags, 2 | 3) => job.part(out, operation.as_plain()).and(Err(ErrorCode::BADARGUMENTS)),
         Operation::CreateIfNotExists(create) => match job.part(out, operation.as_plain()) {
             Err(ErrorCode::NODEEXISTS) => {
                 let version = job.stat(create.path)?.version.wrapping_add(1);

@@ -93,10 +93,9 @@ impl Side {
 
     fn make_comparable(&self, outcome: &mut Outcome) {
         let convert = |stat: &mut Stat| {
-            let [czxid, mzxid, pzxid] =
-                [stat.czxid, stat.mzxid, stat.pzxid].map(|zxid| self.requests_by_zxid[&zxid]);
+            let [czxid, mzxid] = [stat.czxid, stat.mzxid].map(|zxid| self.requests_by_zxid[&zxid]);
             let ephemeral_owner = if stat.ephemeral_owner == self.session { 1 } else { stat.ephemeral_owner };
-            *stat = Stat { czxid, mzxid, pzxid, ephemeral_owner, ctime: 0, mtime: 0, ..*stat };
+            *stat = Stat { czxid, mzxid, ephemeral_owner, cversion: 0, pzxid: 0, ctime: 0, mtime: 0, ..*stat };
         };
         match outcome {
             Outcome::Stat(stat) | Outcome::Data { stat, .. } | Outcome::Children { stat: Some(stat), .. } => {

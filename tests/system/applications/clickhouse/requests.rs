@@ -20,12 +20,12 @@ impl Requests<'_> {
     pub(super) fn draw(&mut self) -> Op {
         match self.prng.below(20) {
             0..=5 => self.write(true),
-            6..=9 => Op::Multi((0..self.prng.between(1, 4)).map(|_| self.part_of_multi()).collect()),
+            6..=9 => Op::Multi((0..self.prng.between(1, 4)).map(|at| self.part_of_multi(at == 0)).collect()),
             10 => {
                 let perms = 31 - of(self.prng, &[0, 0, 0, 0, 0, 0, READ, READ, WRITE, CREATE, DELETE]);
                 Op::SetAcl { path: self.path(), acl: Acl::anyone(perms), version: -1 }
             }
-            11 | 12 => self.check(),
+            11 | 12 => self.check(true),
             13..=16 => self.read(),
             _ => Op::Keeper(KeeperOp::MultiRead((0..self.prng.below(6)).map(|_| self.read()).collect())),
         }
@@ -39,8 +39,8 @@ impl Requests<'_> {
         of(self.prng, &[-1, -1, -1, -1, 0, 1])
     }
 
-    fn part_of_multi(&mut self) -> Op {
-        if self.prng.chance(1, 3) { self.check() } else { self.write(false) }
+    fn part_of_multi(&mut self, is_first: bool) -> Op {
+        if self.prng.chance(1, 3) { self.check(is_first) } else { self.write(false) }
     }
 
     fn write(&mut self, is_alone: bool) -> Op {
@@ -60,7 +60,8 @@ impl Requests<'_> {
         }
     }
 
-    fn check(&mut self) -> Op {
+    /// Writes change `cversion` and `pzxid` differently on the two servers, so these are checked only if no write of the multi precedes.
+    fn check(&mut self, is_first: bool) -> Op {
         let (path, version) = (self.path(), self.version());
         if self.prng.chance(1, 5) {
             return Op::Check { path, version };
@@ -75,7 +76,6 @@ impl Requests<'_> {
         let stat = Stat {
             czxid: field(actual.czxid),
             mzxid: field(actual.mzxid),
-            // Two writes may have the same time on one server and not on the other, unless the zxids are compared too.
             ctime: field(actual.ctime),
             mtime: field(actual.mtime),
             version: field(actual.version.into()) as i32,
@@ -86,6 +86,8 @@ impl Requests<'_> {
             num_children: field(actual.num_children.into()) as i32,
             pzxid: field(actual.pzxid),
         };
+        let stat = if is_first { stat } else { Stat { cversion: -1, pzxid: -1, ..stat } };
+        // Two writes may have the same time on one server and not on the other, so a time is checked together with its zxid.
         let stat = Stat {
             czxid: if stat.ctime == actual.ctime { actual.czxid } else { stat.czxid },
             mzxid: if stat.mtime == actual.mtime { actual.mzxid } else { stat.mzxid },
