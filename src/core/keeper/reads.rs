@@ -3,7 +3,7 @@
 use super::extension::Extension;
 use crate::pipeline::read::{Answered, MULTI_READ_CHILDREN_MAX, ReadJob};
 use crate::pipeline::{ReadRequest, Reading};
-use crate::tree::{Column, Gap, OwnerKind, Tree, WatchMode, WatchTable, Znode};
+use crate::tree::{ChosenChildren, Column, Gap, OwnerKind, Tree, WatchMode, WatchTable, Znode};
 use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::wire::acl::perms;
 use zkctl_proto::wire::errcode::ErrorCode;
@@ -187,23 +187,19 @@ impl Read<'_, '_, '_> {
         let parent = self.reads.readable(self.job, list.parent.path)?;
         self.listed += parent.child_count();
         let details = list.details.unwrap_or_default();
+        let mut chosen = ChosenChildren::none_of(parent);
         // Like getChildren2, a list of all names tells nothing about the children that their ACLs could hide.
-        let sizes = if list.filter == Filter::All && details == Details::default() {
-            None
+        if list.filter == Filter::All && details == Details::default() {
+            self.reads.put_children(out, parent)?;
         } else {
-            Some(self.measure(parent, list.filter, details)?)
-        };
-        let fits = sizes.is_none_or(|sizes| sizes.names + sizes.stats + sizes.data <= self.reads.room(out));
-        let columns = Columns { parent, filter: list.filter, count: sizes.unwrap_or_default().count, fits };
-        match sizes {
-            Some(sizes) => columns.put(self.reads, Column::Names, sizes.names, out)?,
-            None => self.reads.put_children(out, parent)?,
+            self.choose(parent, list.filter, &mut chosen)?;
+            self.put_column(&chosen, Column::Names, out)?;
         }
         parent.stat().write(out);
         if list.details.is_some() {
-            let sizes = sizes.unwrap_or_default();
-            columns.put(self.reads, Column::Stats, sizes.stats, out)?;
-            columns.put(self.reads, Column::Data, sizes.data, out)?;
+            for (column, is_asked) in [(Column::Stats, details.stats), (Column::Data, details.data)] {
+                if is_asked { self.put_column(&chosen, column, out)? } else { jute::put_vec_len(out, 0) }
+            }
         }
         if list.parent.watch {
             self.reads.watches.add(self.job.conn, list.parent.path, WatchMode::Child);
@@ -212,8 +208,7 @@ impl Read<'_, '_, '_> {
     }
 
     /// Fails with NOAUTH if the client may not READ some child. As with Keeper, that includes the children that are filtered out.
-    fn measure(&mut self, parent: Znode<'_>, filter: Filter, details: Details) -> Result<Sizes, ErrorCode> {
-        let mut sizes = Sizes::default();
+    fn choose(&mut self, parent: Znode<'_>, filter: Filter, chosen: &mut ChosenChildren<'_>) -> Answered {
         for child in parent.child_znodes() {
             self.reads.visited += 1;
             if !self.reads.allows(self.job, child, perms::READ) {
@@ -222,53 +217,22 @@ impl Read<'_, '_, '_> {
             if self.reads.are_acls_too_costly() {
                 return Err(ErrorCode::MARSHALLINGERROR);
             }
-            if is_listed(filter, child) {
-                sizes.count += 1;
-                sizes.names += Column::Names.len_of(child);
-                sizes.stats += if details.stats { Column::Stats.len_of(child) } else { 0 };
-                sizes.data += if details.data { Column::Data.len_of(child) } else { 0 };
+            let is_ephemeral = || matches!(child.owner(), OwnerKind::Ephemeral(_));
+            if filter == Filter::All || is_ephemeral() == (filter == Filter::Ephemeral) {
+                chosen.add(child);
             }
         }
-        Ok(sizes)
+        Ok(())
     }
-}
 
-fn is_listed(filter: Filter, child: Znode<'_>) -> bool {
-    filter == Filter::All || matches!(child.owner(), OwnerKind::Ephemeral(_)) == (filter == Filter::Ephemeral)
-}
-
-/// How many children a list has, and the bytes of its vectors. A vector that is not asked for has none.
-#[derive(Clone, Copy, Default)]
-struct Sizes {
-    count: usize,
-    names: usize,
-    stats: usize,
-    data: usize,
-}
-
-/// The parallel vectors of one list. All are copied at once or all are gaps, since the two ways order the children differently.
-struct Columns<'a> {
-    parent: Znode<'a>,
-    filter: Filter,
-    count: usize,
-    fits: bool,
-}
-
-impl Columns<'_> {
-    /// Appends a vector whose entries take `len` bytes.
-    fn put(&self, reads: &mut Reads<'_>, column: Column, len: usize, out: &mut Vec<u8>) -> Answered {
-        if len == 0 {
-            jute::put_vec_len(out, 0);
-            return Ok(());
+    fn put_column(&mut self, chosen: &ChosenChildren<'_>, column: Column, out: &mut Vec<u8>) -> Answered {
+        jute::put_vec_len(out, chosen.count());
+        if chosen.len_of(column) > self.reads.room(out) {
+            return self.reads.leave_gap(|| Gap::of_column(out.len(), chosen, column));
         }
-        jute::put_vec_len(out, self.count);
-        reads.visited += self.parent.child_count();
-        let children = self.parent.child_znodes().filter(|child| is_listed(self.filter, *child));
-        if !self.fits {
-            return reads.leave_gap(|| Gap::of_column(out.len(), len, self.parent, column, children));
-        }
-        out.reserve(len + Stat::LEN);
-        children.for_each(|child| column.put(child, out));
+        // Growing while it is written would copy the vector again.
+        out.reserve(chosen.len_of(column) + Stat::LEN);
+        chosen.put(column, out);
         Ok(())
     }
 }

@@ -15,21 +15,6 @@ pub(crate) enum Column {
 }
 
 impl Column {
-    /// The bytes of a child's entry.
-    pub(crate) fn len_of(self, child: Znode<'_>) -> usize {
-        match self {
-            Column::Names => 4 + child.node.name().len(),
-            Column::Stats => Stat::LEN,
-            Column::Data => 4 + child.node.data_len(),
-        }
-    }
-
-    /// Appends a child's entry.
-    pub(crate) fn put(self, child: Znode<'_>, out: &mut Vec<u8>) {
-        let rest = self.put_head(child.node, child.tree.options, out);
-        out.extend_from_slice(rest);
-    }
-
     /// Appends the short beginning of an entry, and returns the rest.
     fn put_head<'a>(self, node: Node<'a>, options: TreeOptions, out: &mut Vec<u8>) -> &'a [u8] {
         let bytes = match self {
@@ -45,7 +30,52 @@ impl Column {
     }
 }
 
-/// The part of a vector that is still in the tree. It is copied in the order of the slots, so the vectors of a list stay parallel.
+/// Some children of a znode. All their vectors are in the descending order of their slots.
+pub(crate) struct ChosenChildren<'a> {
+    pub(super) parent: Znode<'a>,
+    slots: Slots,
+    count: usize,
+    name_bytes: usize,
+    data_bytes: usize,
+}
+
+impl<'a> ChosenChildren<'a> {
+    pub(crate) fn none_of(parent: Znode<'a>) -> ChosenChildren<'a> {
+        ChosenChildren { parent, slots: Slots::default(), count: 0, name_bytes: 0, data_bytes: 0 }
+    }
+
+    pub(crate) fn add(&mut self, child: Znode<'_>) {
+        self.slots.insert(child.index);
+        self.count += 1;
+        self.name_bytes += child.node.name().len();
+        self.data_bytes += child.node.data_len();
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.count
+    }
+
+    /// The bytes of the entries of a vector.
+    pub(crate) fn len_of(&self, column: Column) -> usize {
+        match column {
+            Column::Names => 4 * self.count + self.name_bytes,
+            Column::Stats => Stat::LEN * self.count,
+            Column::Data => 4 * self.count + self.data_bytes,
+        }
+    }
+
+    /// Appends the entries of a vector.
+    pub(crate) fn put(&self, column: Column, out: &mut Vec<u8>) {
+        self.uncopied(column).copy(&self.parent.tree.arena, usize::MAX, out);
+    }
+
+    pub(super) fn uncopied(&self, column: Column) -> UncopiedColumn {
+        let (options, slots) = (self.parent.tree.options, self.slots.clone());
+        UncopiedColumn { column, options, slots, copied: 0, saved: BTreeMap::new() }
+    }
+}
+
+/// The part of a vector that is still in the tree.
 pub(super) struct UncopiedColumn {
     column: Column,
     options: TreeOptions,
@@ -57,16 +87,6 @@ pub(super) struct UncopiedColumn {
 }
 
 impl UncopiedColumn {
-    pub(super) fn new(
-        column: Column,
-        options: TreeOptions,
-        children: impl Iterator<Item = u32>,
-    ) -> UncopiedColumn {
-        let mut slots = Slots::default();
-        children.for_each(|slot| slots.insert(slot));
-        UncopiedColumn { column, options, slots, copied: 0, saved: BTreeMap::new() }
-    }
-
     /// Without saved entries.
     pub(super) fn memory_bytes(&self) -> usize {
         size_of::<UncopiedColumn>() + self.slots.memory_bytes()

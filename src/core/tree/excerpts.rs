@@ -5,7 +5,7 @@
 //! name can be sent at any time. A list of children is walked only as it is copied, so millions of them pause no turn.
 
 use super::arena::{Arena, NIL};
-use super::columns::{Column, UncopiedColumn};
+use super::columns::{ChosenChildren, Column, UncopiedColumn};
 use super::saved::{SavedNames, SavedValues, ValuePlace};
 use super::slots::{ENTRY_BYTES, Slots};
 use super::{Tree, Znode};
@@ -117,16 +117,9 @@ impl Gap {
         Gap::of_list(at, len, NIL, Uncopied::Listed(slots))
     }
 
-    /// One vector of a list of these children of `parent`. Their entries take `len` bytes.
-    pub(crate) fn of_column<'a>(
-        at: usize,
-        len: usize,
-        parent: Znode<'a>,
-        column: Column,
-        children: impl Iterator<Item = Znode<'a>>,
-    ) -> Gap {
-        let uncopied = UncopiedColumn::new(column, parent.tree.options, children.map(Znode::index));
-        Gap { at, len, slot: parent.index, source: Source::Column(Box::new(uncopied)) }
+    pub(crate) fn of_column(at: usize, chosen: &ChosenChildren<'_>, column: Column) -> Gap {
+        let source = Source::Column(Box::new(chosen.uncopied(column)));
+        Gap { at, len: chosen.len_of(column), slot: chosen.parent.index, source }
     }
 
     fn of_list(at: usize, len: usize, slot: u32, uncopied: Uncopied) -> Gap {

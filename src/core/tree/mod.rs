@@ -32,7 +32,7 @@ pub mod watch;
 
 pub use apply::{DigestCheck, Outcome, SubOutcome, Trigger};
 pub(crate) use apply::{Events, new_stat, owner_of};
-pub(crate) use columns::Column;
+pub(crate) use columns::{ChosenChildren, Column};
 pub(crate) use excerpts::{ExcerptId, Gap};
 pub use expiry::{ExpiryRule, Search};
 pub(crate) use hint::{Hint, Hints};

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 pub(super) const ENTRY_BYTES: usize = 32;
 
 /// A set of slots, as a bitmap without its empty words.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Slots(BTreeMap<u32, u64>);
 
 impl Slots {

@@ -17,6 +17,9 @@ pub struct RequestHeader {
     pub op: i32,
 }
 
+/// The bytes of a `RequestHeader`.
+pub const REQUEST_HEADER_LEN: usize = 8;
+
 impl RequestHeader {
     pub fn split(payload: &[u8]) -> Result<(RequestHeader, &[u8]), Error> {
         let mut reader = Reader::new(payload);

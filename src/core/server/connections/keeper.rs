@@ -17,7 +17,7 @@ use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::keeper::{FEATURE_FLAGS, ROOT};
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::reply::{ReplyHeader, put_header_only};
-use zkctl_proto::wire::request::{WatchedRequest, path_of};
+use zkctl_proto::wire::request::{REQUEST_HEADER_LEN, WatchedRequest, path_of};
 
 /// Why a server with the setting does not offer the extensions.
 #[derive(Clone, Copy)]
@@ -155,9 +155,8 @@ impl Client {
         ctx: &mut Ctx<'_>,
         Arrival { xid, op, .. }: Arrival,
         body: &[u8],
-        body_max: usize,
     ) -> Option<Vec<u8>> {
-        let reason = if body.len() > body_max {
+        let reason = if REQUEST_HEADER_LEN + body.len() > ctx.settings.frame_max {
             "it is longer than jute.maxbuffer; write less at a time, or raise that setting on all servers"
         } else if self.has_read_flags() && keeper::writes_reserved_path(op, body) && !has_real_znode(ctx) {
             "/keeper is reserved for ClickHouse Keeper's extensions; use another path"

@@ -19,7 +19,7 @@ use zkctl_proto::wire::frame;
 use zkctl_proto::wire::keeper::op::FORWARDED_MULTI;
 use zkctl_proto::wire::malformed_text;
 use zkctl_proto::wire::opcode::{OpCode, xid};
-use zkctl_proto::wire::request::{RequestHeader, path_of};
+use zkctl_proto::wire::request::{REQUEST_HEADER_LEN, RequestHeader, path_of};
 use zkctl_proto::wire::words::{self, Word};
 
 /// After the disk has stalled for so many milliseconds, the clients that wait for it get answers to pings (`Client::keep_waiting`).
@@ -245,8 +245,8 @@ impl Connections {
             client.put_header(xid, zxid, ErrorCode::UNIMPLEMENTED);
             return client.refuse(ctx, "Received packet at server of unknown type");
         };
-        let (extension, body_max) =
-            (extended.as_ref().map(|it| it.extension), settings.frame_max - (payload.len() - body.len()));
+        let extension = extended.as_ref().map(|it| it.extension);
+        let body_max = settings.frame_max - REQUEST_HEADER_LEN;
         let body = extended.as_ref().and_then(|it| it.body.as_deref()).unwrap_or(body);
         if body.len() > body_max && !op.is_write() && op != OpCode::MultiRead {
             return client.refuse(ctx, "only a multiRead may be longer than jute.maxbuffer");
@@ -288,22 +288,8 @@ impl Connections {
                 return client.refuse(ctx, "the client requested an operation that is reserved for servers");
             }
             _ if op.is_write() => {
-                if self.has_keeper_extensions
-                    && let Some(reply) = client.refusal_of_write(ctx, arrival, body, body_max)
-                {
-                    self.push_request(
-                        conn,
-                        pending(RequestState::Answered(reply, After::Keep), Bytes::new()),
-                    );
-                    return AfterFrame::KeepOpen;
-                }
-                let is_held = ctx.replica.holds_writes() || client.window.has_held_writes();
-                if is_held || !client.pending.is_empty() && !self.has_room_before_write(ctx.db.tree(), conn) {
-                    self.push_request(conn, pending(RequestState::HeldWrite(body.to_vec()), Bytes::new()));
-                    return AfterFrame::KeepOpen;
-                }
-                self.push_request(conn, pending(RequestState::Submitted, Bytes::new()));
-                return self.submit(ctx, writes, conn, arrival, body, buffer);
+                let request = pending(RequestState::Submitted, Bytes::new());
+                return self.on_write(ctx, writes, conn, request, body, buffer);
             }
             OpCode::Sync if ctx.replica.service() != Service::Standalone => {
                 // The reply repeats the path in the request's body.
@@ -328,6 +314,40 @@ impl Connections {
             }
         }
         AfterFrame::KeepOpen
+    }
+
+    /// Refuses, holds or submits a write.
+    #[inline]
+    fn on_write(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        writes: &mut WritePath,
+        conn: ConnId,
+        request: PendingRequest,
+        body: &[u8],
+        buffer: &Bytes,
+    ) -> AfterFrame {
+        let Some(client) = self.clients.get(&conn) else { return AfterFrame::KeepOpen };
+        let arrival = request.arrival();
+        if self.has_keeper_extensions
+            && let Some(reply) = client.refusal_of_write(ctx, arrival, body)
+        {
+            self.push_request(
+                conn,
+                PendingRequest { state: RequestState::Answered(reply, After::Keep), ..request },
+            );
+            return AfterFrame::KeepOpen;
+        }
+        let is_held = ctx.replica.holds_writes() || client.window.has_held_writes();
+        if is_held || !client.pending.is_empty() && !self.has_room_before_write(ctx.db.tree(), conn) {
+            self.push_request(
+                conn,
+                PendingRequest { state: RequestState::HeldWrite(body.to_vec()), ..request },
+            );
+            return AfterFrame::KeepOpen;
+        }
+        self.push_request(conn, request);
+        self.submit(ctx, writes, conn, arrival, body, buffer)
     }
 
     fn push_request(&mut self, conn: ConnId, request: PendingRequest) {
