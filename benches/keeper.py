@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from conditions import pid_of
 from parts import Parts, Standalone
 from results import Figures
 from versus import ROOT, dies_with_us
@@ -70,7 +71,7 @@ def running(parts: Parts, name: str) -> Iterator[OneServer]:
             yield OneServer(f"127.0.0.1:{keeper.query('select port from system.zookeeper_connection')}", keeper.process.pid)
         else:
             ensemble, _ = stack.enter_context(parts.running(name, parts.on_disk, WithExtensions))
-            yield OneServer(ensemble.hosts(), ensemble.servers[0].process.pid)
+            yield OneServer(ensemble.hosts(), pid_of(ensemble.servers[0]))
 
 
 def bench(parts: Parts, server: OneServer, *flags: object) -> Figures:

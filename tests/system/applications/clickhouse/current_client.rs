@@ -73,6 +73,7 @@ fn clickhouse_works_through_migrations_leader_kills_and_changes_of_the_setting()
         works_after("the start on Apache ZooKeeper", false);
         migrate(&project, "zkctl");
         works_after("the migration to zkctl", false);
+        project.edit("whitelist: srvr", "whitelist: \"srvr,mntr\"");
         change_setting("config: { ", "config: { zkctl.keeperExtensions: true, ");
         works_after("a rolling restart that turns the setting on", true);
         for _ in 0..3 {

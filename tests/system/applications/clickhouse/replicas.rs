@@ -25,7 +25,7 @@ impl Replica {
         let node = |port| format!("<node><host>127.0.0.1</host><port>{port}</port></node>");
         let nodes: String = ensemble.servers.iter().map(|server| node(server.port)).collect();
         let config = format!(
-            "<yandex><listen_host>127.0.0.1</listen_host><http_port>{port}</http_port>\
+            "<yandex><logger><console>1</console></logger><listen_host>127.0.0.1</listen_host><http_port>{port}</http_port>\
              <interserver_http_host>127.0.0.1</interserver_http_host><interserver_http_port>{}</interserver_http_port>\
              <path>{}/data/</path><mark_cache_size>1000000</mark_cache_size><users_config>{}</users_config>\
              <zookeeper>{nodes}<session_timeout_ms>6000</session_timeout_ms></zookeeper>\
