@@ -201,8 +201,10 @@ impl Read<'_, '_, '_> {
                 if is_asked { self.put_column(&chosen, column, out)? } else { jute::put_vec_len(out, 0) }
             }
         }
-        if list.parent.watch {
+        if list.parent.watch && details == Details::default() {
             self.reads.watches.add(self.job.conn, list.parent.path, WatchMode::Child);
+        } else if list.parent.watch {
+            self.reads.watches.add_for_details(self.job.conn, list.parent.path, list.filter);
         }
         Ok(())
     }

@@ -16,6 +16,7 @@ use zkctl_proto::ids::ConnId;
 use zkctl_proto::keyed_map::KeyedMap;
 use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::wire::keeper::Filter;
 use zkctl_proto::wire::reply::EventKind;
 
 /// The memory of a watched path beside its text, and of each watch on it.
@@ -29,6 +30,19 @@ const COMPACTED_PATHS_MAX: usize = 1_000_000;
 const ONE_SHOT: u8 = 1;
 const PERSISTENT: u8 = 2;
 const RECURSIVE: u8 = 4;
+/// Beside `ONE_SHOT` in a child watch: the client has listed the stats or data of the persistent, or of the ephemeral children.
+const PERSISTENT_DETAILS: u8 = 8;
+const EPHEMERAL_DETAILS: u8 = 16;
+/// The modes that end when a watch fires.
+const ONE_SHOTS: u8 = ONE_SHOT | PERSISTENT_DETAILS | EPHEMERAL_DETAILS;
+
+fn details_modes(children: Filter) -> u8 {
+    match children {
+        Filter::All => PERSISTENT_DETAILS | EPHEMERAL_DETAILS,
+        Filter::Persistent => PERSISTENT_DETAILS,
+        Filter::Ephemeral => EPHEMERAL_DETAILS,
+    }
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WatchMode {
@@ -67,7 +81,7 @@ impl WatcherType {
     /// The modes that belong to this type, among data watchers and among child watchers.
     fn modes(self) -> (u8, u8) {
         match self {
-            WatcherType::Children => (0, ONE_SHOT),
+            WatcherType::Children => (0, ONE_SHOTS),
             WatcherType::Data => (ONE_SHOT, 0),
             WatcherType::Any => (u8::MAX, u8::MAX),
             WatcherType::Persistent => (PERSISTENT, PERSISTENT),
@@ -175,7 +189,7 @@ impl Watchers {
             Watchers::None => {}
             Watchers::One(conn, modes) => {
                 out.push(*conn);
-                let left = mutant!(*modes & !ONE_SHOT, OneShotFiresTwice => *modes);
+                let left = mutant!(*modes & !ONE_SHOTS, OneShotFiresTwice => *modes);
                 *modes = left;
                 if *modes == 0 {
                     *self = Watchers::None;
@@ -187,7 +201,7 @@ impl Watchers {
                     *self = Watchers::None;
                 } else {
                     map.retain(|_, modes| {
-                        *modes &= !ONE_SHOT;
+                        *modes &= !ONE_SHOTS;
                         *modes != 0
                     });
                 }
@@ -247,6 +261,8 @@ pub struct WatchTable {
     path_bytes: usize,
     /// The number of recursive watches by the length of their path. Only ancestors of these lengths are looked up.
     recursive: BTreeMap<usize, usize>,
+    /// Whether `add_for_details` was ever called.
+    may_watch_details: bool,
 }
 
 impl WatchTable {
@@ -260,6 +276,7 @@ impl WatchTable {
             watches: 0,
             path_bytes: 0,
             recursive: BTreeMap::new(),
+            may_watch_details: false,
         }
     }
 
@@ -293,8 +310,9 @@ impl WatchTable {
 
     /// Builds the table again without its free slots. All slots change.
     pub(crate) fn compact(&mut self, seed: u64) {
-        let WatchTable { entries, watches, recursive, .. } = std::mem::replace(self, WatchTable::new(seed));
-        (self.watches, self.recursive) = (watches, recursive);
+        let WatchTable { entries, watches, recursive, may_watch_details, .. } =
+            std::mem::replace(self, WatchTable::new(seed));
+        (self.watches, self.recursive, self.may_watch_details) = (watches, recursive, may_watch_details);
         for PathEntry { path, data, child } in entries.into_items() {
             let conns = BTreeSet::from_iter(data.connections().into_iter().chain(child.connections()));
             if conns.is_empty() {
@@ -411,6 +429,30 @@ impl WatchTable {
         if !known {
             self.add_path(conn, index);
         }
+    }
+
+    /// Adds the child watch of one of ClickHouse Keeper's detailed lists. `fire_for_details` fires it too.
+    pub(crate) fn add_for_details(&mut self, conn: ConnId, path: &str, children: Filter) {
+        self.add(conn, path, WatchMode::Child);
+        let index = self.find_or_add(path);
+        self.entries[index as usize].child.add(conn, details_modes(children));
+        self.may_watch_details = true;
+    }
+
+    pub(crate) fn may_watch_details(&self) -> bool {
+        self.may_watch_details
+    }
+
+    /// One of these children of `parent` has changed. Removes the watches on their details, and returns their connections.
+    pub(crate) fn fire_for_details(&mut self, parent: &str, children: Filter) -> Vec<ConnId> {
+        let mut conns = Vec::new();
+        if let Some(index) = self.find(parent) {
+            self.entries[index as usize].child.append_with(details_modes(children), &mut conns);
+            for conn in &conns {
+                self.remove_modes(index, *conn, 0, ONE_SHOTS);
+            }
+        }
+        conns
     }
 
     fn add_path(&mut self, conn: ConnId, index: u32) {

@@ -338,6 +338,8 @@ impl SimClient {
     fn draw_list(&mut self, path: String, watch: bool) -> Op {
         let only_ephemeral = [None, None, Some(false), Some(true)][self.prng.below(4) as usize];
         let details = self.prng.chance(2, 3).then(|| (self.prng.chance(2, 3), self.prng.chance(2, 3)));
+        // The model does not know the further events for a list with stats or data. The comparison with Keeper checks them.
+        let watch = watch && details.unwrap_or_default() == (false, false);
         Op::Keeper(KeeperOp::List { path, watch, only_ephemeral, details })
     }
 

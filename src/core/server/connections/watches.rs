@@ -7,6 +7,7 @@ use super::Connections;
 use super::client::ClientStage;
 use super::shared_events::{COMPARISON_WORK, Recorder, SharedEvents};
 use crate::auth::{Access, AuthRules, SharedAcl};
+use crate::keeper;
 use crate::server::common::{Action, Settings};
 use crate::server::database::Database;
 use crate::server::memory::Cause;
@@ -95,6 +96,9 @@ impl Connections {
                 metrics.tally().record(watchers_of(trigger.kind), watchers as u64);
             }
         });
+        if self.watches.may_watch_details() && outcome.err.is_ok() {
+            self.fire_for_details(ctx, &mut firing, record);
+        }
         if let Some(namespaces) = ctx.metrics.namespaces().filter(|_| outcome.err.is_ok()) {
             namespaces.on_txn(&record.txn);
         }
@@ -103,6 +107,30 @@ impl Connections {
             self.hand_out(ctx, *recorder);
         }
         outcome
+    }
+
+    /// Fires the watches of ClickHouse Keeper's detailed lists for a txn that has been applied.
+    fn fire_for_details(&mut self, ctx: &mut Ctx<'_>, firing: &mut TxnEvents, record: &TxnRecord<'_>) {
+        let tree = ctx.db.tree();
+        keeper::changed_details(tree, &record.txn, &mut |path, children| {
+            firing.watchers = self.watches.fire_for_details(path, children);
+            if firing.watchers.is_empty() {
+                return;
+            }
+            let Some(parent) = tree.find(path) else { return };
+            let trigger = Trigger {
+                kind: EventKind::ChildrenChanged,
+                path,
+                zxid: record.header.zxid,
+                acl: parent.acl(),
+            };
+            if let Some(recorder) = &mut firing.recorder {
+                recorder.add(&trigger, parent.shared_acl(), &firing.watchers);
+                count_shared(ctx.metrics, &trigger, firing.watchers.len());
+            } else {
+                self.send_event(firing, &ctx.settings.rules, ctx.metrics, &trigger, parent.shared_acl());
+            }
+        });
     }
 
     /// Fires the watches of one change and copies its event to them, or begins to share. Returns the number of watchers.
@@ -119,6 +147,18 @@ impl Connections {
         if firing.watchers.is_empty() {
             return 0;
         }
+        self.send_event(firing, rules, metrics, trigger, acl)
+    }
+
+    /// The part of `fire` that follows when `firing.watchers` is known.
+    fn send_event(
+        &mut self,
+        firing: &mut TxnEvents,
+        rules: &AuthRules,
+        metrics: &mut Metrics,
+        trigger: &Trigger<'_>,
+        acl: Option<&SharedAcl>,
+    ) -> usize {
         let (mut event, clients) = (Vec::new(), self.clients.len());
         put_event(&mut event, trigger.kind, trigger.path, trigger.zxid.wire());
         firing.copied += 1;

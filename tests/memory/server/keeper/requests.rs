@@ -106,6 +106,33 @@ fn a_write_above_jute_maxbuffer_costs_no_session_after_the_flags() {
 }
 
 #[test]
+fn the_watch_of_a_detailed_list_fires_once_for_the_data_of_a_listed_child() {
+    let mut stage = MemoryCluster::standalone_made(with_setting::<true>);
+    let writer = Session::open(&mut stage, 1);
+    writer.ask(&mut stage, Op::Multi(vec![create("/a", b""), create("/a/child", b"")]));
+    let lists = [
+        (None, (false, true)),
+        (Some(false), (true, false)),
+        (Some(true), (true, true)),
+        (None, (false, false)),
+    ];
+    let watchers = lists.map(|(only_ephemeral, details)| {
+        let session = Session::with_flags(&mut stage, 1);
+        let list = KeeperOp::List { path: "/a".into(), watch: true, only_ephemeral, details: Some(details) };
+        session.ask(&mut stage, Op::Keeper(list));
+        session
+    });
+    let set = Op::SetData { path: "/a/child".into(), data: b"new".into(), version: -1 };
+    let delete = Op::Delete { path: "/a/child".into(), version: -1 };
+    for (write, expected) in
+        [(&set, [true, true, false, false]), (&set, [false; 4]), (&delete, [false, false, true, true])]
+    {
+        writer.ask(&mut stage, write.clone());
+        assert_eq!(watchers.map(|session| take(&mut stage, 1, session.conn).ends_with(b"/a")), expected);
+    }
+}
+
+#[test]
 fn cut_requests_get_an_error() {
     let mut stage = MemoryCluster::standalone_made(with_setting::<true>);
     let session = Session::with_flags(&mut stage, 1);

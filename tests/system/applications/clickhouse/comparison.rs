@@ -8,6 +8,7 @@ use super::requests::Requests;
 use crate::rigs::lan::Lan;
 use harness::ensemble::Ensemble;
 use harness::framed::Framed;
+use harness::history::acl::READ;
 use harness::history::keeper::KeeperOp;
 use harness::history::{Op, Outcome, codec};
 use harness::wait::{DEADLINE, setting};
@@ -111,6 +112,16 @@ impl Side {
     }
 }
 
+/// Keeps the paths that the client may not READ, after a request has succeeded. Only Keeper sends events for them.
+fn note_unreadable(op: &Op, paths: &mut BTreeSet<String>) {
+    match op {
+        Op::SetAcl { path, acl, .. } if !acl.allows(READ, &[]) => _ = paths.insert(path.clone()),
+        Op::SetAcl { path, .. } | Op::Delete { path, .. } => _ = paths.remove(path),
+        Op::Multi(parts) => parts.iter().for_each(|part| note_unreadable(part, paths)),
+        _ => {}
+    }
+}
+
 #[test]
 #[ignore = "needs ClickHouse: make platform-applications"]
 fn zkctl_answers_as_keeper_does() {
@@ -121,29 +132,25 @@ fn zkctl_answers_as_keeper_does() {
     let (mut keeper, mut zkctl) =
         (Side::open(address), Side::open(ensemble.servers[ensemble.follower()].address()));
     let (mut prng, mut errors, mut events) = (Prng::new(seed), BTreeMap::<i32, u64>::new(), 0);
-    let mut differences = 0;
+    let mut unreadable = BTreeSet::new();
     for number in 0..count as i64 {
         let (_, expected) = keeper.step(&mut prng.clone(), number);
         let (op, outcome) = zkctl.step(&mut prng, number);
-        if outcome != expected {
-            differences += 1;
-            eprintln!("DIFF {number}: {op:?}\n  zkctl  {outcome:?}\n  Keeper {expected:?}");
-        }
+        assert_eq!(outcome, expected, "seed {seed}, request {number}: {op:?}");
         *errors.entry(outcome.error()).or_default() += 1;
         if keeper.events != zkctl.events {
             // Keeper may send an event after the reply to the write.
             let _ = keeper.stat_of("/t");
         }
-        if keeper.events != zkctl.events {
-            differences += 1;
-            eprintln!("EVENTS {number}: {op:?}\n  zkctl  {:?}\n  Keeper {:?}", zkctl.events, keeper.events);
-        }
+        keeper.events.retain(|(_, path)| !unreadable.contains(path));
+        assert_eq!(zkctl.events, keeper.events, "seed {seed}, events of request {number}: {op:?}");
         events += zkctl.events.len() as u64;
         keeper.events.clear();
         zkctl.events.clear();
-        assert!(differences < 30);
+        if outcome.error() == 0 {
+            note_unreadable(&op, &mut unreadable);
+        }
     }
-    assert_eq!(differences, 0);
     eprintln!("seed {seed}: {count} requests and {events} events agree; by error code: {errors:?}");
     assert!(errors.len() >= 8 && errors[&0] > count / 4 && events > count / 100, "the run is void");
 }

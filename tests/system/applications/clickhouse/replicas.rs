@@ -27,9 +27,10 @@ impl Replica {
         let config = format!(
             "<yandex><logger><console>1</console></logger><listen_host>127.0.0.1</listen_host><http_port>{port}</http_port>\
              <interserver_http_host>127.0.0.1</interserver_http_host><interserver_http_port>{}</interserver_http_port>\
-             <path>{}/data/</path><mark_cache_size>1000000</mark_cache_size><users_config>{}</users_config>\
+             <tcp_port>{}</tcp_port><path>{}/data/</path><mark_cache_size>1000000</mark_cache_size><users_config>{}</users_config>\
              <zookeeper>{nodes}<session_timeout_ms>6000</session_timeout_ms></zookeeper>\
              <merge_tree><zookeeper_session_expiration_check_period>1</zookeeper_session_expiration_check_period></merge_tree></yandex>",
+            free_port(),
             free_port(),
             dir.display(),
             dir.join("users.xml").display()
