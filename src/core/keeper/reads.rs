@@ -1,7 +1,7 @@
 //! Keeper's reads. As with Apache's, what exceeds the client's share of the memory stays in the tree until the client reads it.
 
 use super::extension::Extension;
-use crate::pipeline::read::{Answered, MULTI_READ_CHILDREN_MAX, ReadJob};
+use crate::pipeline::read::{Answered, MULTI_READ_CHILDREN_MAX, MULTI_READ_UNSIZED, ReadJob};
 use crate::pipeline::{ReadRequest, Reading};
 use crate::tree::{ChosenChildren, Column, Gap, OwnerKind, Tree, WatchMode, WatchTable, Znode};
 use zkctl_proto::jute::{self, Reader};
@@ -73,9 +73,9 @@ pub(crate) fn expected_bytes(tree: &Tree, extension: Option<Extension>, body: &[
     bytes
 }
 
-/// Appends the reply to an `Extension::Read`, or else to a multiRead in Keeper's form. A multiRead may keep `memory_max` bytes until
-/// its client has read the answer. If it is beyond a limit, it fails with BADARGUMENTS, and the result says why. ClickHouse would
-/// lose its session with the connection.
+/// Appends the reply to an `Extension::Read`, or else to a multiRead in Keeper's form. A multiRead may keep `memory_max` bytes, or at
+/// least a megabyte, until its client has read the answer. If it is beyond a limit, it fails with BADARGUMENTS, and the result says why.
+/// ClickHouse would lose its session with the connection.
 pub(crate) fn answer_read(
     reads: &mut Reads<'_>,
     request: &ReadRequest<'_>,
@@ -134,7 +134,7 @@ impl Read<'_, '_, '_> {
                 Some("its answer is longer than multiRead.maxResponseBytes allows")
             } else if len > ANSWER_BYTES_MAX {
                 Some("its answer is longer than 2 GB")
-            } else if copied + gap_memory > memory_max {
+            } else if copied + gap_memory > memory_max.max(MULTI_READ_UNSIZED) {
                 Some("its answer needs more memory than this server has for unsent answers")
             } else {
                 continue;

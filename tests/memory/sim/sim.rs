@@ -148,6 +148,14 @@ fn seeds_with_keepers_extensions_hold_every_invariant() {
     range(world::KEEPER_SEEDS.start, world::KEEPER_SEEDS.start + 14);
 }
 
+/// A server with little memory for answers refused even a short multiRead in Keeper's form.
+#[test]
+fn a_short_multi_read_is_answered_when_memory_is_scarce() {
+    for seed in [4_000_000_170, 4_000_000_234] {
+        assert_eq!(run(seed).err().map(|(error, _)| error), None, "{seed}");
+    }
+}
+
 /// One more server, in its own member list only, below or above all others, with a vote by that list or as
 /// an observer: it learns through all faults, and counts for nothing. `SIM_NEWCOMER_SEEDS` asks for more seeds.
 #[test]
