@@ -8,13 +8,9 @@ from deep_session import SHAPES
 from results import CLIENTS, LARGE_LOADS, MIXES, PLACES, TOLERANCE, Results
 
 PAGE, README, CHART = "docs/performance.md", "README.md", "docs/pictures/performance.svg"
-<<<<<<< HEAD
 CLICKHOUSE = "docs/operating/clickhouse.md"
 UNITS = {"bytes": " bytes", "per_second": "/s", "us": " µs", "ms": " ms", "s": " s", "mib": " MiB", "gb": " GB"}
-=======
 FURTHER_PAGE = "docs/internals/measurements.md"
-UNITS = {"per_second": "/s", "us": " µs", "ms": " ms", "s": " s", "mib": " MiB", "gb": " GB"}
->>>>>>> large
 COLOURS = {"zkctl": "#1f6feb", "apache": "#9aa4af"}
 FULL_LOADS = [f"{mix} on tmpfs" for mix in MIXES] + ["set on disk", "create on disk"]
 SPREAD = "lowest to highest round (zkctl; Apache)"
