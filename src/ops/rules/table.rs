@@ -37,8 +37,10 @@ pub(super) enum Rank {
 pub(super) enum Test {
     Facts(fn(&Situation<'_>) -> Vec<Finding>),
     /// Asks hosts, git or the project, once before consent.
-    Probe(for<'s> fn(&'s Situation<'_>) -> Reply<'s, Result<Vec<Finding>, Failure>>),
+    Probe(for<'s> fn(&'s Situation<'_>) -> Probed<'s>),
 }
+
+type Probed<'s> = Reply<'s, Result<Vec<Finding>, Failure>>;
 
 impl Rule {
     pub(super) fn binds(&self, intent: Intent) -> bool {

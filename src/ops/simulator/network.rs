@@ -173,7 +173,7 @@ impl Network {
     pub(super) fn pass_second(&mut self, at: usize) {
         let machine = &mut self.machines[at];
         machine.seconds += 1;
-        if machine.seconds % ROUND_SECONDS == 0 {
+        if machine.seconds.is_multiple_of(ROUND_SECONDS) {
             machine.attempts.clear();
         } else if machine.shows_attempts && machine.attempts.is_empty() {
             self.settle();

@@ -64,7 +64,7 @@ print_siblings() {
     prefix=${6%"$1".service}
     case $prefix in zkctl-*-) ;; *) prefix=none ;; esac
     for file in "/etc/systemd/system/$prefix"*.service "$HOME/.config/systemd/user/$prefix"*.service; do
-      [ -f "$file" ] && read_value WorkingDirectory= "$file" || continue
+      if ! [ -f "$file" ] || ! read_value WorkingDirectory= "$file"; then continue; fi
       case $value in *%*) value=$(echo "$value" | sed 's/%%/%/g') ;; esac
       print_sibling "$1" unit "$value"
     done
