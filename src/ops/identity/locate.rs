@@ -76,6 +76,13 @@ impl Inquiry<'_> {
                 paths: only.paths(),
                 ..view.node.clone()
             };
+            // A node that the command takes out of a copy of the inventory is still the original's.
+            let is_removed = self.ensemble.removed.iter().any(|removed| removed.sid == node.sid);
+            if is_removed
+                && self.project.other_inventories(self.ensemble).iter().any(|other| other.describes(&node))
+            {
+                continue;
+            }
             if let Some(found) = self.survey(&[node], session, timeout).await.pop() {
                 *view = found;
             }

@@ -57,8 +57,8 @@ pub(super) fn judge(
         let file = other.file.display();
         let what = format!("{what}. The node is deployed as {file} describes it");
         let fix = format!(
-            "to operate that ensemble, use {file}. If this inventory is for another ensemble, choose another `cluster`, and \
-             remove `cluster_id`"
+            "to operate that ensemble, use {file}. If this inventory is for another ensemble, the name `{cluster}` is taken on these \
+             hosts: choose another `cluster`, and remove any `cluster_id`"
         );
         return misplaced(true, what, fix.into());
     }

@@ -3,7 +3,7 @@
 use super::edits::{Edit, Level};
 use super::events::{Disks, Event};
 use super::moves::Move::{self, Deploys, Edits, Happens, Interrupts, Runs};
-use super::moves::{MOVE, MOVE_AND_KEEP, NEW_BASE, NEW_TXLOG, REPLACE, Start, set};
+use super::moves::{MOVE, MOVE_AND_KEEP, NEW_BASE, NEW_TXLOG, OWN_PLACES, REPLACE, Start, set};
 use super::rules::Rule;
 use super::samples::after;
 
@@ -188,6 +188,12 @@ fn a_step_that_would_strand_a_server_is_not_blamed_on_the_hosts() {
     let mut world =
         after(Start::Healthy, &[Runs(MOVE_AND_KEEP), Happens(Event::Revert(3)), Happens(Event::Snapshot(1))]);
     world.try_once("upgrade").unwrap();
+}
+
+#[test]
+fn a_copy_of_the_inventory_removes_no_node_of_the_original() {
+    let mut world = after(Start::HalfReplaced, &[Happens(Event::BlockSsh(1)), Move::Copies(OWN_PLACES)]);
+    world.try_once("remove zk2").unwrap();
 }
 
 /// Asserts that a story does this harm, and that it takes more than two mishaps. No host and no project has the evidence that a rule

@@ -55,7 +55,7 @@ fn a_deploy_neither_advances_nor_undoes_a_rotation_and_a_new_node_fits_in() {
     let keyring = Keyring::parse("c", &both).unwrap();
     let stages = stages(&keyring);
     // The three nodes go through the stages one after the other. A CA file can add a node within this range of steps.
-    for (text, steps) in [(&both, 0..=12), (&old, 0..=3), (&keyring.newest_text, 4..=12)] {
+    for (text, steps) in [(&both, 0..=12), (&old, 0..=3), (&keyring.newest_text, 3..=12)] {
         std::fs::write(dir.join("c-authority.pem"), text).unwrap();
         for step in 0..=12 {
             let files = [2, 1, 0].map(|lead| &stages[(step + lead) / 3]);
