@@ -419,7 +419,9 @@ pub(crate) fn fill_srvr(row: &mut Row, srvr: &Srvr) {
     row.clients = Some(srvr.connections.saturating_sub(1));
     row.outstanding = Some(srvr.outstanding);
     row.received = Some(srvr.received);
-    row.latency_ms = Some(srvr.latency);
+    // The servers of releases up to 0.5.0 round the maximum down, which can put it below the average.
+    let [min, average, max] = srvr.latency;
+    row.latency_ms = Some([min, average, max.max(average.ceil())]);
     // Apache's version string ends with a commit hash.
     let apache = || format!("Apache {}", srvr.version.split('-').next().unwrap_or_default());
     row.version = Some(if srvr.version.contains("zkctl") { srvr.version.clone() } else { apache() });
@@ -881,5 +883,16 @@ mod tests {
         let runs = NodeFacts { process, ..facts(Answer::Refused, true) };
         assert_eq!((state(&runs), state(&runs).word()), (NodeState::Silent, "no answer"));
         assert_eq!(state(&facts(Answer::Strange("x".into()), true)), NodeState::Foreign);
+    }
+
+    #[test]
+    fn the_average_latency_of_an_earlier_server_is_not_above_its_maximum() {
+        let ensemble = ensemble(THREE);
+        let view = serving(&ensemble.nodes[0], Mode::Leader, &ensemble.members().to_dynamic_text(), 2181);
+        for (reported, shown) in [([0.0, 0.57, 0.0], [0.0, 0.57, 1.0]), ([0.0, 1.5, 9.0], [0.0, 1.5, 9.0])] {
+            let mut row = Row::default();
+            fill_srvr(&mut row, &Srvr { latency: reported, ..view.srvr().unwrap().clone() });
+            assert_eq!(row.latency_ms, Some(shown));
+        }
     }
 }

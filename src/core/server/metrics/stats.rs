@@ -45,9 +45,9 @@ impl Latencies {
         (self.min / 1000) as i64
     }
 
-    /// The longest latency in milliseconds, rounded down.
+    /// The longest latency in milliseconds. It is rounded up, so that the mean, which has decimal places, is never above it.
     pub fn max_ms(&self) -> i64 {
-        (self.max / 1000) as i64
+        self.max.div_ceil(1000) as i64
     }
 
     /// The mean latency in milliseconds, rounded to four decimal places as in Apache ZooKeeper.
@@ -260,5 +260,12 @@ mod tests {
         assert_eq!((stats.reads.all.avg_ms(), stats.updates.all.avg_ms()), (0.15, 3.0));
         let last = traffic.last.unwrap();
         assert_eq!((last.xid, last.zxid, last.micros), (Some(2), 6, 200));
+    }
+
+    #[test]
+    fn the_mean_lies_between_the_minimum_and_the_maximum() {
+        let mut latencies = Latencies::default();
+        latencies.add(2, 1140, 500, 640);
+        assert_eq!((latencies.min_ms(), latencies.avg_ms(), latencies.max_ms()), (0, 0.57, 1));
     }
 }
