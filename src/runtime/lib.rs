@@ -30,6 +30,7 @@ mod io_threads;
 mod kerberos;
 mod logging;
 mod net;
+mod own_binary;
 mod preflight;
 mod serve;
 #[doc(hidden)]
@@ -45,6 +46,8 @@ pub use failure::{ServeFailure, exit_code};
 pub use logging::{Severity, log_line, logs_json};
 #[doc(hidden)]
 pub use net::ready_lines::enable_ready_lines;
+#[doc(hidden)]
+pub use own_binary::own_binary;
 #[doc(hidden)]
 pub use preflight::{Preflight, preflight};
 pub use serve::{serve, serve_throwaway};

@@ -6,7 +6,7 @@ use crate::run_dir::{fresh_dir, kill_processes_in};
 use crate::{paths, wait};
 use serde_json::Value;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::LazyLock;
 
@@ -80,10 +80,10 @@ impl Project {
         Log::file(self.node(name).join("logs/zkctl.log"))
     }
 
-    fn zkctl(&self) -> Command {
+    fn zkctl(&self, binary: &Path) -> Command {
         // zkctl looks for Java in a login shell, and the profile of the user may take seconds.
         static HOME: LazyLock<PathBuf> = LazyLock::new(|| fresh_dir("home"));
-        let mut command = Command::new(paths::zkctl());
+        let mut command = Command::new(binary);
         command.env("HOME", &*HOME);
         command.current_dir(&self.path).stdin(Stdio::null());
         command.env_remove("ZKCTL_INVENTORY").env_remove("ZKCTL_SERVER");
@@ -92,7 +92,12 @@ impl Project {
 
     /// `zkctl` with the words of a line.
     pub fn command(&self, line: &str) -> Command {
-        let mut command = self.zkctl();
+        self.command_of(&paths::zkctl(), line)
+    }
+
+    /// Like `command`, with another binary.
+    pub fn command_of(&self, binary: &Path, line: &str) -> Command {
+        let mut command = self.zkctl(binary);
         command.args(line.split(' '));
         command
     }
@@ -104,7 +109,7 @@ impl Project {
 
     /// Runs `zkctl` with these arguments.
     pub fn run_args(&self, arguments: &[&str]) -> Output {
-        self.zkctl().args(arguments).output().unwrap()
+        self.zkctl(&paths::zkctl()).args(arguments).output().unwrap()
     }
 
     /// Runs a command, which must exit with `code`; returns its stdout and stderr.

@@ -18,6 +18,7 @@ use super::progress::Progress;
 use super::streams::err;
 use zkctl_ops::hosts::transport::{Reply, Terminal};
 use zkctl_ops::runner::event::{Event, Reporter as _};
+use zkctl_runtime::own_binary;
 
 /// How often the terminal is read. macOS cannot wait for /dev/tty, and a blocked thread could not be cancelled.
 const POLL: Duration = Duration::from_millis(20);
@@ -60,7 +61,7 @@ impl Terminal for LoginTerminal {
     fn helper(&self) -> Option<PathBuf> {
         // A job in the background would be stopped at its first prompt.
         let is_ours = io::stderr().is_terminal() && tcgetpgrp(io::stderr()) == Ok(getpgrp());
-        is_ours.then(std::env::current_exe)?.ok()
+        is_ours.then(own_binary)?.ok()
     }
 
     fn ask<'a>(&'a self, prompt: &'a str, echo: bool) -> Reply<'a, Option<String>> {

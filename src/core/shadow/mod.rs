@@ -110,13 +110,26 @@ impl Link {
 enum Finish {
     NotBegun,
     AwaitingPing,
-    /// The leader had proposed this txn after the run was to end.
-    Awaiting(Zxid),
+    Awaiting {
+        /// The last txn that the leader had proposed when the run was to end.
+        proposed: Zxid,
+        /// When the wait began, or a txn last arrived.
+        progressed: u64,
+    },
+}
+
+/// The time limits that depend on the ensemble, in milliseconds.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// Bounds the transfer of a small snapshot, during which the leader queues every txn.
+    pub snapshot_ms: u64,
+    /// The ensemble's `syncLimit`. At the end of a run, the shadow gives up when it has waited this long for a commit.
+    pub sync_ms: u64,
 }
 
 pub struct Shadow {
     sid: Sid,
-    snapshot_ms: u64,
+    limits: Limits,
     link: Link,
     tree: Tree,
     sessions: SessionTable,
@@ -137,11 +150,10 @@ fn unreadable(why: impl std::fmt::Display) -> LinkEnd {
 }
 
 impl Shadow {
-    /// `snapshot_ms` bounds the transfer of a small snapshot, during which the leader queues every txn.
-    pub fn new(sid: Sid, seed: u64, snapshot_ms: u64) -> Shadow {
+    pub fn new(sid: Sid, seed: u64, limits: Limits) -> Shadow {
         Shadow {
             sid,
-            snapshot_ms,
+            limits,
             link: Link::new(0),
             tree: Tree::new(TreeOptions { seed, ..TreeOptions::default() }),
             sessions: SessionTable::new(),
@@ -178,7 +190,7 @@ impl Shadow {
     }
 
     fn has_finished(&self) -> bool {
-        matches!(self.finish, Finish::Awaiting(zxid) if self.has(zxid))
+        matches!(self.finish, Finish::Awaiting { proposed, .. } if self.has(proposed))
     }
 
     /// A leader that has proposed nothing yet names the beginning of its epoch.
@@ -297,7 +309,8 @@ impl Shadow {
         let taken_ms = now - self.link.admitted;
         if is_loading
             && !bytes.is_empty()
-            && taken_ms > self.snapshot_ms.saturating_add(self.link.received_bytes / SNAPSHOT_BYTES_PER_MS)
+            && taken_ms
+                > self.limits.snapshot_ms.saturating_add(self.link.received_bytes / SNAPSHOT_BYTES_PER_MS)
         {
             return Err(LinkEnd::Final(format!(
                 "the snapshot arrives too slowly ({} MB in {} s), and the leader queues every transaction \
@@ -311,7 +324,20 @@ impl Shadow {
         if now - self.link.progressed > limit {
             return Err(LinkEnd::Retry(format!("no message has arrived for {} s", limit / 1000)));
         }
-        Ok(())
+        self.check_commits(now)
+    }
+
+    /// Ends the wait at the end of a run if the leader commits nothing. Its pings would keep the link open forever.
+    fn check_commits(&self, now: u64) -> Result<(), LinkEnd> {
+        let Finish::Awaiting { proposed, progressed } = self.finish else { return Ok(()) };
+        if self.has(proposed) || now - progressed <= self.limits.sync_ms {
+            return Ok(());
+        }
+        Err(LinkEnd::Final(format!(
+            "the leader has proposed transaction {proposed}, but has committed nothing for {} s, so the shadow \
+             could not compare the last writes",
+            self.limits.sync_ms.div_ceil(1000)
+        )))
     }
 
     /// Returns how many bytes it has used; 0 if it needs more.
@@ -415,7 +441,7 @@ impl Shadow {
     fn on_ping(&mut self, now: u64, proposed: Zxid) {
         self.link.lag.on_ping(now, proposed);
         if matches!(self.finish, Finish::AwaitingPing) {
-            self.finish = Finish::Awaiting(proposed);
+            self.finish = Finish::Awaiting { proposed, progressed: now };
         }
         if std::mem::replace(&mut self.link.is_idle, true) {
             self.counts.lag_ms = 0;
@@ -478,6 +504,9 @@ impl Shadow {
             }
         }
         self.link.is_idle = false;
+        if let Finish::Awaiting { progressed, .. } = &mut self.finish {
+            *progressed = now;
+        }
         counts.lag_ms = self.link.lag.on_txn(now, header.zxid, header.time);
         counts.highest_lag_ms = counts.highest_lag_ms.max(counts.lag_ms);
         if self.link.lag.is_too_late(now) {

@@ -5,6 +5,10 @@ use zkctl_proto::ids::SessionId;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::txn::{TxnDigest, TxnHeader};
 
+fn new_shadow() -> Shadow {
+    Shadow::new(Sid(9), 0, Limits { snapshot_ms: 5000, sync_ms: 10_000 })
+}
+
 fn join(shadow: &mut Shadow) {
     join_at(shadow, Zxid::ZERO);
 }
@@ -38,7 +42,7 @@ fn follow(shadow: &mut Shadow, interval_ms: u64) -> Option<u64> {
 #[test]
 fn a_snapshot_gets_more_time_only_while_it_arrives_fast() {
     for (bytes_per_s, end) in [(240_000, Some(6)), (12_000_000, None)] {
-        let (mut shadow, mut head) = (Shadow::new(Sid(9), 0, 5000), Vec::new());
+        let (mut shadow, mut head) = (new_shadow(), Vec::new());
         Message::LeaderInfo { epoch: Epoch(1), zkctl: false }.encode(&mut head);
         Message::Snap { zxid: Zxid::ZERO, lists: Bytes::new() }.encode(&mut head);
         // No sessions, no ACLs, and a root with a long value.
@@ -52,7 +56,7 @@ fn a_snapshot_gets_more_time_only_while_it_arrives_fast() {
 
 #[test]
 fn a_slow_shadow_leaves_and_gives_up_after_three_snapshots() {
-    let mut shadow = Shadow::new(Sid(9), 0, 1000);
+    let mut shadow = new_shadow();
     for round in 1..=3 {
         join(&mut shadow);
         assert_eq!(follow(&mut shadow, 2000), Some(8));
@@ -62,7 +66,7 @@ fn a_slow_shadow_leaves_and_gives_up_after_three_snapshots() {
 
 #[test]
 fn a_drifting_clock_is_no_lag() {
-    let mut shadow = Shadow::new(Sid(9), 0, 1000);
+    let mut shadow = new_shadow();
     join(&mut shadow);
     assert_eq!(follow(&mut shadow, 1001), None);
 }
@@ -90,7 +94,7 @@ fn no_change(counter: u64, digest: Option<u64>) -> Message {
 }
 
 fn following() -> Shadow {
-    let mut shadow = Shadow::new(Sid(9), 0, 1000);
+    let mut shadow = new_shadow();
     join(&mut shadow);
     shadow
 }
@@ -123,6 +127,26 @@ fn a_run_is_conclusive_only_with_all_that_was_proposed_before_its_end() {
     assert!(!shadow.finish() && shadow.inconclusive().is_some());
     deliver(&mut shadow, 1000, no_change(1, None)).unwrap();
     assert!(shadow.finish() && shadow.inconclusive().is_none());
+}
+
+/// The leader has proposed two writes, and pings once a second. It commits the first of them in this second, or never.
+fn gives_up_waiting_at(commit_second: Option<u64>) -> Option<u64> {
+    let mut shadow = following();
+    assert!(!shadow.finish());
+    let end = (1..100).find(|&second| {
+        if commit_second == Some(second) {
+            deliver(&mut shadow, second * 1000, no_change(1, None)).unwrap();
+        }
+        matches!(deliver(&mut shadow, second * 1000, ping(2)), Err(LinkEnd::Final(_)))
+    });
+    assert!(shadow.inconclusive().is_some());
+    end
+}
+
+#[test]
+fn the_last_wait_ends_when_the_leader_has_committed_nothing_for_the_sync_limit() {
+    assert_eq!(gives_up_waiting_at(None), Some(12));
+    assert_eq!(gives_up_waiting_at(Some(8)), Some(19));
 }
 
 #[test]

@@ -16,6 +16,10 @@ use zkctl_proto::config::{Draft, HostPort, Member, MemberList, MyId, escaped, is
 
 /// What a znode takes in a snapshot beside its path and data.
 const ZNODE_BYTES: u64 = 76;
+/// `tickTime` times `syncLimit` in Apache's example configuration, for an ensemble whose settings cannot be seen.
+const USUAL_SYNC_LIMIT_MS: u64 = 10_000;
+/// Apache's `tickTime` if zoo.cfg has none.
+const DEFAULT_TICK_MS: u64 = 3000;
 
 /// The ensemble that is to be followed.
 pub struct Production {
@@ -25,6 +29,8 @@ pub struct Production {
     pub snapshot: String,
     /// Settings that a migration could not carry over; `None` if no settings could be seen.
     pub obstacles: Option<BTreeSet<String>>,
+    /// How long the leader waits for its followers to acknowledge a proposal.
+    pub sync_limit_ms: u64,
 }
 
 fn refusal(what: impl Into<String>) -> Failure {
@@ -79,12 +85,26 @@ pub async fn examine(
     let differences = settings.iter().flat_map(|settings| on_zkctl(settings, release_numbers(&srvr.version)));
     let differences = differences.map(|difference| format!("{}: {}", difference.key, difference.why));
     let obstacles = differences.chain(settings.iter().flat_map(|settings| refused(settings))).collect();
+    let reported = settings_in_conf(&word("conf").await.unwrap_or_default());
+    let sync_limit_ms = [&reported].into_iter().chain(settings.iter().copied()).find_map(sync_limit_ms);
     Ok(Production {
+        sync_limit_ms: sync_limit_ms.unwrap_or(USUAL_SYNC_LIMIT_MS),
         quorum_ports,
         release: srvr.version.split('-').next().unwrap_or_default().to_owned(),
         snapshot: snapshot_size(srvr.znodes, Mntr(&word("mntr").await.unwrap_or_default())),
         obstacles: (!settings.is_empty()).then_some(obstacles),
     })
+}
+
+/// The settings in the answer to `conf`. There are none if that word is not whitelisted.
+fn settings_in_conf(answer: &str) -> BTreeMap<String, String> {
+    let pairs = answer.lines().filter_map(|line| line.split_once('='));
+    pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+}
+
+fn sync_limit_ms(settings: &BTreeMap<String, String>) -> Option<u64> {
+    let number = |key: &str| settings.get(key)?.trim().parse::<u64>().ok();
+    Some(number("syncLimit")?.saturating_mul(number("tickTime").unwrap_or(DEFAULT_TICK_MS)))
 }
 
 /// The settings with which zkctl's server would not start. Files that they do not name may be named by flags of the JVM.
@@ -137,5 +157,12 @@ mod tests {
             refused(&settings.map(|(key, value)| (key.into(), value.into())).into()).len()
         };
         assert_eq!(["sslQuorum", "quorum.auth.enableSasl", "ssl.ocsp", "ssl.crl"].map(count), [0, 0, 1, 1]);
+    }
+
+    #[test]
+    fn the_sync_limit_is_read_from_conf() {
+        let limit = |answer| sync_limit_ms(&settings_in_conf(answer));
+        assert_eq!(limit("tickTime=500\ninitLimit=10\nsyncLimit=4\nmembership: \n"), Some(2000));
+        assert_eq!(limit("conf is not executed because it is not in the whitelist.\n"), None);
     }
 }

@@ -22,7 +22,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use watchdog::{HEARTBEAT, STALL};
-use zkctl_core::shadow::{Counts, LinkEnd, Shadow};
+use zkctl_core::shadow::{Counts, Limits, LinkEnd, Shadow};
 use zkctl_core::storage::SnapshotName;
 use zkctl_proto::config::{HostPort, Member, is_loopback};
 use zkctl_proto::ids::Sid;
@@ -92,11 +92,11 @@ impl<'a> Runner<'a> {
     pub fn new(
         given: Vec<HostPort>,
         credentials: Credentials,
-        snapshot_timeout: Duration,
+        limits: Limits,
         monitor: &'a Monitor,
     ) -> Result<Runner<'a>, String> {
         let id = ShadowId::take(random()?);
-        let shadow = Shadow::new(id.sid, random()?, snapshot_timeout.as_millis() as u64);
+        let shadow = Shadow::new(id.sid, random()?, limits);
         Ok(Runner { id, shadow, credentials, given, monitor, begun: Instant::now() })
     }
 

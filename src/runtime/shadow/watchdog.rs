@@ -4,6 +4,7 @@
 //! heap. The socket has `SO_LINGER` 0: however the watchdog exits, the kernel sends a reset. The shadow reads and writes through
 //! the watchdog. It writes frames of a two-byte length and the bytes, and an empty frame is a heartbeat.
 
+use crate::own_binary;
 use crate::threading::spawn;
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -34,7 +35,8 @@ impl GuardedLink {
         tcp.set_nodelay(true)?;
         let (own, other) = UnixStream::pair()?;
         own.set_read_timeout(Some(STALL - HEARTBEAT))?;
-        let watchdog = Command::new(std::env::current_exe()?)
+        let watchdog = Command::new(own_binary()?)
+            .arg0("zkctl")
             .arg(WATCHDOG)
             .stdin(OwnedFd::from(tcp))
             .stdout(OwnedFd::from(other))

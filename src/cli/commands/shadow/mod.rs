@@ -17,6 +17,7 @@ use super::prelude::*;
 use crate::cli::invocation::time;
 use peers::PeerFlags;
 use report::Report;
+use zkctl_core::shadow::Limits;
 use zkctl_ops::runner::event::Question;
 use zkctl_runtime::shadow::{Monitor, Runner, WATCHDOG, watch};
 
@@ -91,9 +92,12 @@ impl Shadow {
             .map_err(failed)?;
         let production = examined.map_err(|failure| cli.offer_server(&context, failure))?;
         let monitor = Monitor::default();
+        let limits = Limits {
+            snapshot_ms: self.snapshot_timeout.as_millis() as u64,
+            sync_ms: production.sync_limit_ms,
+        };
         let mut runner =
-            Runner::new(production.quorum_ports.clone(), credentials, self.snapshot_timeout, &monitor)
-                .map_err(failed)?;
+            Runner::new(production.quorum_ports.clone(), credentials, limits, &monitor).map_err(failed)?;
         if !(cli.globals.quiet && cli.globals.yes) {
             err(&report::cost(&production, runner.sid(), self.snapshot_timeout));
         }

@@ -7,7 +7,7 @@ use harness::wait::until;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::fs::{self, File};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Child;
 
 pub(crate) struct Shadow {
@@ -17,9 +17,13 @@ pub(crate) struct Shadow {
 
 impl Shadow {
     pub(crate) fn start(project: &Project, flags: &str) -> Shadow {
+        Shadow::start_binary(&harness::paths::zkctl(), project, flags)
+    }
+
+    pub(crate) fn start_binary(binary: &Path, project: &Project, flags: &str) -> Shadow {
         let file = |name| File::create(project.path.join(name)).unwrap();
-        let mut command =
-            project.command(format!("shadow --yes -o json --snapshot-timeout 60 {flags}").trim_end());
+        let mut command = project
+            .command_of(binary, format!("shadow --yes -o json --snapshot-timeout 60 {flags}").trim_end());
         let child = command.stdout(file("shadow.json")).stderr(file("shadow.log")).spawn().unwrap();
         Shadow { child, directory: project.path.clone() }
     }

@@ -3,6 +3,7 @@
 use super::{Shadow, one_voter, relay, server_flag};
 use crate::apache::mixed::setup::start;
 use harness::client::{Client, create_body, delete_body, ephemeral_body, multi_body, set_body};
+use harness::command::{must, program};
 use harness::engine::Engine::{Apache39, Apache310};
 use harness::ensemble::Ensemble;
 use harness::log::Log;
@@ -132,4 +133,24 @@ fn slow_commits_cause_no_new_snapshot() {
     }
     let report = shadow.end(0);
     assert_eq!((&report["snapshots"], &report["writes"]["setData"]), (&json!(1), &json!(4)));
+}
+
+#[test]
+#[ignore = "starts a JVM twice: make gate-slow"]
+fn it_rejoins_after_an_upgrade_has_replaced_its_binary() {
+    let (mut ensemble, project) = (one_voter(Apache310, ""), Project::empty("shadow-upgraded"));
+    let binary = project.path.join("zkctl");
+    // A file that this process has written could still be open in the child of another test, and could then not be executed.
+    must("cp", &[&program(), binary.to_str().unwrap()]);
+    let shadow = Shadow::start_binary(&binary, &project, &server_flag(&ensemble));
+    shadow.wait_for(": following", 1);
+
+    project.write("zkctl.new", "another release");
+    fs::rename(project.path.join("zkctl.new"), &binary).unwrap();
+    ensemble.servers[0].kill();
+    ensemble.servers[0].start();
+    ensemble.wait_serving();
+    shadow.wait_for(": following", 2);
+    Client::of(ensemble.addresses()[0]).create("/after", b"");
+    shadow.end(0);
 }
