@@ -2,11 +2,12 @@
 //! read its files from within the unit, and open its ports.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use super::host::{no_systemd, unwritable};
 use super::kerberos_script::KerberosReport;
 use super::{Findings, Severity};
-use crate::hosts::agent::is_server_file;
+use crate::hosts::agent::{is_server_file, socket_address};
 use crate::hosts::facts::NodeView;
 use crate::hosts::facts::named_files::named;
 use crate::inventory::{Node, Scope};
@@ -40,7 +41,7 @@ impl Conditions {
             let words: Vec<&str> = line.splitn(4, ' ').collect();
             let (kind, name, role, value) = match words[..] {
                 [kind] => (kind, None, "", ""),
-                [kind @ "open_ports", value] => (kind, None, "", value),
+                [kind @ ("open_ports" | "bound"), value] => (kind, None, "", value),
                 [kind, name] => (kind, Some(name), "", ""),
                 [kind, name, role, value] => (kind, Some(name), role, value),
                 _ => continue,
@@ -58,6 +59,12 @@ impl Conditions {
 
     pub(super) fn has(&self, node: &Node, kind: &str) -> bool {
         self.all(node, kind).next().is_some()
+    }
+
+    /// The addresses on which the node's host listens on a port. `None` stands for all addresses.
+    pub(super) fn bound_addresses(&self, node: &Node, port: u16) -> Vec<Option<IpAddr>> {
+        let sockets = self.all(node, "bound").filter_map(|condition| socket_address(&condition.value));
+        sockets.filter(|(own, _)| *own == port).map(|(_, address)| address).collect()
     }
 
     pub(super) fn judge(&self, out: &mut Findings<'_>, view: &NodeView) {

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use super::conditions::Conditions;
 use super::{Blocks, CheckedHost, Findings, HostReport, Reach};
+use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
 use crate::hosts::facts::NodeView;
 use crate::inventory::Node;
@@ -149,14 +150,28 @@ pub(super) fn ports(
         // A host that could not be checked already has a finding.
         let Ok(there) = &home.report else { continue };
         for node in &home.nodes {
-            let runs = views.iter().any(|view| view.node.name == node.name && view.is_running());
+            let server = views.iter().find(|view| view.node.name == node.name && view.is_running());
             // Maps blocked ports and the reason to the nodes whose hosts observed it.
             let mut blocked: BTreeMap<(BTreeSet<u16>, String), Vec<String>> = BTreeMap::new();
+            let mut has_old_address = false;
             for source in hosts.iter().filter(|host| !host.has(node)) {
                 let Ok(report) = &source.report else { continue };
-                for (why, ports) in unreachable(node, report, runs.then_some(there)) {
+                let is_elsewhere = |port: u16| listens_elsewhere(node, port, report, conditions);
+                let listens = |port: u16| {
+                    server.is_some()
+                        && there.listeners.iter().any(|it| it.port == port)
+                        && !is_elsewhere(port)
+                };
+                for (why, ports) in unreachable(node, report, listens) {
                     blocked.entry((ports, why)).or_default().extend(source.names());
                 }
+                let mut refused =
+                    report.dials.iter().filter(|it| it.node == node.name && it.reach == Reach::Refused);
+                has_old_address |= refused.any(|dial| is_elsewhere(dial.port));
+            }
+            // If the inventory has changed the address, the plan already moves the server there.
+            if has_old_address && server.is_some_and(has_inventory_address) {
+                out.merge(std::slice::from_ref(&node.name), old_address(node));
             }
             for ((ports, why), from) in blocked {
                 add(out, node, &ports, &why, &from, conditions.has(node, "firewalld"));
@@ -165,11 +180,34 @@ pub(super) fn ports(
     }
 }
 
-/// The node's ports that a host cannot reach, by reason. `there` is the report of the node's host, if its server runs.
+/// Whether a port of the node is open only on other addresses than those to which the host of `report` has connected.
+fn listens_elsewhere(node: &Node, port: u16, report: &HostReport, conditions: &Conditions) -> bool {
+    let number = node.address.parse::<IpAddr>().ok().map(|ip| vec![ip]);
+    let Some(dialled) = number.as_ref().or(report.names.get(&node.name)) else { return false };
+    let bound = conditions.bound_addresses(node, port);
+    !bound.is_empty() && bound.iter().all(|address| address.is_some_and(|ip| !dialled.contains(&ip)))
+}
+
+/// Whether the server's own member list has the address that the inventory gives its node.
+fn has_inventory_address(view: &NodeView) -> bool {
+    let list = view.members().unwrap_or_default();
+    list.get(view.node.sid).is_some_and(|own| own.address().host == view.node.address)
+}
+
+/// The finding for a server that opened its ports when its name resolved to another IP address.
+fn old_address(node: &Node) -> Finding {
+    let what =
+        format!("its server does not listen on the IP address that other hosts find for `{}`", node.address);
+    let fix =
+        advice!("when that name resolves correctly on its host, run `{}`", zkctl!("restart", node.name));
+    Finding::warning(what, fix)
+}
+
+/// The node's ports that a host cannot reach, by reason. `listens` says whether the node's server would accept the connection.
 fn unreachable(
     node: &Node,
     report: &HostReport,
-    there: Option<&HostReport>,
+    listens: impl Fn(u16) -> bool,
 ) -> BTreeMap<String, BTreeSet<u16>> {
     let mut out: BTreeMap<String, BTreeSet<u16>> = BTreeMap::new();
     // `names` already reports an address that does not resolve.
@@ -177,10 +215,9 @@ fn unreachable(
         return out;
     }
     for dial in report.dials.iter().filter(|dial| dial.node == node.name) {
-        let listens = there.is_some_and(|there| there.listeners.iter().any(|l| l.port == dial.port));
         let why = match &dial.reach {
             Reach::Open => continue,
-            Reach::Refused if listens => "refused, although its server listens",
+            Reach::Refused if listens(dial.port) => "refused, although its server listens",
             Reach::Refused => continue,
             Reach::Silent => SILENT,
             Reach::Failed(why) => why,

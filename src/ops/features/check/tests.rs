@@ -312,3 +312,27 @@ fn a_refusal_is_a_firewall_only_if_the_server_listens() {
         "Error zk2: port 2182 cannot be reached from zk1, zk3: refused, although its server listens";
     assert!(found.len() == 1 && found[0].starts_with(expected), "{found:#?}");
 }
+
+#[test]
+fn a_server_that_listens_on_its_old_address_is_behind_no_firewall() {
+    const FIREWALL: &str = "port 2182 cannot be reached from zk1, zk3: refused, although its server listens";
+    const OLD_ADDRESS: &str = "its server does not listen on the IP address that other hosts find for `two`";
+    // The inventory's address of zk2 is `two`, which resolves to 10.0.0.2.
+    for (bound, known_address, expected) in [
+        ("0900000A", "10.0.0.9", None),
+        ("0900000A", "two", Some(OLD_ADDRESS)),
+        ("0200000A", "10.0.0.2", Some(FIREWALL)),
+        ("00000000", "10.0.0.9", Some(FIREWALL)),
+    ] {
+        let mut world = World::new(NAMES, &[("listen 0016 77", "listen 0886 78")]);
+        let members = format!("server.2={known_address}:2182:2183\n");
+        world.views[1].facts.as_mut().unwrap().process =
+            Some(ProcessFacts { members, ..ProcessFacts::example() });
+        let mut conditions = Conditions::default();
+        conditions.read(&world.hosts[1].nodes, &format!("condition bound {bound}:0886"));
+        let mut found = Findings { goal: &world.goal, all: Vec::new(), blocked: Vec::new() };
+        network::ports(&mut found, &world.hosts, &world.views, &conditions);
+        let found: Vec<&str> = found.all.iter().map(|finding| finding.what.as_str()).collect();
+        assert_eq!(found, Vec::from_iter(expected), "{bound}, {known_address}");
+    }
+}

@@ -25,6 +25,7 @@ echo "files $(ulimit -H -n)"
 print_addresses
 sockets=$(awk '$4 == "0A" { port = $2; sub(/.*:/, "", port); print port ":" $10 }' /proc/net/tcp /proc/net/tcp6 2>/dev/null)
 for socket in $sockets; do echo "listen ${socket%:*} ${socket#*:}"; done
+awk '$4 == "0A" { print "condition bound " $2 }' /proc/net/tcp /proc/net/tcp6 2>/dev/null
 # shellcheck disable=SC2012 # only ls reads the links of all processes at once
 ls -l /proc/[0-9]*/fd 2>/dev/null | awk -v wanted=" $(printf '%s\n' "$sockets" | cut -d : -f 2 | tr '\n' ' ') " '
   /^\/proc\// { split($1, part, "/") }
