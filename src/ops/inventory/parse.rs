@@ -201,7 +201,12 @@ fn report_duplicates(document: &Document<'_>) -> bool {
     for found in document.tree.iter().flat_map(spans::Tree::duplicates).take(PROBLEMS_MAX + 1) {
         let (line, _) = line_and_column(document.text, found.first);
         let message = format!("`{}` appears twice, first in line {line}", found.key);
-        document.problems.add(Some(found.again), message, Some("keep one of them".into()));
+        let help = if found.can_merge {
+            format!("merge them: move these entries into the `{}` in line {line}", found.key)
+        } else {
+            "keep one of them".to_owned()
+        };
+        document.problems.add(Some(found.again), message, Some(help));
     }
     !document.problems.is_empty()
 }

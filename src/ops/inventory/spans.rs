@@ -49,6 +49,8 @@ pub(super) struct Duplicate {
     pub(super) key: String,
     pub(super) first: usize,
     pub(super) again: Range<usize>,
+    /// Whether both values are mappings or lists, so that removing one would drop its entries.
+    pub(super) can_merge: bool,
 }
 
 impl Tree {
@@ -97,9 +99,14 @@ impl Tree {
             Kind::Map { pairs, .. } => {
                 let mut seen = BTreeMap::new();
                 for pair in pairs {
-                    let first = *seen.entry(&pair.key).or_insert(pair.key_span.start);
-                    if first != pair.key_span.start {
-                        out.push(Duplicate { key: pair.key.clone(), first, again: pair.key_span.clone() });
+                    let first = *seen.entry(&pair.key).or_insert(pair);
+                    if first.key_span != pair.key_span {
+                        out.push(Duplicate {
+                            key: pair.key.clone(),
+                            first: first.key_span.start,
+                            again: pair.key_span.clone(),
+                            can_merge: first.value.kind != Kind::Scalar && pair.value.kind != Kind::Scalar,
+                        });
                     }
                     out.extend(pair.value.duplicates());
                 }

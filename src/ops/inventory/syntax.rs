@@ -33,7 +33,9 @@ pub(super) fn explain(text: &str, error: &YamlError) -> Cause {
             "a value that starts with `!` is a YAML tag, which inventories do not support",
             "put the whole value in single quotes; a secret can also be `file:PATH`, `env:NAME` or `cmd:COMMAND`",
         ),
-        Fault::DuplicateKey => cause(at, "this mapping has a key twice", "keep one of them"),
+        Fault::DuplicateKey => {
+            cause(at, "this mapping has a key twice", "write the key once, and merge its values")
+        }
         Fault::SecondDocument => {
             cause(at, "`---` starts a second YAML document", "remove the line, or use one file per ensemble")
         }

@@ -162,6 +162,19 @@ fn what_is_used_twice_is_refused() {
 }
 
 #[test]
+fn a_repeated_section_is_to_be_merged() {
+    let base = "cluster: c\ndefaults: {client_port: 2281}\nnodes:\n- {name: a, id: 1, host: h1}\n";
+    for (line, help) in [
+        ("defaults: {metrics_port: 7000}", "merge them: move these entries into the `defaults` in line 2"),
+        ("nodes: [{name: b, id: 2, host: h2}]", "merge them: move these entries into the `nodes` in line 3"),
+        ("cluster: d", "keep one of them"),
+    ] {
+        let found = problems(&format!("{base}{line}\n")).join("\n");
+        assert!(found.contains(help), "{found}");
+    }
+}
+
+#[test]
 fn nobody_or_an_even_number_votes() {
     let text = |roles: &[&str]| {
         let node = |(i, role): (usize, &&str)| {
