@@ -169,20 +169,40 @@ mod tests {
         }
     }
 
+    /// The commands that the help of `command` lists, each followed by its own subcommands.
+    fn visible_commands(command: &Command) -> Vec<Command> {
+        let listed = command.get_subcommands().filter(|sub| !sub.is_hide_set() && sub.get_name() != "help");
+        listed.flat_map(|sub| [vec![sub.clone()], visible_commands(sub)].concat()).collect()
+    }
+
     #[test]
     fn no_help_is_wider_than_eighty_columns_and_each_has_two_examples() {
         let mut root = definition();
         root.build();
         let mut all = vec![root.render_long_help().to_string()];
-        for sub in root.get_subcommands_mut().filter(|c| !c.is_hide_set() && c.get_name() != "help") {
+        for mut sub in visible_commands(&root) {
             let text = sub.render_long_help().to_string();
             let examples = text.lines().filter(|l| l.starts_with("  zkctl ")).count();
-            assert!(examples >= 2, "{}: {examples} examples", sub.get_name());
+            assert!(examples >= 2, "{:?}: {examples} examples", sub.get_bin_name());
             all.push(text);
         }
         for text in all {
             for line in text.lines() {
                 assert!(line.chars().count() <= 80, "{line}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_examples_of_subcommands_parse() {
+        let root = definition();
+        for sub in visible_commands(&root).iter().flat_map(visible_commands) {
+            let help = sub.get_after_help().map(ToString::to_string).unwrap_or_default();
+            for example in help.lines().filter(|line| line.starts_with("  zkctl ")) {
+                let words = example.split_whitespace().take_while(|word| *word != "|");
+                if let Err(error) = root.clone().try_get_matches_from(words) {
+                    panic!("{example}: {error}");
+                }
             }
         }
     }

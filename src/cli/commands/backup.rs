@@ -55,6 +55,10 @@ pub(super) struct Backup {
 #[derive(Subcommand)]
 enum Verify {
     /// Read backups, and show what they contain
+    #[command(after_help = "\
+Examples
+  zkctl backup verify prod-20261222T040000Z.tar.gz
+  zkctl backup verify /backup/zookeeper/*.tar.gz")]
     Verify {
         /// The backups
         #[arg(required = true)]

@@ -32,9 +32,17 @@ compressed snapshots and Apache ZooKeeper's. For a backup they show the tree
 after its last txn. `diff` exits with 1 if the znodes differ.")]
 pub(super) enum Snapshot {
     /// Make running servers write a snapshot now, and show its path
+    #[command(after_help = "\
+Examples
+  zkctl snapshot take zk1
+  zkctl snapshot take")]
     Take(Nodes),
     /// Show every znode with its stat
     #[command(args = ignores(&["inventory", "quiet", "color"]))]
+    #[command(after_help = "\
+Examples
+  zkctl snapshot dump data/version-2/snapshot.100000035
+  zkctl snapshot dump prod-20261222T040000Z.tar.gz /app --data")]
     Dump {
         /// The snapshot file, or a backup
         file: PathBuf,
@@ -47,6 +55,10 @@ pub(super) enum Snapshot {
     },
     /// Show how many znodes and bytes are below each path
     #[command(args = ignores(&["inventory", "quiet", "color"]))]
+    #[command(after_help = "\
+Examples
+  zkctl snapshot summary data/version-2/snapshot.100000035
+  zkctl snapshot summary prod-20261222T040000Z.tar.gz /app -n 2")]
     Summary {
         /// The snapshot file, or a backup
         file: PathBuf,
@@ -59,6 +71,10 @@ pub(super) enum Snapshot {
     },
     /// Show the znodes in which two snapshots differ
     #[command(args = ignores(&["inventory", "quiet", "color"]))]
+    #[command(after_help = "\
+Examples
+  zkctl snapshot diff zk1/snapshot.100000035 zk2/snapshot.100000035
+  zkctl snapshot diff prod-20261222T040000Z.tar.gz zk1/snapshot.100000035")]
     Diff {
         /// One snapshot file, or a backup
         first: PathBuf,

@@ -40,6 +40,10 @@ Examples
     /// List the clients that do not use TLS
     #[command(args = ignores(&["yes"]))]
     #[command(after_help = "\
+Examples
+  zkctl tls check
+  zkctl tls check -o json
+
 Clients without TLS cannot connect once you deploy `tls: { clients: required }`.")]
     Check,
     /// Shut out a client or a retired node by revoking its certificates

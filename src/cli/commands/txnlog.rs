@@ -33,6 +33,10 @@ keeps a copy of the file. Writes that were acknowledged after that txn are then
 missing.")]
 pub(super) enum TxnLog {
     /// Show every txn, or those that change a subtree
+    #[command(after_help = "\
+Examples
+  zkctl txnlog dump txlog/version-2/log.100000001
+  zkctl txnlog dump --path /app/config --since 2h")]
     Dump {
         /// Log files, backups or data directories. If you give --path and no file, the logs on the inventory's hosts are read
         #[arg(required_unless_present = "path")]
@@ -46,6 +50,10 @@ pub(super) enum TxnLog {
     },
     /// Find corruption
     #[command(args = ignores_all())]
+    #[command(after_help = "\
+Examples
+  zkctl txnlog verify txlog/version-2/log.*
+  zkctl txnlog verify prod-20261222T040000Z.tar.gz")]
     Verify {
         /// Log files, backups or data directories
         #[arg(required = true)]
@@ -53,6 +61,10 @@ pub(super) enum TxnLog {
     },
     /// Truncate a corrupt log after its last intact txn
     #[command(args = ignores_all())]
+    #[command(after_help = "\
+Examples
+  zkctl txnlog repair data/version-2/log.100000001
+  zkctl txnlog repair txlog/version-2/log.100000001 --data-dir data")]
     Repair {
         /// The log file
         file: PathBuf,

@@ -37,6 +37,11 @@ znode.")]
 pub(super) enum Data {
     /// Show the znodes and bytes of each subtree, largest first
     #[command(args = ignores(&["yes"]))]
+    #[command(after_help = "\
+Examples
+  zkctl data du
+  zkctl data du /kafka --depth 2
+  zkctl data du prod-20261222T040000Z.tar.gz")]
     Du {
         /// The subtree
         #[arg(default_value = "/")]
@@ -52,6 +57,10 @@ pub(super) enum Data {
     },
     /// List the znodes that meet all conditions
     #[command(args = ignores(&["yes"]))]
+    #[command(after_help = "\
+Examples
+  zkctl data find / --open-acl
+  zkctl data find prod-20261222T040000Z.tar.gz --path /app --open-acl")]
     Find {
         /// The subtree
         source: Location,
@@ -62,6 +71,10 @@ pub(super) enum Data {
     },
     /// Write a subtree with its ACLs as text
     #[command(args = ignores(&["yes"]))]
+    #[command(after_help = "\
+Examples
+  zkctl data export /app --to app.zk
+  zkctl data export zk://test1:2181/app | less")]
     Export {
         /// The subtree
         source: Location,
@@ -72,6 +85,10 @@ pub(super) enum Data {
         common: Common,
     },
     /// Write an export to an ensemble
+    #[command(after_help = "\
+Examples
+  zkctl data import app.zk --dry-run
+  zkctl data import app.zk --to zk://test1:2181/app --prune")]
     Import {
         /// The export; - for standard input
         file: PathBuf,
@@ -84,6 +101,11 @@ pub(super) enum Data {
         common: Common,
     },
     /// Copy a subtree, or an earlier state of it, between ensembles or paths
+    #[command(after_help = "\
+Examples
+  zkctl data copy /app zk://test1:2181/app
+  zkctl data copy /app /app --before-delete
+  zkctl data copy prod-20261222T040000Z.tar.gz /app")]
     Copy {
         /// The subtree to copy. For a backup, snapshot or data directory, the path defaults to the target's
         /// path
@@ -101,6 +123,10 @@ pub(super) enum Data {
     },
     /// Show the differences between two subtrees. The exit code is 1 if they differ, and 2 or higher on errors
     #[command(args = ignores(&["yes"]))]
+    #[command(after_help = "\
+Examples
+  zkctl data diff /app zk://test1:2181/app --values
+  zkctl data diff prod-20261222T040000Z.tar.gz /app")]
     Diff {
         /// The first subtree; --to-zxid, --to-time and --before-delete apply to this subtree
         first: Location,
