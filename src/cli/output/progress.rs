@@ -1,8 +1,8 @@
-//! Events as they happen: a line per node that redraws itself on a terminal, one line per event elsewhere.
+//! Events as they happen: a line per node that redraws itself on a terminal. A pipe gets one line per node and step.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 
@@ -10,6 +10,9 @@ use super::escape::for_terminal;
 use super::plan;
 use super::streams::{err, paint};
 use zkctl_ops::runner::event::{Event, Reporter};
+
+/// The least time between two lines in a pipe about one node's unfinished work.
+const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Where plans are shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +43,7 @@ pub(crate) struct Progress {
     colour: bool,
     plans: Plans,
     live: Option<Live>,
+    log: Mutex<WorkLog>,
     /// During a prompt, the lines to print after it.
     held: Mutex<Option<Vec<String>>>,
 }
@@ -63,10 +67,38 @@ struct Live {
     bars: Mutex<BTreeMap<String, ProgressBar>>,
 }
 
+/// Selects the reports of unfinished work that are printed when lines cannot be redrawn.
+#[derive(Default)]
+struct WorkLog {
+    /// A step's own line says what is being done, and each node gets a line with its result.
+    is_in_step: bool,
+    /// When the last line about each node was printed.
+    printed: BTreeMap<String, Instant>,
+}
+
+impl WorkLog {
+    fn admits(&mut self, node: &str, now: Instant) -> bool {
+        let is_recent = self.printed.get(node).is_some_and(|printed| now - *printed < LOG_INTERVAL);
+        if self.is_in_step || is_recent {
+            return false;
+        }
+        self.printed.insert(node.to_owned(), now);
+        true
+    }
+}
+
 impl Progress {
     pub(crate) fn new(quiet: bool, terminal: bool, colour: bool, plans: Plans) -> Progress {
         let live = (terminal && !quiet).then(|| Live { multi: MultiProgress::new(), bars: Mutex::default() });
-        Progress { names_inventory: true, quiet, colour, plans, live, held: Mutex::default() }
+        Progress {
+            names_inventory: true,
+            quiet,
+            colour,
+            plans,
+            live,
+            log: Mutex::default(),
+            held: Mutex::default(),
+        }
     }
 
     pub(super) fn pause(&self) -> Paused<'_> {
@@ -88,8 +120,17 @@ impl Progress {
         }
     }
 
+    fn log(&self) -> MutexGuard<'_, WorkLog> {
+        self.log.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn working(&self, node: &str, text: &str) {
-        let Some(live) = &self.live else { return self.line(&format!("  {node}: {text}")) };
+        let Some(live) = &self.live else {
+            if self.log().admits(node, Instant::now()) {
+                self.line(&format!("  {node}: {text}"));
+            }
+            return;
+        };
         let Ok(mut bars) = live.bars.lock() else { return };
         let bar = bars.entry(node.to_owned()).or_insert_with(|| {
             let bar = live.multi.add(ProgressBar::new_spinner());
@@ -140,6 +181,7 @@ impl Reporter for Progress {
             Event::Inventory { .. } if !self.names_inventory => {}
             Event::Inventory { file, why } => self.line(&format!("inventory: {file} ({why})")),
             Event::Step { number, of, text } => {
+                self.log().is_in_step = true;
                 self.line(&paint(self.colour, "1", &format!("[{number}/{of}] {text}")))
             }
             Event::Working { node, text } => self.working(node, text),
@@ -164,5 +206,14 @@ mod tests {
         assert_eq!(Plans::of(false, false, false), Plans::Here);
         assert_eq!(Plans::of(false, true, false), Plans::Silent);
         assert_eq!(Plans::of(true, false, true), Plans::Elsewhere);
+    }
+
+    #[test]
+    fn long_work_outside_a_step_gets_a_line_from_time_to_time() {
+        let (mut log, begun) = (WorkLog::default(), Instant::now());
+        let admitted =
+            [0, 10, 900, 2000, 2100].map(|ms| log.admits("zk1", begun + Duration::from_millis(ms)));
+        assert_eq!(admitted, [true, false, false, true, false]);
+        assert!(log.admits("zk2", begun));
     }
 }

@@ -119,17 +119,18 @@ impl Observation {
         let Some(now) = before.leader().and_then(|leader| before.list(leader)) else { return String::new() };
         let old = now.members();
         let new = list.members();
+        let moved = set_of(each(old & new).filter(|i| now.places[*i] != list.places[*i]));
         let changes = [
-            (list.voters & !now.voters, "vote"),
-            (new & !list.voters & (now.voters | !old), "observe"),
-            (old & !new, "leave"),
-            (set_of(each(old & new).filter(|i| now.places[*i] != list.places[*i])), "move"),
+            (list.voters & !now.voters, "becomes a voter", "become voters"),
+            (new & !list.voters & (now.voters | !old), "becomes an observer", "become observers"),
+            (old & !new, "leaves", "leave"),
+            (moved, "gets a new address", "get new addresses"),
         ];
         let mut parts = Vec::new();
-        for (servers, verb) in changes {
+        for (servers, singular, plural) in changes {
             if servers != 0 {
-                let ending = if servers.count_ones() == 1 { "s" } else { "" };
-                parts.push(format!("{} {verb}{ending}", self.names(views, servers).join(", ")));
+                let change = if servers.count_ones() == 1 { singular } else { plural };
+                parts.push(format!("{} {change}", self.names(views, servers).join(", ")));
             }
         }
         if now.votes != list.votes {

@@ -253,15 +253,15 @@ impl Step {
                 format!("create the system user {}", users.join("; "))
             }
             Action::Configure(Update { release: Some(release), .. }) => {
-                format!("give {nodes} release {release}")
+                format!("switch {nodes} to release {release}")
             }
             Action::Configure(_) => format!("write the files of {nodes}"),
             Action::Start(update) => format!("start {nodes}{at_once}{}", update.suffix()),
             Action::Restart(update) => format!("restart {nodes}{at_once}{}", update.suffix()),
-            Action::Lead => format!("let {nodes} lead"),
+            Action::Lead => format!("transfer leadership to {nodes}"),
             Action::Reconfigure(reconfig) => {
                 let to = reconfig.voters.map(|count| format!(" to {}", voters(count))).unwrap_or_default();
-                format!("change the members{to} while they run: {}", reconfig.summary)
+                format!("reconfigure the ensemble{to}: {}", reconfig.summary)
             }
             Action::Stop => format!("stop {nodes}{at_once}"),
             Action::Retire => {

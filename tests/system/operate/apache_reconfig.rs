@@ -68,10 +68,10 @@ fn members_of_apache_change_by_reconfig_while_a_client_writes() {
     let servers = (0..3).map(|i| ("127.0.0.1".to_owned(), project.ports[0] + i * 10)).collect();
     let writer = write_in_one_session(servers, Options::default());
     let said = project.expect(add, 0);
-    assert!(said.contains("change the members while they run: zk4 observes"), "{said}");
+    assert!(said.contains("reconfigure the ensemble: zk4 becomes an observer"), "{said}");
     nothing_to_do();
     let said = project.expect("promote zk4 --yes", 0);
-    assert!(said.contains("change the members to 4 voters while they run: zk4 votes"), "{said}");
+    assert!(said.contains("reconfigure the ensemble to 4 voters: zk4 becomes a voter"), "{said}");
     assert!(said.contains("healthy: 4 of 4 voters serve"), "{said}");
     // The third, which led at first, is exchanged for a fifth.
     write_inventory(&project, &[1, 2, 4, 5], "reconfig_auth: super:x\n");

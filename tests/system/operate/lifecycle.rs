@@ -271,7 +271,7 @@ fn quorum_ports_of_a_running_ensemble_change_without_stranding_anyone() {
     change(first.0, first.1);
     change(second.0, second.1);
     let plan = project.expect("deploy --dry-run", 0);
-    assert!(plan.contains("steps:\n  1. change the members while they run: zk3 moves\n"), "{plan}");
+    assert!(plan.contains("steps:\n  1. reconfigure the ensemble: zk3 gets a new address\n"), "{plan}");
     // What was not deployed is neither stopped nor started.
     assert!(project.expect("restart --yes", 8).contains("differ from what was deployed; run `zkctl deploy`"));
     let said = project.expect("deploy --yes", 0);

@@ -51,7 +51,7 @@ fn members_that_a_client_has_changed_are_shown_and_changed_back() {
     assert!(said.contains("clients have changed the members since the last deploy"), "{said}");
     assert!(said.contains("to keep the clients' changes, the inventory needs no zk3"), "{said}");
     let said = project.expect("deploy --yes", 0);
-    assert!(said.contains("change the members to 3 voters while they run: zk3 votes"), "{said}");
+    assert!(said.contains("reconfigure the ensemble to 3 voters: zk3 becomes a voter"), "{said}");
     assert!(said.contains("healthy: 3 of 3 voters serve"), "{said}");
     assert!(project.expect("deploy --yes", 0).contains("nothing to change"));
 }

@@ -138,7 +138,7 @@ impl Executor {
             copied.map_err(|answer| self.failure_on(&view.node, "the binary could not be copied", answer))?;
             sent.push(&program.release);
         }
-        Ok(format!("has {}", sent.join(" and ")))
+        Ok(format!("has release {}", sent.join(" and ")))
     }
 
     /// `epoch` is the `acceptedEpoch` for a server that is stopped.

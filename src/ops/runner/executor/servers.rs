@@ -64,7 +64,12 @@ impl Executor {
         self.each(nodes, |executor, view| {
             let control = if step.restarts() && view.is_running() { RESTART } else { START };
             let files = Arc::clone(&files);
-            async move { executor.start(&view, control, &files).await }
+            let is_awaited = step.serves;
+            async move {
+                let started = executor.start(&view, control, &files).await?;
+                // The node's line for this step follows when its server has acknowledged a write.
+                Ok(if is_awaited { String::new() } else { started })
+            }
         })
         .await?;
         if !step.serves {

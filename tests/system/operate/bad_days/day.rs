@@ -305,7 +305,7 @@ impl<'a> Day<'a> {
     pub(super) fn begin_change(&mut self, verb: Verb, hosts: &[usize], port: u16) {
         let line = self.line_for(verb).unwrap();
         let arguments: Vec<&str> = line.iter().map(String::as_str).chain(["--yes"]).collect();
-        let ran = execute(self.world.command("main", &arguments), Some("waiting until a write".into()));
+        let ran = execute(self.world.command("main", &arguments), Some("a write was acknowledged".into()));
         assert_eq!(ran.code, None, "{}", ran.said);
         self.await_unlocked();
         for host in hosts {
