@@ -4,8 +4,11 @@ use std::time::Duration;
 
 use super::prelude::*;
 use crate::cli::output::escape::own_sequences;
-use crate::cli::output::status;
+use crate::cli::output::{can_redraw, status};
 use zkctl_ops::features::Examination;
+
+/// Also moves the cursor to the top.
+const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 
 /// Show every node, and whether writes are acknowledged
 #[derive(Parser)]
@@ -44,6 +47,7 @@ impl Run for Status {
         cli.on(inventory).operate(async |context, screen| {
             let direct = self.client.only_with_server(context, &nodes)?;
             let context = if self.watch && direct.is_none() { context.settled()? } else { context.clone() };
+            let redraws = self.watch && can_redraw(std::io::stdout());
             loop {
                 let Examination { status, builds, notes } = match &direct {
                     Some(direct) => {
@@ -55,8 +59,9 @@ impl Run for Status {
                 if screen.json {
                     print_json(&status::json(&status, &builds, &notes));
                 } else {
-                    // Watching clears the screen and prints from its top.
-                    out(&own_sequences(if self.watch { "\x1b[H\x1b[2J" } else { "" }));
+                    if redraws {
+                        out(&own_sequences(CLEAR_SCREEN));
+                    }
                     status::print(
                         &status::with_builds(&status, &builds),
                         &notes,
@@ -66,6 +71,9 @@ impl Run for Status {
                 }
                 if !self.watch {
                     return Ok(status.exit());
+                }
+                if !redraws && !screen.json {
+                    out("\n");
                 }
                 tokio::time::sleep(Duration::from_secs(2)).await;
             }

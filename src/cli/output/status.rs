@@ -1,5 +1,7 @@
 //! The status table.
 
+use std::collections::BTreeMap;
+
 use comfy_table::{Cell, CellAlignment, Color, Table};
 use serde::Serialize;
 
@@ -96,6 +98,9 @@ fn text(status: &Status, notes: &[String], wide: bool, colour: bool, width: Opti
     if has_latency && shown.iter().any(|i| COLUMNS[*i].0 == "LATENCY") {
         out.push_str("LATENCY: min/avg/max of client requests, in ms\n");
     }
+    if shown.iter().all(|i| COLUMNS[*i].0 != "VERSION") {
+        out.push_str(&version_lines(status));
+    }
     for row in status.nodes.iter().filter(|r| r.remark.is_some()) {
         out.push_str(&format!("{}: {}\n", row.node, row.remark.as_deref().unwrap_or("")));
     }
@@ -111,6 +116,29 @@ fn text(status: &Status, notes: &[String], wide: bool, colour: bool, width: Opti
     }
     out.push_str(&format!("{}\n", status.summary));
     out
+}
+
+/// One line for each version, which names the engine too. The lines stand in for a column that has no room.
+fn version_lines(status: &Status) -> String {
+    let mut nodes_by_version: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for row in &status.nodes {
+        if let Some(version) = short_version(row) {
+            nodes_by_version.entry(version).or_default().push(&row.node);
+        }
+    }
+    let line = |(version, nodes): (String, Vec<&str>)| {
+        format!("VERSION: {} on {}\n", escape_control(version.as_bytes()), nodes.join(", "))
+    };
+    nodes_by_version.into_iter().map(line).collect()
+}
+
+/// The server's version without a revision behind it, which only the JSON has.
+fn short_version(row: &Row) -> Option<String> {
+    let version = row.version.as_ref()?;
+    match version.split_once('-') {
+        Some((number, rest)) if rest.len() >= 40 => Some(number.to_owned()),
+        _ => Some(version.clone()),
+    }
 }
 
 fn table(status: &Status, shown: &[usize], colour: bool) -> String {
@@ -145,11 +173,6 @@ fn cells(row: &Row) -> Vec<String> {
         (None, _) => dash(),
     };
     let latency = row.latency_ms.map(|[min, avg, max]| format!("{min}/{}/{max}", trimmed(avg)));
-    // The revision behind the version is for --wide and JSON.
-    let version = row.version.as_ref().map(|v| match v.split_once('-') {
-        Some((number, rest)) if rest.len() >= 40 => number.to_owned(),
-        _ => v.clone(),
-    });
     // With --server, a server may be known by nothing but its address.
     let port = |port: u16| if port > 0 { port.to_string() } else { dash() };
     let is_member = !row.role.is_empty();
@@ -167,7 +190,7 @@ fn cells(row: &Row) -> Vec<String> {
         row.zxid.clone().unwrap_or_else(dash),
         row.clients.map(|n| n.to_string()).unwrap_or_else(dash),
         latency.unwrap_or_else(dash),
-        version.unwrap_or_else(dash),
+        short_version(row).unwrap_or_else(dash),
         row.uptime_ms.map(duration).unwrap_or_else(dash),
     ]
 }
@@ -227,6 +250,13 @@ mod tests {
         assert!(has_legend(110) && !has_legend(80));
         let mut mixed = all.clone();
         mixed.nodes[0].version = Some("Apache 3.8.0".into());
+        for width in 40..130 {
+            let shown = |status: &Status| text(status, &[], false, false, Some(width));
+            assert!(shown(&all).contains("3.9.5-zkctl.0.1.0"), "{}", shown(&all));
+            assert!(shown(&mixed).contains("3.9.5-zkctl.0.1.0") && shown(&mixed).contains("Apache 3.8.0"));
+        }
+        let narrow = text(&all, &[], false, false, Some(80));
+        assert!(narrow.ends_with("\nVERSION: 3.9.5-zkctl.0.1.0 on zk1, zk2\nhealthy\n"), "{narrow}");
         let text = text(&mixed, &[], false, false, Some(100));
         assert!(
             text.contains("Apache 3.8.0") && text.lines().all(|line| line.chars().count() <= 100),

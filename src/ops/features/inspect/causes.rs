@@ -36,6 +36,7 @@ pub(super) async fn explain(
     // Without a quorum, the summary says how to go on.
     let has_quorum = status.health == Health::Degraded;
     let mut notes: Vec<String> = views.iter().filter_map(|view| database_note(view, has_quorum)).collect();
+    notes.extend(views.iter().filter_map(exit_note));
     notes.extend(causes::explain(status, &Vec::from_iter(views.iter().map(examined)), census.proven));
     notes
 }
@@ -96,4 +97,16 @@ fn database_note(view: &NodeView, has_quorum: bool) -> Option<String> {
         _ => return None,
     };
     Some(format!("{}: {note}", view.node.name))
+}
+
+/// Tells a server that was killed or has crashed from one that an operator has stopped. The table shows both as `stopped`.
+fn exit_note(view: &NodeView) -> Option<String> {
+    let is_stopped = view.is_deployed() && view.srvr().is_none() && !view.is_crash_looping();
+    if !is_stopped || !view.extra.has_exited_unasked {
+        return None;
+    }
+    let name = &view.node.name;
+    let note =
+        advice!("its server has exited, but zkctl did not stop it; `{}` may show why", zkctl!("logs", name));
+    Some(format!("{name}: {note}"))
 }

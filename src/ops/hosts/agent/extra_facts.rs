@@ -6,6 +6,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use super::control::PID_FILE;
 use super::protocol::{NodeFacts, NodeSpec};
 use super::storage_facts::Storage;
 use super::{Charset, Mntr, Sibling, Stranger, UnreadableFiles, static_settings};
@@ -26,6 +27,8 @@ pub(crate) struct ExtraFacts {
     pub(crate) truncated: Vec<String>,
     pub(crate) full_tree: Option<FullTree>,
     pub(crate) vitals: Vitals,
+    /// No server runs, and the last one has left a file that zkctl removes when it stops a server.
+    pub(crate) has_exited_unasked: bool,
     /// Known only if the server is Apache's, and reports digests or mismatches.
     pub(crate) charset: Option<Charset>,
     /// The operator's side adds this fact.
@@ -120,6 +123,11 @@ impl FullTree {
         );
         Finding::warning(what, fix)
     }
+}
+
+/// Whether the node has a state file, or the pid file of Apache's `zkServer.sh`.
+pub(super) fn has_process_file(node: &NodeSpec) -> bool {
+    Path::new(&node.state_file()).exists() || Path::new(&node.data).join(PID_FILE).exists()
 }
 
 /// The node's directories with writes that a leader lacked.

@@ -32,6 +32,8 @@ struct Record {
     unreadable_files: UnreadableFiles,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     siblings: Vec<Sibling>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    has_exited_unasked: bool,
 }
 
 impl ExtraFacts {
@@ -50,6 +52,7 @@ impl ExtraFacts {
             stranger: self.stranger,
             unreadable_files: self.unreadable_files,
             siblings: self.siblings,
+            has_exited_unasked: self.has_exited_unasked,
         };
         // Serializing strings, numbers and lists cannot fail.
         facts.apache_files.insert(ENTRY.to_owned(), serde_json::to_string(&record).unwrap_or_default());
@@ -69,6 +72,7 @@ impl ExtraFacts {
             stranger,
             unreadable_files,
             siblings,
+            has_exited_unasked,
         } = serde_json::from_str(&json)
             .map_err(|error| format!("the host's status report cannot be parsed: {error}"))?;
         let full_tree = full_tree.map(|[bytes, limit]| FullTree { bytes, limit, is_enforced: !is_unlimited });
@@ -81,6 +85,7 @@ impl ExtraFacts {
             stranger,
             unreadable_files,
             siblings,
+            has_exited_unasked,
             vitals: vitals.unwrap_or_default(),
         })
     }

@@ -10,7 +10,7 @@ use tokio::task::{JoinError, spawn_blocking};
 use super::Mntr;
 use super::apply::{account_of, retired};
 use super::client_port::ClientPort;
-use super::extra_facts::{ExtraFacts, FullTree, truncated_copies};
+use super::extra_facts::{ExtraFacts, FullTree, has_process_file, truncated_copies};
 use super::protocol::{
     Answer, HostFacts, NO_ANSWER, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, SCHEMA,
 };
@@ -83,7 +83,11 @@ async fn node_facts(
         if certificates {
             facts.peer_identity = facts.zoo_cfg.as_deref().and_then(peer_identity);
         }
-        let extra = ExtraFacts { truncated: truncated_copies(&node), ..ExtraFacts::default() };
+        let extra = ExtraFacts {
+            truncated: truncated_copies(&node),
+            has_exited_unasked: facts.process.is_none() && facts.unknown.is_none() && has_process_file(&node),
+            ..ExtraFacts::default()
+        };
         (facts, server, extra, node)
     });
     let (mut facts, server, mut extra, node) = looked.await?;
