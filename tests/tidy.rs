@@ -410,6 +410,8 @@ const LOG_READS: &[&str] = &[
 const LOG_READS_ALLOWED: &[(&str, &str)] = &[
     // These name a file, a directory or a command, and judge no line.
     ("local/cli/drop_in_scripts.rs", "check(\"logs\""),
+    ("local/cli/first_minutes.rs", "logs --since"),
+    ("local/cli/first_minutes.rs", "may show why"),
     ("local/cli/znodes.rs", "logs --tail 5"),
     ("local/docs/examples.rs", "strip_prefix"),
     ("local/server_processes/startup_errors.rs", "with_file_name"),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::ValueEnum;
+use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use super::data::session;
@@ -131,7 +132,21 @@ fn since(text: &str) -> Result<String, Failure> {
     let instant = time::instant(text, &TimeZone::UTC);
     let instant = instant.map_err(|why| Failure::new(exit::USAGE, format!("--since {text}: {why}")))?;
     time::announce("--since", instant);
+    if instant > Timestamp::now() {
+        err(&format!("warning: --since {text} lies in the future{}\n", local_time_hint(text, instant)));
+    }
     Ok(format!("{instant:.3}").trim_end_matches('Z').to_owned())
+}
+
+/// How to write `text` as local time, if `logs` has read it as UTC and local time is another instant.
+fn local_time_hint(text: &str, read: Timestamp) -> String {
+    let zone = TimeZone::system();
+    // A duration is never in the future, and a time with a zone is the same instant in both readings.
+    let Some(local) = time::instant(text, &zone).ok().filter(|local| *local != read) else {
+        return String::new();
+    };
+    let with_offset = local.display_with_offset(zone.to_offset(local));
+    format!(", because `logs` reads a time without a zone as UTC; for local time, write {with_offset}")
 }
 
 #[cfg(test)]

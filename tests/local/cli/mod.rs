@@ -12,6 +12,7 @@ mod drop_in_scripts;
 mod elsewhere;
 mod endless_input;
 mod exec;
+mod first_minutes;
 mod hung_server;
 mod inventories;
 mod reference;

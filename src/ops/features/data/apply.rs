@@ -30,13 +30,13 @@ pub async fn apply(context: &Context, servers: &mut Servers, plan: Plan, rate: u
     servers.client.sync("/").await.map_err(failure)?;
     servers.identify(plan.identity).await?;
     let progress = Progress::new(&context.reporter, &plan.top);
-    let (client, total) = (&servers.client, plan.actions());
+    let (client, to_write, to_delete) = (&servers.client, plan.creates + plan.changes, plan.deletes);
     let mut writer = Writer { context, client, pace: Pace::new(rate), progress, phase: Phase::Copy };
     let phases = plan.spool.replay()?;
     context.changes.store(true, Ordering::Relaxed);
-    let mut written = 0;
     for (phase, mut requests) in PHASES.into_iter().zip(phases) {
         writer.phase = phase;
+        let mut done = 0;
         loop {
             let (mut batch, mut bytes) = (Vec::new(), 0);
             while batch.len() < writer.pace.znodes()
@@ -50,10 +50,11 @@ pub async fn apply(context: &Context, servers: &mut Servers, plan: Plan, rate: u
                 break;
             }
             writer.send(&batch, bytes).await.map_err(|failure| unfinished(failure, phase))?;
-            written += batch.iter().filter(|request| request.stage == Stage::Write).count();
+            done += batch.iter().filter(|request| request.stage == Stage::Write).count();
             writer.progress.report(|| match phase {
+                Phase::Copy => format!("{done} of {to_write} znodes written"),
+                Phase::Prune => format!("{done} of {to_delete} znodes deleted"),
                 Phase::Close => "setting the final ACLs".into(),
-                _ => format!("{written} of {total} znodes written"),
             });
         }
     }
@@ -67,7 +68,7 @@ fn unfinished(mut failure: Failure, phase: Phase) -> Failure {
             "run the same command again. If the command can no longer read all znodes, add --skip-unreadable and leave \
              out --prune",
         ),
-        _ => ("a part of the plan may have been written", "run the same command again to finish it"),
+        _ => ("a part of the plan may have been carried out", "run the same command again to finish it"),
     };
     failure.next.get_or_insert_with(|| next.into());
     failure.state(state)

@@ -24,7 +24,7 @@ use crate::planner::causes::add_danger;
 use crate::planner::render::Renderer;
 use crate::planner::status::{Health, Status, status, status_without_deploy};
 use crate::runner::event::Event;
-use crate::runner::job::{Context, chosen, renderer};
+use crate::runner::job::{Context, chosen, load_failure, renderer};
 
 /// Timeout of each query when busy hosts are asked again, because the health would be unknown without them.
 const BUSY: Duration = Duration::from_secs(10);
@@ -139,7 +139,7 @@ pub fn lint(file: &Path) -> Result<Linted, Failure> {
             let errors = problems.iter().map(ToString::to_string).collect();
             return Ok(Linted { errors, ..Linted::default() });
         }
-        Err(unreadable) => return Err(Failure::new(exit::USAGE, unreadable.to_string())),
+        Err(unreadable) => return Err(load_failure(file, &unreadable)),
     };
     let ensemble = &inventory.ensemble;
     let renderer = Renderer::new(None).map_err(|e| Failure::new(exit::FAILED, e.to_string()))?;

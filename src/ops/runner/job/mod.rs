@@ -4,6 +4,7 @@ pub(crate) mod apache_archive;
 mod audit_log;
 mod goal;
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,11 +12,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub(crate) use goal::{archive, goal, program, renderer};
 
 use super::event::{Approval, Approver, Event, Question, Reporter};
+use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::facts::{ANSWER, NodeView, Standing};
 use crate::hosts::transport::{FactsTimeout, Fleet, Transport};
 use crate::identity::{self, Inquiry, Intent, MemberHistory, Project};
-use crate::inventory::{self, Ensemble, Inventory, InventoryProblem, Node, locate};
+use crate::inventory::{self, Ensemble, Inventory, InventoryError, InventoryProblem, Node, locate};
 use crate::planner::status::Status;
 use crate::planner::{Plan, view};
 use crate::rules::{self, Depth, Ruling, Situation, plans};
@@ -69,22 +71,31 @@ pub struct NodeReply<T> {
 }
 
 pub(crate) fn read(path: &Path) -> Result<Inventory, Failure> {
-    inventory::load(path).map_err(|e| {
-        let code = match e {
-            inventory::InventoryError::Unreadable { .. } => exit::USAGE,
-            inventory::InventoryError::Invalid(_) => exit::INVALID,
-        };
-        let failure = Failure::new(code, e.to_string());
+    inventory::load(path).map_err(|error| load_failure(path, &error))
+}
+
+/// The failure of a command whose inventory cannot be loaded from `path`.
+pub(crate) fn load_failure(path: &Path, error: &InventoryError) -> Failure {
+    let InventoryError::Unreadable { file, error: cause } = error else {
+        return Failure::new(exit::INVALID, error.to_string());
+    };
+    let is_missing = cause.kind() == ErrorKind::NotFound;
+    let what = if is_missing { format!("{file} does not exist") } else { error.to_string() };
+    let failure = Failure::new(exit::USAGE, what);
+    let is_yaml = path
+        .extension()
+        .is_some_and(|end| end.eq_ignore_ascii_case("yaml") || end.eq_ignore_ascii_case("yml"));
+    let create = advice!(
+        "`{}` writes an inventory for a new ensemble, and `{}` writes one for a running ensemble",
+        zkctl!("init"),
+        zkctl!("import"; "HOST")
+    );
+    match (is_yaml, is_missing) {
+        (true, true) => failure.advise(advice!("correct the path, or create the file: {}", create)),
+        (true, false) => failure,
         // `zkctl deploy zk1`, say.
-        let is_yaml = path
-            .extension()
-            .is_some_and(|end| end.eq_ignore_ascii_case("yaml") || end.eq_ignore_ascii_case("yml"));
-        if code == exit::USAGE && !is_yaml {
-            failure.next("name an inventory, such as inventories/prod.yaml; it describes the nodes")
-        } else {
-            failure
-        }
-    })
+        (false, _) => failure.advise(advice!("name an inventory, such as inventories/prod.yaml. {}", create)),
+    }
 }
 
 /// The message when the operator interrupts before the first change.
