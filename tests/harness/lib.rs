@@ -44,6 +44,7 @@ pub mod project;
 pub mod run_dir;
 pub mod script;
 pub mod server;
+pub mod shown_output;
 pub mod strace;
 pub mod top;
 pub mod trees;

@@ -1,10 +1,11 @@
 //! The manual's commands parse, and its `console` blocks print what they show.
 
 use super::{assert_none, guide, pages, read};
-use harness::examples::{blocks, commands, fits};
+use harness::examples::{blocks, commands};
 use harness::log::Log;
 use harness::paths;
 use harness::project::{INVENTORY, Project};
+use harness::shown_output::{PORTS, ShownOutput};
 use harness::wait::until;
 use jiff::Timestamp;
 use std::collections::BTreeSet;
@@ -13,7 +14,7 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// The pages whose `console` blocks need three hosts. Tests in tests/system/operate/hosts run them.
+/// The pages whose `console` blocks need three hosts. tests/system/operate/systemd/guide.rs runs them.
 const ON_HOSTS: [&str; 2] = ["docs/guide/deploy.md", "docs/guide/migrate.md"];
 /// The introduction and its translation, which deploy an ensemble of their own.
 const START: [&str; 2] = ["docs/guide/start.md", "docs/guide/start.zh.md"];
@@ -25,40 +26,6 @@ const UNDO: &str = "docs/guide/undo.md";
 const DOWN: &str = "docs/guide/down.md";
 /// tests/local/data runs this page.
 const RECOVERY: &str = "docs/operating/subtrees.md";
-
-/// The client ports that the manual shows. A server's quorum and election ports follow its client port.
-const PORTS: [u16; 3] = [2181, 2281, 2381];
-/// How the lines begin that the manual leaves out. Only a test's build or a slow machine causes the last two.
-const OMITTED: [&str; 3] =
-    ["inventory: ", "warning: the servers get an unoptimized build", "waiting for an answer from "];
-
-/// A line without the padding of its columns, whose widths vary.
-fn unpadded(line: &str) -> String {
-    line.split_whitespace().collect::<Vec<_>>().join(" ")
-}
-
-/// A line of the output of `command`, with `…` for what differs between runs: measurements, ports, and which server leads.
-fn masked(command: &str, line: &str) -> String {
-    let words: Vec<&str> = line.split_whitespace().collect();
-    let is_number = |word: &str| word.starts_with(|c: char| c.is_ascii_digit());
-    let is_top = command.starts_with("zkctl top");
-    if is_top && words.first().is_some_and(|word| is_number(word)) {
-        return "…".into();
-    }
-    let is_status_row = words.get(2) == Some(&"127.0.0.1");
-    let is_backup = command.starts_with("zkctl backup");
-    let varies = |at: usize, word: &str| {
-        (is_number(word) && (is_top || is_backup || (is_status_row && at > 2)))
-            || (command == "zkctl recover" && is_number(word) && at > 0)
-            || (is_backup && (word.starts_with("zk") || word.contains(".tar.gz")))
-            || (["leader", "follower"].contains(&word) && (is_status_row || words[0] == "Mode:"))
-            || (words.get(at + 1) == Some(&"leads;") && !command.starts_with("zkctl lead"))
-    };
-    let kept: Vec<&str> =
-        words.iter().enumerate().map(|(at, word)| if varies(at, word) { "…" } else { word }).collect();
-    let ports = PORTS.into_iter().flat_map(|port| port..port + 3);
-    ports.fold(kept.join(" "), |line, port| line.replace(&port.to_string(), "…"))
-}
 
 /// A command of the manual with the project's backup, and with the project's ports, since the manual's may belong to another test.
 fn adapted(project: &Project, command: &str) -> String {
@@ -99,22 +66,15 @@ fn follow(project: &Project, bin: &Path, page: &str) -> usize {
         shell.args(["-c", &format!("exec 2>&1; {line}")]).current_dir(&project.path).stdin(Stdio::null());
         shell.env("PATH", &path).env("XDG_STATE_HOME", project.path.join("state"));
         shell.env_remove("ZKCTL_INVENTORY");
-        let mut expected: Vec<String> = example.expected.iter().map(|shown| masked(&line, shown)).collect();
-        expected.dedup_by(|a, b| a == "…" && b == "…");
-        let is_failure =
-            |shown: &String| ["error: ", "degraded: ", "NO QUORUM: "].iter().any(|s| shown.starts_with(s));
-        let is_expected = |said: &str| {
-            let is_shown = |line: &&str| !OMITTED.iter().any(|start| line.starts_with(start));
-            let found: Vec<String> = said.lines().filter(is_shown).map(unpadded).collect();
-            fits(&expected, &found.iter().map(String::as_str).collect::<Vec<_>>())
-        };
+        let expected = ShownOutput::new(&line, &example.expected);
         if let Some(flags) = line.strip_prefix("zkctl logs") {
-            Log::of(|| project.expect(&format!("logs{flags}"), 0)).wait_until(&line, is_expected);
+            Log::of(|| project.expect(&format!("logs{flags}"), 0))
+                .wait_until(&line, |said| expected.matches(said));
         }
         let output = shell.output().unwrap();
         let said = String::from_utf8_lossy(&output.stdout);
-        let is_true = output.status.success() != expected.iter().any(is_failure) && is_expected(&said);
-        assert!(is_true, "{page}: {line}\n{}\n--- but it says:\n{said}", expected.join("\n"));
+        let is_true = output.status.success() != expected.is_failure() && expected.matches(&said);
+        assert!(is_true, "{page}: {line}\n{expected}\n--- but it says:\n{said}");
         if line == "zkctl init --local" {
             change_ports(project);
         }

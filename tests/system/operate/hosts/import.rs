@@ -1,12 +1,8 @@
 //! `zkctl import` of ensembles that run, and what it leaves on their hosts: nothing.
 
-use std::time::Instant;
-
-use crate::operate::hosts::doc_examples::run;
 use crate::operate::hosts::{HOSTS, prod};
 use crate::rigs::manual_apache::{ManualApache, members};
 use crate::rigs::ssh_hosts::SshHosts;
-use harness::examples::{blocks, commands, fits};
 use harness::wait::until;
 
 /// An Apache ensemble on three hosts, set up as the article tells it.
@@ -37,29 +33,18 @@ fn files(world: &SshHosts) -> Vec<String> {
     HOSTS.iter().map(|(name, _, _)| world.on(name, script)).collect()
 }
 
-/// Runs the examples of docs/guide/migrate.md.
 #[test]
 #[ignore = "restarts JVMs many times: make soak-apache"]
 fn an_apache_ensemble_is_imported_from_one_host() {
     let world = typed_by_hand();
     let before = files(&world);
-    let page = std::fs::read_to_string(harness::paths::root().join("docs/guide/migrate.md")).unwrap();
-    // One is run again if a host answered too late.
-    for shown in blocks(&page).iter().flat_map(|block| commands(block)) {
-        until(&format!("it is as the manual shows it: {}", shown.command), || {
-            let begun = Instant::now();
-            let said = run(&world, &shown.command);
-            println!("{}: {:.1?}", shown.command, begun.elapsed());
-            if shown.command.contains("import") {
-                assert_eq!(files(&world), before, "{}", shown.command);
-            }
-            fits(&shown.expected, &said.lines().collect::<Vec<_>>())
-        });
-        if shown.command.contains("import") {
-            // An inventory with other content would be refused.
-            world.zkctl("import 192.168.10.126 192.168.10.127 192.168.10.128").expect(0);
-        }
-    }
+    let imported = world.zkctl("import 192.168.10.126").expect(0);
+    imported.says("/data/server/zk3/conf/zoo.cfg").says("would change nothing either");
+    assert_eq!(files(&world), before);
+    // An inventory with other content would be refused.
+    world.zkctl("import 192.168.10.126 192.168.10.127 192.168.10.128").expect(0);
+    world.zkctl("migrate --to zkctl --yes").expect(0).says("healthy: 3 of 3 voters serve");
+    world.zkctl("migrate --to apache --yes").expect(0).says("healthy: 3 of 3 voters serve");
 
     // With one of zkctl's servers among them it is imported, too.
     world.zkctl("migrate --to zkctl zk2 --yes").expect(0).says("run `zkctl start zk2` after each reboot");

@@ -129,7 +129,7 @@ fn a_changed_setting_rolls_and_a_new_node_joins() {
     let writes = load.stop();
     println!("rolling change under load: {writes:?}");
     assert!(writes.acknowledged > 0 && writes.lost == 0, "{writes:?}");
-    assert_eq!(done.stderr.matches(": restarting").count(), 3, "{}", done.both());
+    assert_eq!(done.stderr.matches("] restart zk").count(), 3, "{}", done.both());
     assert!(world.on("zk2", "cat /data/server/zk2/conf/zoo.cfg").contains("syncLimit=6"));
 
     world.add_host("zk4", "192.168.10.129", 2000);
@@ -505,16 +505,6 @@ fn the_article_s_scripts_go_on_working() {
 #[ignore = "takes a minute or more: make gate-slow"]
 fn the_page_beside_the_article_is_true() {
     follow(&prod(), include_str!("walkthrough.md"));
-}
-
-#[test]
-#[ignore = "deploys to hosts with sshd: make gate-slow"]
-fn the_guide_deploys_to_three_hosts() {
-    let world = SshHosts::new(&HOSTS);
-    for (name, _, _) in HOSTS {
-        world.add_accounts(name, "deploy", &["zookeeper"]);
-    }
-    follow(&world, &fs::read_to_string(harness::paths::root().join("docs/guide/deploy.md")).unwrap());
 }
 
 /// Runs the `console` blocks of a page, which must print what the page shows.

@@ -63,6 +63,21 @@ for word in ruok mntr stat conf; do
 done"#;
 const KILL: &str = "kill -9 $(pgrep -x java)";
 
+/// Runs the script of an installation on these hosts. A single host gets a standalone server.
+pub(super) fn install(world: &SystemdHosts, hosts: &[(&str, &str)], script: &str) {
+    let lines = (1..)
+        .zip(hosts)
+        .filter(|_| hosts.len() > 1)
+        .map(|(id, (_, ip))| format!("server.{id}={ip}:2888:3888\n"));
+    let members: String = lines.collect();
+    for (id, (name, _)) in (1..).zip(hosts) {
+        world.on(
+            name,
+            &format!("id={id} members='{}'\n{}{script}", members.trim(), include_str!("common.sh")),
+        );
+    }
+}
+
 /// Hosts with an installation, and what they looked like after the last command.
 struct Site {
     world: SystemdHosts,
@@ -75,17 +90,7 @@ impl Site {
     fn set_up(script: &str, count: usize) -> Site {
         let hosts = &HOSTS[..count];
         let world = SystemdHosts::boot(hosts);
-        let lines = (1..)
-            .zip(hosts)
-            .filter(|_| count > 1)
-            .map(|(id, (_, ip))| format!("server.{id}={ip}:2888:3888\n"));
-        let members: String = lines.collect();
-        for (id, (name, _)) in (1..).zip(hosts) {
-            world.on(
-                name,
-                &format!("id={id} members='{}'\n{}{script}", members.trim(), include_str!("common.sh")),
-            );
-        }
+        install(&world, hosts, script);
         let names = hosts.iter().map(|(name, _)| *name).collect();
         let mut site = Site { world, names, bystanders: Vec::new(), visible: Vec::new() };
         site.look();
