@@ -14,13 +14,12 @@ import pauses
 from deep_session import SHAPES, Shape, requests_per_second
 from parts import FULL, Parts, Standalone
 from relay import Relayed
-from results import Figures
+from results import REJOIN_SECONDS_MAX, Figures
 from throttles import LoopDisk, cpu_quota, with_slow_syncs
 from versus import Ensemble, Server, dies_with_us
 
 # The link of a follower that rejoins, and the sets of 1 KB that take 40 % of it.
 LINK_BYTES_PER_SECOND, SETS_PER_SECOND = 20e6, 8000
-REJOIN_SECONDS_MAX = 180
 QUOTA_CORES = 0.2
 # A cloud disk, and the sets of 10 KB that take a third of it. In that time, 8 GB of log make two snapshots of the tree due.
 DISK_BYTES_PER_SECOND, DISK_SETS_PER_SECOND, DISK_SECONDS = 125_000_000, 4000, 200

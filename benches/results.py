@@ -17,6 +17,8 @@ Figures = dict[str, float]
 Rows = dict[str, dict[str, dict[str, Figures]]]
 # Two builds differ if one is worse by more than this factor.
 TOLERANCE = 1.05
+# A follower that does not serve after this time is given up, and its run is saved with this time.
+REJOIN_SECONDS_MAX = 180
 
 
 class Setup(TypedDict):

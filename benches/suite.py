@@ -109,7 +109,7 @@ def measure(options: argparse.Namespace, names: list[str], out: Path) -> list[st
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter, allow_abbrev=False)
     parser.add_argument("--binary", help="the zkctl to measure, which also generates the load")
-    parser.add_argument("--before", metavar="COMMIT|BINARY", help="an earlier zkctl to compare with; only the table of real conditions shows its figures")
+    parser.add_argument("--before", metavar="COMMIT|BINARY", help="an earlier zkctl to compare with; its figures are printed, but not written into the manual")
     parser.add_argument("--parts", default=",".join(PARTS), help=f"of: {', '.join(PARTS)}; or none, to write the pages from saved figures")
     parser.add_argument("--smoke", action="store_true", help="try every part briefly; figures and pages go to target/bench-smoke")
     parser.add_argument("--disk", metavar="DIR", default=ROOT / "target", help="for the servers' data; needs 30 GB")
