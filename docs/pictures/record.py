@@ -3,9 +3,12 @@
 
 Usage: docs/pictures/record.py ZKCTL_BINARY
 
+The binary must be an optimized build of the version in Cargo.toml, because the pictures show its version and its size.
 Deploys inventories/local.yaml in a temporary directory, so its ports must be free. Needs Chromium and chromedriver.
 """
 
+import os
+import re
 import shutil
 import subprocess
 import sys
@@ -32,7 +35,7 @@ def record_terminal(binary: Path, directory: Path) -> None:
     subprocess.run([binary, "shell"], input=sample_tree.shell_script(), text=True, cwd=directory, check=True, capture_output=True)
     terminal.show("# Later, the ensemble holds data, and a Kafka topic is deleted by mistake.", 2)
     terminal.run("zkctl data du /kafka/brokers/topics")
-    terminal.run(f"zkctl shell deleteall {TOPIC}")
+    terminal.run(f"zkctl delete -R {TOPIC} --yes")
     terminal.run(f"zkctl recover {TOPIC} --yes")
     terminal.show("$", 0)
     (HERE / "terminal.svg").write_text(svg(terminal.lines))
@@ -60,12 +63,22 @@ def record_web_ui(binary: Path, directory: Path) -> None:
             browser.screenshot(HERE / "ensemble.png")
 
 
+def require_release_build(binary: Path) -> None:
+    version = re.findall(r'(?m)^version = "(.*)"', (HERE.parents[1] / "Cargo.toml").read_text())[0]
+    found = subprocess.check_output([binary, "--version"], text=True)
+    if found.split()[1:2] != [version] or "unoptimized build" in found:
+        sys.exit(f"{binary} is not an optimized build of zkctl {version}; run `cargo build --release`, and name target/release/zkctl")
+
+
 def main() -> None:
     if len(sys.argv) != 2 or not Path(sys.argv[1]).is_file():
         sys.exit(__doc__)
     binary = Path(sys.argv[1]).resolve()
+    require_release_build(binary)
     with tempfile.TemporaryDirectory(prefix="demo-") as name:
         directory = Path(name)
+        # `delete -R` prints the path of its undo file, which would otherwise be in your home directory.
+        os.environ["XDG_STATE_HOME"] = str(directory / "state")
         (directory / "inventories").mkdir()
         shutil.copy(HERE.parents[1] / "inventories/local.yaml", directory / "inventories")
         try:
