@@ -18,6 +18,7 @@ check-rust:
 
 check-others:
 	./tests/reliability --check
+	./tests/manual-links archive
 	python3 -B -m doctest benches/page.py
 	./.ci/lint
 	./.ci/deny
