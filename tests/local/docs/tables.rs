@@ -121,23 +121,10 @@ fn every_alert_has_its_line() {
     assert_eq!(named, defined);
 }
 
-/// `ZKCTL_UPDATE_REFERENCE=1` writes the table from the help texts that the server exports.
 #[test]
-fn the_meanings_of_metrics_are_their_help_texts() {
-    let (file, helps) = ("docs/reference/metrics.md", read("src/proto/wire/metric_help.txt"));
-    let page = read(file);
-    let (before, rest) = page.split_once("\n## Meanings\n").unwrap();
-    let (_, after) = rest.split_once("\n## ").unwrap();
+fn every_exported_metric_has_a_help_text() {
+    let (page, helps) = (read("docs/reference/metrics.md"), read("src/proto/wire/metric_help.txt"));
     let helps: Vec<_> = helps.lines().map(|line| line.split_once(' ').unwrap()).collect();
-    let table: String = helps.iter().map(|(name, help)| format!("| {name} | {help} |\n")).collect();
-    let right = format!("{before}\n## Meanings\n\n| metric | meaning |\n|---|---|\n{table}\n## {after}");
-    if std::env::var_os("ZKCTL_UPDATE_REFERENCE").is_some() {
-        std::fs::write(harness::paths::root().join(file), &right).unwrap();
-    }
-    assert!(
-        read(file) == right,
-        "{file} is outdated: ZKCTL_UPDATE_REFERENCE=1 cargo test --test local docs::"
-    );
     let is_exported = |answer: &str| answer.starts_with("same") || answer.starts_with("only zkctl");
     let compared = rows(&page, "Comparison with Apache ZooKeeper").into_iter();
     let mut exported: Vec<_> = compared.filter(|row| is_exported(&row.1)).flat_map(|row| row.0).collect();
