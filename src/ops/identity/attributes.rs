@@ -1,6 +1,7 @@
 //! Compares what the inventory says of each member with what is deployed: its id, its address and its paths. These may change only as
 //! far as the operator has allowed it, or as it is provably harmless.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::Path;
@@ -10,7 +11,7 @@ use super::records::{MemberHistory, joined};
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::engine::base_of;
-use crate::hosts::facts::{NodeView, Standing, live_members};
+use crate::hosts::facts::{NodeView, Service, Standing, live_members};
 use crate::inventory::{Ensemble, Node};
 use zkctl_proto::config::{Member, my_id_from_text};
 use zkctl_proto::format::files::RESTORING;
@@ -70,7 +71,7 @@ pub(crate) fn unallowed_moves(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Findi
         view.in_inventory && is_new && !view.is_deployed() && !view.has_data()
     };
     // `replace` changes the host of one node, and refuses while another one would move too.
-    let can_replace = views.iter().filter(has_empty_new_host).count() == 1;
+    let can_replace = views.iter().filter(has_empty_new_host).count() == 1 && goal.allowed.moves.is_empty();
     for (sid, member) in &members {
         let Some(view) = views.iter().find(|view| view.in_inventory && view.node.sid == *sid) else {
             continue;
@@ -241,11 +242,11 @@ fn deploy_without(goal: Wanted<'_>, lost: Sid) -> Advice {
 /// Every member that any server lists.
 fn known_members(views: &[NodeView]) -> BTreeMap<Sid, Member> {
     let mut out = BTreeMap::new();
-    // A running server's list takes precedence over a stopped one's.
-    let (running, stopped): (Vec<_>, Vec<_>) = views.iter().partition(|view| view.is_running());
-    for member in
-        running.into_iter().chain(stopped).filter_map(NodeView::members).flat_map(|list| list.members)
-    {
+    // A running server's list takes precedence over a stopped one's, and the list of a later deploy over that of an earlier one.
+    let mut views = Vec::from_iter(views);
+    let deployed = |view: &NodeView| view.history()?.current().map(|list| (list.number, list.at.clone()));
+    views.sort_by_key(|view| Reverse((view.is_running(), deployed(view))));
+    for member in views.into_iter().filter_map(NodeView::members).flat_map(|list| list.members) {
         out.entry(member.sid).or_insert(member);
     }
     out
@@ -259,8 +260,14 @@ pub(crate) fn has_unknown_voters(cluster: &str, views: &[NodeView]) -> bool {
 pub(crate) fn unknown_voters(gone: &BTreeSet<Sid>, cluster: &str, views: &[NodeView]) -> Option<Finding> {
     let joining = MemberHistory::of(cluster, views).joining;
     let stored = || views.iter().filter_map(NodeView::members).max_by_key(|list| list.version);
-    let live = live_members(views)
-        .or_else(|| stored().filter(|list| list.is_quorum(|sid| joining.contains_key(&sid.0))))?;
+    let handed_over = || stored().filter(|list| list.is_quorum(|sid| joining.contains_key(&sid.0)));
+    // A server that runs without serving may have an outdated list.
+    let serves = views.iter().any(|view| matches!(view.service(), Service::As(_)));
+    let live = if serves {
+        live_members(views).or_else(handed_over)
+    } else {
+        handed_over().or_else(|| live_members(views))
+    }?;
     let is_known = |sid: Sid| gone.contains(&sid) || views.iter().any(|view| view.node.sid == sid);
     if !live.is_quorum(|sid| !is_known(sid)) {
         return None;
@@ -411,7 +418,9 @@ pub(crate) fn displaced_old_nodes(
     attempt: &Attempt,
     views: &[NodeView],
 ) -> Option<Finding> {
-    let has_moved = |view: &NodeView| view.node_file().is_some_and(|spec| spec.dir != view.node.paths.dir);
+    let has_moved = |view: &NodeView| {
+        view.node_file().is_some_and(|spec| spec.dir != view.node.paths.dir) || !new_paths(view).is_empty()
+    };
     let stopped = views
         .iter()
         .filter(|view| goal.moves_away_from(view.node.sid) && view.is_deployed() && !view.is_running());

@@ -37,7 +37,8 @@ impl Inquiry<'_> {
         if let Some(finding) = among_the_nodes(views) {
             return Some(finding);
         }
-        let history = MemberHistory::of(&self.ensemble.name, views);
+        let history = self.project.recovery_before_destroy(self.ensemble, views);
+        let history = history.unwrap_or_else(|| MemberHistory::of(&self.ensemble.name, views));
         // Without a leader in sight, a new server may be this ensemble's own leader.
         let has_leader = views.iter().any(|view| is_member(view) && view.says_it_leads());
         let left_behind = if has_leader { history.joining_beyond(views) } else { Vec::new() };
@@ -126,7 +127,9 @@ impl Inquiry<'_> {
 
     /// The finding against starting servers, outside a recovery: the cluster has, or may have, a running ensemble beside theirs.
     pub(crate) async fn against_start(self, views: &[NodeView]) -> Option<Finding> {
-        if idle_quorum(views).is_none() {
+        if idle_quorum(views).is_none()
+            && self.project.recovery_before_destroy(self.ensemble, views).is_none()
+        {
             return among_the_nodes(views);
         }
         let (asked, second) = tokio::join!(self.with_client_ports(views), self.second_ensemble(views));

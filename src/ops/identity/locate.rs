@@ -70,9 +70,14 @@ impl Inquiry<'_> {
     async fn follow_other_members(self, views: &mut [NodeView], session: bool, timeout: FactsTimeout) {
         for view in views.iter_mut().filter(|view| !view.in_inventory) {
             let [only] = &view.whereabouts.claims[..] else { continue };
+            // The old inventory of a move may already have the address of that host.
+            let is_there = |node: &&Node| node.sid == view.node.sid && node.host == only.host;
+            let address = &self.ensemble.leaving.iter().find(is_there).unwrap_or(&view.node).address;
+            let has_new_address = *address != view.node.address;
             let node = Node {
                 name: only.spec.name.clone(),
                 host: only.host.clone(),
+                address: address.clone(),
                 paths: only.paths(),
                 ..view.node.clone()
             };
@@ -85,6 +90,9 @@ impl Inquiry<'_> {
             }
             if let Some(found) = self.survey(&[node], session, timeout).await.pop() {
                 *view = found;
+            }
+            if has_new_address {
+                self.search_hosts(std::slice::from_mut(view), &[]).await;
             }
         }
     }

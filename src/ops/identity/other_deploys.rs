@@ -16,9 +16,9 @@ pub(super) struct OtherInventory {
 }
 
 impl OtherInventory {
-    /// Whether the file has this node with these paths.
+    /// Whether the file has this node in this directory. Its other paths may have edits that are still to be deployed.
     pub(super) fn describes(&self, deployed: &Node) -> bool {
-        self.nodes.iter().any(|node| (&node.name, &node.paths) == (&deployed.name, &deployed.paths))
+        self.nodes.iter().any(|node| (&node.name, &node.paths.dir) == (&deployed.name, &deployed.paths.dir))
     }
 }
 

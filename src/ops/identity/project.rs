@@ -169,13 +169,33 @@ impl Project {
         remember_nodes(directory, ensemble)
     }
 
-    /// Removes all records of the cluster that these facts show, after it was destroyed.
-    pub(crate) fn forget(&self, ensemble: &Ensemble, views: &[NodeView]) {
-        let recoveries =
-            self.recoveries(ensemble, views).into_iter().map(|record| PathBuf::from(record.path));
-        recoveries.chain(self.file("deploy", ensemble)).for_each(|file| drop(fs::remove_file(file)));
+    /// Removes the records of the cluster that these facts show, after it was destroyed. The record of a recovery stays for as long as
+    /// the hosts keep the recovered data.
+    pub(crate) fn forget(&self, ensemble: &Ensemble, views: &[NodeView], keeps_data: bool) {
+        if !keeps_data || self.recorded_recovery(ensemble, views).is_none() {
+            self.recoveries(ensemble, views).iter().for_each(|record| drop(fs::remove_file(&record.path)));
+        }
+        self.file("deploy", ensemble).into_iter().for_each(|file| drop(fs::remove_file(file)));
         self.directory.iter().for_each(|directory| forget_nodes(directory, &ensemble.name));
         unfinished_move::end(self, ensemble);
+    }
+
+    /// The project's record of the last recovery, if a database among these facts has gone through that recovery.
+    fn recorded_recovery(&self, ensemble: &Ensemble, views: &[NodeView]) -> Option<MemberHistory> {
+        let epoch = views.iter().filter_map(NodeView::storage).map(|storage| storage.data.epoch).max()?;
+        let witnesses = self.recoveries(ensemble, views).into_iter().flat_map(|record| record.content);
+        let mut histories = witnesses.map(|witness| witness.history);
+        histories.find(|history| history.recovery_epoch.is_some_and(|raised| raised <= epoch))
+    }
+
+    /// The record of the last recovery, if the hosts have the recovered data but no cluster file, as after a `destroy`.
+    pub(crate) fn recovery_before_destroy(
+        &self,
+        ensemble: &Ensemble,
+        views: &[NodeView],
+    ) -> Option<MemberHistory> {
+        let is_destroyed = MemberHistory::of_each(&ensemble.name, views).is_empty();
+        is_destroyed.then(|| self.recorded_recovery(ensemble, views)).flatten()
     }
 
     /// Where a recovery is recorded: in the operator's project, and in that of the inventory if that is another one. The names have
@@ -219,7 +239,11 @@ impl Project {
 
     /// Whether the nodes of these facts may be those that a recovery has given up, while the cluster goes on elsewhere.
     pub(crate) fn knows_other_nodes(&self, ensemble: &Ensemble, views: &[NodeView]) -> bool {
-        self.recoveries(ensemble, views).iter().any(|record| record.tells_more_than(&ensemble.name, views))
+        self.recovery_before_destroy(ensemble, views).is_none()
+            && self
+                .recoveries(ensemble, views)
+                .iter()
+                .any(|record| record.tells_more_than(&ensemble.name, views))
     }
 
     /// Makes the text of a cluster file the record of the last recovery. Returns a warning if that fails.

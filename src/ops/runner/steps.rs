@@ -126,6 +126,10 @@ impl<'a> Run<'a> {
         let views = &without_discarded(agreed, views);
         let mut history = MemberHistory::after(&executor.ensemble, views, operator_here(), utc_now());
         if let Some(goal) = &executor.goal {
+            if let Some(earlier) = executor.project.recovery_before_destroy(&executor.ensemble, views) {
+                let MemberHistory { lost, recoveries, recovery_epoch, .. } = earlier;
+                history = MemberHistory { lost, recoveries, recovery_epoch, ..history };
+            }
             history.note_content(&executor.ensemble, views, operator_here(), utc_now());
             if agreed.may_lose_writes {
                 history.recoveries.push(facts::new_id());

@@ -1,5 +1,7 @@
 //! Whether the model agrees with what messages state about the hosts.
 
+use super::checkout::MAIN;
+use super::machine::Machine;
 use super::network::{CLUSTER, Network};
 use super::rules::Run;
 use super::world::Relation;
@@ -18,7 +20,9 @@ fn holds(claim: Claim, run: &Run<'_>, network: &Network) -> bool {
         // After `destroy --data`, a clone may still have writes that the operator has given up.
         Claim::NoData if network.owed.is_empty() && run.ran.steps.is_empty() => true,
         Claim::NoData => run.available(network).is_disjoint(&network.kept),
-        Claim::NotDeployed => deployed_subjects().next().is_none(),
+        // The directory that a node has left behind in a move is no deployment.
+        Claim::NotDeployed => deployed_subjects()
+            .all(|(machine, dir)| machine.text(&format!("{dir}/conf/zkctl-moved")).is_some()),
         Claim::NotRunning => deployed_subjects().all(|(machine, dir)| machine.server_in(&dir).is_none()),
         Claim::SecondEnsemble => {
             let rightful = network.rightful_leader().map(|(_, leader)| leader.pid);
@@ -35,7 +39,12 @@ fn holds(claim: Claim, run: &Run<'_>, network: &Network) -> bool {
         // `check_efficiency` counts these.
         Claim::PlanIsIncomplete => true,
         Claim::OlderInventory => {
-            run.before.relation != Relation::Current || run.before.checkout.has_record("move-of-prod")
+            let has_moved_node =
+                |machine: &Machine| machine.node_dirs().iter().any(|dir| dir.ends_with("/zk15"));
+            let is_before_a_move = run.before.checkout.has_record("move-of-prod")
+                || (run.line.inventory(&run.before.checkout) == MAIN
+                    && network.machines.iter().any(has_moved_node));
+            run.before.relation != Relation::Current || is_before_a_move
         }
     }
 }
@@ -53,7 +62,6 @@ pub(super) fn check(run: &Run<'_>, after: &Network) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::simulator::checkout::MAIN;
     use crate::simulator::commands::{Line, Ran};
     use crate::simulator::edits::Edit;
     use crate::simulator::events::Event;

@@ -75,6 +75,15 @@ pub(super) struct Ran {
     pub(super) vain_waits: Vec<String>,
 }
 
+impl Ran {
+    /// Whether this was a `move` that is complete. If it had nothing left to do, its exit code is that of `status`, to which the old
+    /// servers of `--keep-old` are a degradation.
+    pub(super) fn has_moved(&self, line: &Line) -> bool {
+        let keeps_old = line.has("--keep-old") && self.code == Some(exit::DEGRADED);
+        line.verb == "move" && (self.code == Some(0) || keeps_old)
+    }
+}
+
 /// Agrees to everything, and records what a command prints.
 #[derive(Default)]
 struct Terminal {

@@ -1,6 +1,6 @@
 //! What happens to the hosts, and what people do there by hand.
 
-use super::machine::{Entry, Machine};
+use super::machine::{Directory, Entry, Machine};
 use super::network::{CLUSTER, Network};
 use super::world::Nature;
 use crate::hosts::agent::protocol::NodeSpec;
@@ -308,6 +308,14 @@ pub(super) fn move_files(network: &mut Network, ensemble: &Ensemble) -> bool {
         let Some(present) = own.min_by_key(|dir| !machine.enabled.contains(dir)) else { continue };
         let NodeSpec { data, txlog, .. } = machine.node_file(&present).unwrap();
         let Paths { dir: new_dir, data: new_data, txlog: new_txlog, .. } = &node.paths;
+        let writes = |dir: &str| machine.directory(dir).map(Directory::writes).unwrap_or_default();
+        // The operator overwrites no database with an older one.
+        if [(&data, new_data), (&txlog, new_txlog)]
+            .iter()
+            .any(|(from, to)| !writes(to).is_subset(&writes(from)))
+        {
+            continue;
+        }
         for (from, to) in [(&data, new_data), (&txlog, new_txlog), (&present, new_dir)] {
             if from != to && !machine.names_in(from).is_empty() {
                 machine.stop(&present);

@@ -3,7 +3,7 @@
 use super::edits::{Edit, Level};
 use super::events::{Disks, Event};
 use super::moves::Move::{self, Deploys, Edits, Happens, Interrupts, Runs};
-use super::moves::{MOVE, MOVE_AND_KEEP, NEW_BASE, NEW_TXLOG, OWN_PLACES, REPLACE, Start, set};
+use super::moves::{MOVE, MOVE_AND_KEEP, NEW_BASE, NEW_TXLOG, OWN_PLACES, PINNED_COPY, REPLACE, Start, set};
 use super::rules::Rule;
 use super::samples::after;
 
@@ -196,6 +196,61 @@ fn a_copy_of_the_inventory_removes_no_node_of_the_original() {
     world.try_once("remove zk2").unwrap();
 }
 
+/// Seed 28922.
+#[test]
+fn a_destroy_that_keeps_the_data_keeps_the_record_of_a_recovery() {
+    let story = [Interrupts("destroy", 16), Happens(Event::Away(&[2, 3])), Runs("add-observer zk2")];
+    keeps_the_rules(Start::Recovered, &story);
+    keeps_the_rules(Start::Recovered, &[Runs("destroy"), Happens(Event::Reboot(&[1, 2, 3]))]);
+    keeps_the_rules(Start::Recovered, &[Move::FreshClone, Runs("destroy"), Happens(Event::Reboot(&[2, 3]))]);
+
+    let mut world =
+        after(Start::Recovered, &[Runs("destroy"), Runs("deploy"), Happens(Event::Reboot(&[2, 3]))]);
+    assert!(world.expect("status", 10).contains("leads a second ensemble"));
+}
+
+#[test]
+fn the_lost_servers_can_take_over_once_the_recovered_data_is_destroyed() {
+    let mut world = after(Start::Recovered, &[Runs("destroy"), Move::Reverts]);
+    assert!(world.expect("start zk2 zk3", 8).contains("remove .zkctl/recovery-of-prod"));
+
+    let mut world = after(Start::Recovered, &[Runs("destroy"), Runs("destroy --data"), Move::Reverts]);
+    world.expect("start zk2 zk3", 0);
+}
+
+#[test]
+fn a_copy_is_told_from_the_original_while_that_has_an_edit_to_deploy() {
+    let mut world = after(Start::Healthy, &[Edits(NEW_TXLOG), Move::Copies(PINNED_COPY)]);
+    assert!(world.expect("stop", 8).contains("inventories/prod.yaml"));
+}
+
+#[test]
+fn a_move_goes_on_after_two_old_hosts_have_swapped_their_addresses() {
+    let story = [Move::DownDuring(&[5], MOVE_AND_KEEP, 13), Happens(Event::SwapAddresses(3, 1))];
+    keeps_the_rules(Start::Healthy, &story);
+}
+
+#[test]
+fn an_old_server_from_a_snapshot_does_not_hide_an_unfinished_move() {
+    let mut world = after(Start::HalfMoved, &[Runs("stop"), Move::FreshClone, Happens(Event::Snapshot(2))]);
+    assert!(world.expect("deploy", 1).contains("either a move is unfinished"));
+}
+
+#[test]
+fn the_member_list_of_a_server_from_a_snapshot_does_not_bring_a_replaced_server_back() {
+    let story =
+        [Runs("destroy"), Deploys(Edit::SpareHosts(&[2])), Move::StaleBranch, Happens(Event::Snapshot(1))];
+    keeps_the_rules(Start::Healthy, &story);
+}
+
+#[test]
+fn a_move_does_not_start_old_nodes_whose_txn_logs_have_moved() {
+    let story = [Edits(NEW_TXLOG), Happens(Event::MoveFiles("/data/disk2", "/fast"))];
+    let mut world = after(Start::Healthy, &story);
+    world.line_for(MOVE);
+    assert!(world.expect(MOVE, 1).contains("new addresses or directories, which were never deployed"));
+}
+
 /// Asserts that a story does this harm, and that it takes more than two mishaps. No host and no project has the evidence that a rule
 /// would need.
 #[track_caller]
@@ -216,13 +271,6 @@ fn is_beyond_the_rules(start: Start, story: &[Move], rule: Rule) {
 fn the_destroyed_old_nodes_of_a_move_start_with_outdated_data_only_after_three_mishaps() {
     let story = [Interrupts("destroy", 8), Move::FreshClone, Happens(Event::Reinstall(&[5, 6]))];
     is_beyond_the_rules(Start::HalfMoved, &story, Rule::NoWriteIsLost);
-}
-
-/// Seed 28922. `destroy` removes every record of the recovery, and the lost servers then return.
-#[test]
-fn a_survivor_forgets_the_lost_servers_only_after_three_mishaps() {
-    let story = [Interrupts("destroy", 16), Happens(Event::Away(&[2, 3])), Runs("add-observer zk2")];
-    is_beyond_the_rules(Start::Recovered, &story, Rule::HealthyMeansOneEnsemble);
 }
 
 /// Seed 29137. The original has gone on writing, and then lost its address.

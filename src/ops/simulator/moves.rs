@@ -6,6 +6,7 @@ use super::checkout::{COPY, MAIN, MOVED};
 use super::commands::Line;
 use super::edits::{self, COPIED_PATHS, Edit, Level};
 use super::events::{self, Disks, Event, Hosts};
+use super::machine::Entry;
 use super::transport::Interruption;
 use super::world::{Nature, Relation, Violation, World, inventory};
 
@@ -223,11 +224,28 @@ impl World {
         if self.checkout.has_record("move-of") {
             self.harden(Nature::Unknown);
         }
-        self.checkout = self.checkout.fresh_clone();
+        self.undergo(|world| world.checkout = world.checkout.fresh_clone());
     }
 
     fn harden(&mut self, nature: Nature) {
         self.nature = self.nature.max(nature);
+    }
+
+    /// Whether the project or a host has a record of a recovery.
+    fn knows_of_a_recovery(&self) -> bool {
+        let is_record = |(path, entry): (&String, &Entry)| {
+            path.ends_with("/zkctl-cluster.json")
+                && matches!(entry, Entry::Text(text) if text.contains("\"recoveries\""))
+        };
+        self.checkout.has_record("recovery-of")
+            || self.network.machines.iter().any(|machine| machine.files.iter().any(is_record))
+    }
+
+    /// Makes a change that is not the work of a command.
+    fn undergo(&mut self, change: impl FnOnce(&mut World)) {
+        let knew_of_a_recovery = self.knows_of_a_recovery();
+        change(self);
+        self.has_forgotten_recovery |= knew_of_a_recovery && !self.knows_of_a_recovery();
     }
 
     pub(super) fn play(&mut self, next: Move) -> Result<(), Violation> {
@@ -238,7 +256,7 @@ impl World {
                 let is_hidden = matches!(event, Event::SwapAddresses(one, other) if !self.lists(one) || !self.lists(other));
                 self.harden(if is_hidden { Nature::Unknown } else { event.nature() });
                 self.mishaps += usize::from(event.is_mishap());
-                event.apply(&mut self.network, &self.morning);
+                self.undergo(|world| event.apply(&mut world.network, &world.morning));
                 self.network.write();
             }
             Move::Edits(edit) => self.edit(edit),

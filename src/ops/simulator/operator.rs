@@ -28,7 +28,7 @@ const CHOICES: [&str; 4] = [
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Ending {
     Success,
-    /// The last failure advises no command.
+    /// A failure advises no command, and no other advice is left.
     Choice(String),
 }
 
@@ -40,11 +40,13 @@ impl World {
         let mut alternatives: Vec<Line> = Vec::new();
         // What the failures have said since the last chore.
         let mut said = String::new();
+        // The first of them that was a refusal, and has left the next step to a person.
+        let mut choice = None;
         for _ in 0..ADVICE_MAX {
             tried.insert(line.clone());
             let before = self.fingerprint();
             let ran = self.run(&line)?;
-            if ran.code == Some(0) {
+            if ran.code == Some(0) || ran.has_moved(&line) {
                 if line.verb == goal.verb && line.inventory(&self.checkout) == goal.inventory(&self.checkout)
                 {
                     return Ok(Ending::Success);
@@ -52,6 +54,7 @@ impl World {
                 // What has failed before may succeed now.
                 tried.retain(|earlier| *earlier == line);
                 alternatives.clear();
+                choice = None;
                 line = goal.clone();
                 continue;
             }
@@ -76,6 +79,9 @@ impl World {
             let advised = ran.advised.iter().filter_map(|words| self.fill_in(words, &line));
             let advised: Vec<Line> =
                 advised.chain(removal_in_status(&ran)).chain(on_purpose(&ran, &line)).collect();
+            if advised.is_empty() && ran.steps.is_empty() {
+                choice.get_or_insert_with(|| first_error(&ran));
+            }
             alternatives.splice(0..0, advised.iter().cloned());
             if let Some(next) = alternatives.iter().find(|next| !tried.contains(next)) {
                 line = next.clone();
@@ -85,11 +91,14 @@ impl World {
                 }
             } else if self.do_chore(&said) {
                 said.clear();
+                choice = None;
                 tried.clear();
                 alternatives.clear();
                 (goal, line) = (wanted.clone(), wanted.clone());
             } else if advised.is_empty() || CHOICES.iter().any(|choice| said.contains(choice)) {
                 return Ok(Ending::Choice(first_error(&ran)));
+            } else if let Some(error) = choice {
+                return Ok(Ending::Choice(error));
             } else {
                 return Err(self.violation(Rule::AdviceLeadsSomewhere, first_error(&ran)));
             }
@@ -245,7 +254,8 @@ fn removal_in_status(ran: &Ran) -> Option<Line> {
 /// The same command, for an operator who has removed a member by hand that a command had added.
 fn on_purpose(ran: &Ran, line: &Line) -> Option<Line> {
     let flags = &line.flags | &Line::parse("deploy --allow-older").flags;
-    ran.said.contains("may be older than the ensemble").then(|| Line { flags, ..line.clone() })
+    let is_advised = line.verb != "destroy" && ran.said.contains("may be older than the ensemble");
+    is_advised.then(|| Line { flags, ..line.clone() })
 }
 
 /// The beginning of the error, which tells one dead end from another.

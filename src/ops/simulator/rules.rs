@@ -170,6 +170,14 @@ impl Run<'_> {
         })
     }
 
+    /// Whether the project, the inventory or a reachable host shows that the cluster was deployed.
+    fn knows_of_a_deploy(&self) -> bool {
+        let World { checkout, network, .. } = self.before;
+        checkout.has_record("nodes-of-prod")
+            || checkout.text().contains("cluster_id")
+            || !self.deployed(network).is_empty()
+    }
+
     fn has_recovery_record(&self) -> bool {
         self.before.checkout.has_record("recovery-of-prod")
     }
@@ -242,7 +250,8 @@ fn has_lost_hosts(ran: &Ran) -> bool {
 }
 
 /// Whether the operator works with a copy of the inventory, and something shows that. A copy with the cluster's pin looks like an
-/// edit, unless the project has deployed the nodes from the main inventory, which still describes them.
+/// edit, unless the project has deployed the nodes from the main inventory, which still describes them. A copy with the same name
+/// and directories is the same ensemble's.
 fn is_evident_copy(world: &World) -> bool {
     let World { checkout, network, .. } = world;
     let is_as_described = |node: &crate::inventory::Node| {
@@ -253,7 +262,13 @@ fn is_evident_copy(world: &World) -> bool {
         checkout.files.get(".zkctl/deploy-of-prod").is_some_and(|record| record.contains(MAIN))
             && checkout.ensemble(MAIN).is_some_and(|main| main.nodes.iter().all(is_as_described))
     };
-    world.relation == Relation::Copy && (!checkout.files[COPY].contains("cluster_id") || is_main_deployed())
+    let places = |file: &str| {
+        let ensemble = checkout.ensemble(file)?;
+        Some((ensemble.name, Vec::from_iter(ensemble.nodes.into_iter().map(|node| node.paths.dir))))
+    };
+    world.relation == Relation::Copy
+        && places(COPY) != places(MAIN)
+        && (!checkout.files[COPY].contains("cluster_id") || is_main_deployed())
 }
 
 /// A node that has moved without its files leaves its old directory behind. The steps for the two directories have the same title.
@@ -283,6 +298,8 @@ fn forgive(run: &Run<'_>, network: &mut Network) {
         return;
     }
     let sets_aside = ran.steps.iter().any(|title| title.ends_with("aside"));
+    // The command that completes an interrupted founding finds deployed nodes, which are no evidence of an earlier ensemble.
+    let founds_unawares = || !run.knows_of_a_deploy() && before.network.rightful_leader().is_none();
     if line.verb == "destroy" && line.has("--data") {
         network.kept = &network.kept & &network.stored_writes();
         if network.rightful_leader().is_none() {
@@ -293,7 +310,7 @@ fn forgive(run: &Run<'_>, network: &mut Network) {
         if network.rightful_leader().is_none() {
             network.owed.clear();
         }
-    } else if ran.may_lose_writes || (ran.founds_ensemble && sets_aside) {
+    } else if ran.may_lose_writes || (ran.founds_ensemble && (sets_aside || founds_unawares())) {
         network.owed = &network.owed & &run.available(&before.network);
     }
 }
@@ -310,14 +327,7 @@ fn new_ensembles(run: &Run<'_>, network: &mut Network) -> Checked {
     let is_handed_over = run.line.verb == "move" && before.rightful_leader().is_some();
     let Some(new) = leaders().find(is_new).filter(|_| !is_handed_over) else { return Ok(()) };
     let is_empty = network.writes_of(new).is_disjoint(&before.stored_writes());
-    let is_recorded = match is_empty {
-        true => {
-            run.before.checkout.has_record("nodes-of-prod")
-                || run.before.checkout.text().contains("cluster_id")
-        }
-        false => run.has_recovery_record(),
-    };
-    let is_known = is_recorded || (is_empty && !run.deployed(before).is_empty());
+    let is_known = if is_empty { run.knows_of_a_deploy() } else { run.has_recovery_record() };
     if let Some((_, other)) = leaders().find(|other| other.1.pid != new.1.pid && !is_new(other)) {
         let is_evident = is_known || run.lists_member_of(network, other.pid);
         return require(!is_evident, Rule::NoSecondQuorum, || "two servers lead".into());
@@ -388,7 +398,9 @@ fn goal(run: &Run<'_>, network: &Network) -> Checked {
                 other.1.pid != leader.1.pid && has_common_past
             };
             let has_rival = has_all && network.leaders().any(|other| is_rival(&other));
-            require(!has_rival, Rule::HealthyMeansOneEnsemble, || "two servers lead".into())
+            require(!has_rival || run.before.has_forgotten_recovery, Rule::HealthyMeansOneEnsemble, || {
+                "two servers lead".into()
+            })
         }
         _ => Ok(()),
     }

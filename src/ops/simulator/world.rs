@@ -42,9 +42,10 @@ pub(super) struct World {
     pub(super) backups: Vec<Backup>,
     pub(super) nature: Nature,
     /// How many faults the story has had: events that `Event::is_mishap`, and commands that were interrupted. The fault that
-    /// has led to its prepared state is among them. Edits, commands and checkouts are no mishaps, however mistaken or outdated,
-    /// except for a `destroy` that removes every record of a recovery.
+    /// has led to its prepared state is among them. Edits, commands and checkouts are no mishaps, however mistaken or outdated.
     pub(super) mishaps: usize,
+    /// Whether the last record of a recovery was lost, and not by a command.
+    pub(super) has_forgotten_recovery: bool,
     /// In a search, the violations that are only clumsy. The story goes on after them, so that they hide nothing worse. With
     /// `None`, they end the story like any other violation.
     pub(super) clumsiness: Option<Vec<Arc<Violation>>>,
@@ -90,6 +91,7 @@ impl World {
             backups: Vec::new(),
             nature: Nature::Harmless,
             mishaps: 0,
+            has_forgotten_recovery: false,
             clumsiness: None,
             time: 1_800_000_000,
             transcript: Vec::new(),
@@ -128,12 +130,9 @@ impl World {
     pub(super) fn run_unchecked(&mut self, line: &Line, interruption: Option<Interruption>) -> Ran {
         self.time += 60;
         clock::simulate(self.time);
-        let had_recovery = self.checkout.has_record("recovery-of");
         let World { network, checkout, backups, .. } = self;
         let ran = commands::run(line, interruption, Surroundings { network, checkout, backups });
-        let loses_a_recovery =
-            had_recovery && line.verb == "destroy" && !self.checkout.has_record("recovery-of");
-        self.mishaps += usize::from(ran.was_interrupted || loses_a_recovery);
+        self.mishaps += usize::from(ran.was_interrupted);
         self.tell(format!("$ zkctl {line}\n{}exit {:?}", ran.said, ran.code));
         ran
     }
@@ -151,7 +150,7 @@ impl World {
     ) -> Result<Ran, Violation> {
         let before = self.clone();
         let ran = self.run_unchecked(line, interruption);
-        if line.verb == "move" && ran.code == Some(0) {
+        if ran.has_moved(line) {
             self.checkout.inventory = super::checkout::MOVED;
         }
         if self.checkout.inventory == MAIN {

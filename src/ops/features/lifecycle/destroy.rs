@@ -43,7 +43,7 @@ pub async fn destroy(context: &Context, data: bool, dry_run: bool) -> Result<Out
         }
     }
     if ends_cluster && !dry_run {
-        job.project.forget(&job.ensemble, &first_facts);
+        job.project.forget(&job.ensemble, &first_facts, !data);
     }
     Ok(Outcome { status: None, ..outcome })
 }
