@@ -69,19 +69,14 @@ impl Observation {
         if acknowledges_writes(views) {
             complete_quorum(&mut model, unreachable & !gone);
         }
+        let astray =
+            views.iter().filter(|view| live.as_ref().is_some_and(|live| is_astray(view, live, views)));
+        let outdated = readdressed.iter().copied().chain(astray.map(|view| view.node.sid));
+        let outdated = set_of(outdated.filter_map(|sid| registry.index(sid)));
         let alone = views.iter().any(|view| view.service() == Service::As(Mode::Standalone));
         let apache = views.iter().any(|view| view.runs(|engine| !engine.counts_joining_observers));
-        let change = Change {
-            model,
-            unreachable,
-            gone,
-            outdated: set_of(readdressed.iter().filter_map(|sid| registry.index(*sid))),
-            goal,
-            live: live.is_some(),
-            kept: 0,
-            alone,
-            apache,
-        };
+        let change =
+            Change { model, unreachable, gone, outdated, goal, live: live.is_some(), kept: 0, alone, apache };
         Observation { registry, change: change.infer_leader(), live, readdresses: !readdressed.is_empty() }
     }
 
@@ -207,6 +202,14 @@ fn readdress(views: &[NodeView], goal: &MemberList, lists: &mut [(Sid, MemberLis
         }
     }
     changed
+}
+
+/// Whether a running server seeks the leader at an address that the leader no longer has. It may never learn the `live` list.
+fn is_astray(view: &NodeView, live: &MemberList, views: &[NodeView]) -> bool {
+    let Some(leader) = views.iter().find(|view| view.says_it_leads()) else { return false };
+    let host = |list: &MemberList| Some(list.get(leader.node.sid)?.address().host.clone());
+    let sought = view.members().and_then(|own| host(&own));
+    view.is_running() && view.service() == Service::No && sought.is_some() && sought != host(live)
 }
 
 /// The common member list, if all servers can reconfig: the newest from a reconfig, else the one that all started with.

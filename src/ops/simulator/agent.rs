@@ -405,7 +405,8 @@ fn has_stale_data(machine: &Machine, wanted: &ApplyRequest) -> bool {
     let key = format!("zkctl.joined.{id}=");
     let joined = |text: &str| text.lines().find_map(|line| line.strip_prefix(&key)).map(str::to_owned);
     let before = machine.text(&node.zoo_cfg()).or(machine.text(&format!("{}.retired", node.zoo_cfg())));
-    before.is_some_and(|before| joined(before) != joined(zoo_cfg)) && machine.directory(&node.data).is_some()
+    let is_other = before.is_some_and(|before| joined(before) != joined(zoo_cfg));
+    is_other && !wanted.initialize && machine.directory(&node.data).is_some()
 }
 
 fn forget_members(machine: &mut Machine, node: &NodeSpec) {

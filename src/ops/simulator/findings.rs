@@ -251,6 +251,19 @@ fn a_move_does_not_start_old_nodes_whose_txn_logs_have_moved() {
     assert!(world.expect(MOVE, 1).contains("new addresses or directories, which were never deployed"));
 }
 
+#[test]
+fn a_server_that_has_missed_the_new_addresses_of_the_others_is_restarted() {
+    let story =
+        [Happens(Event::SwapAddresses(2, 3)), Happens(Event::BlockSsh(1)), Deploys(Edit::AddObserver)];
+    keeps_the_rules(Start::Healthy, &story);
+}
+
+#[test]
+fn a_node_with_a_new_join_time_can_found_an_ensemble() {
+    let joined = Edit::Set(Level::Node(2), "joined", "20200101000000");
+    keeps_the_rules(Start::Recovered, &[Edits(joined), Happens(Event::Lose(&[1], Disks::Both))]);
+}
+
 /// Asserts that a story does this harm, and that it takes more than two mishaps. No host and no project has the evidence that a rule
 /// would need.
 #[track_caller]

@@ -178,9 +178,24 @@ impl Run<'_> {
             || !self.deployed(network).is_empty()
     }
 
-    fn has_recovery_record(&self) -> bool {
-        self.before.checkout.has_record("recovery-of-prod")
+    /// Whether the project or a reachable host has the cluster id of this server.
+    fn knows_cluster_of(&self, network: &Network, server: Placed<'_>) -> bool {
+        let Some(id) = cluster_id(network, server) else { return true };
+        let has_it =
+            |(machine, dir): &(&Machine, String)| machine.cluster_file(dir).is_some_and(|file| file.id == id);
+        self.before.checkout.files.values().any(|text| text.contains(&id))
+            || self.deployed(&self.before.network).iter().any(has_it)
     }
+
+    /// Whether the project has recorded a recovery of this server's cluster.
+    fn has_recovery_record_of(&self, network: &Network, server: Placed<'_>) -> bool {
+        let id = cluster_id(network, server).unwrap_or_default();
+        self.before.checkout.has_record(&format!("recovery-of-prod-{id}"))
+    }
+}
+
+fn cluster_id(network: &Network, (at, server): Placed<'_>) -> Option<String> {
+    network.machines[at].cluster_file(&server.spec.dir).map(|file| file.id)
 }
 
 /// Checks the rules, and releases the ensemble from the writes whose loss the operator has accepted.
@@ -327,9 +342,10 @@ fn new_ensembles(run: &Run<'_>, network: &mut Network) -> Checked {
     let is_handed_over = run.line.verb == "move" && before.rightful_leader().is_some();
     let Some(new) = leaders().find(is_new).filter(|_| !is_handed_over) else { return Ok(()) };
     let is_empty = network.writes_of(new).is_disjoint(&before.stored_writes());
-    let is_known = if is_empty { run.knows_of_a_deploy() } else { run.has_recovery_record() };
-    if let Some((_, other)) = leaders().find(|other| other.1.pid != new.1.pid && !is_new(other)) {
-        let is_evident = is_known || run.lists_member_of(network, other.pid);
+    let is_known = if is_empty { run.knows_of_a_deploy() } else { run.has_recovery_record_of(network, new) };
+    if let Some(other) = leaders().find(|other| other.1.pid != new.1.pid && !is_new(other)) {
+        let is_evident =
+            (is_known && run.knows_cluster_of(network, other)) || run.lists_member_of(network, other.1.pid);
         return require(!is_evident, Rule::NoSecondQuorum, || "two servers lead".into());
     }
     let lacking = &(&network.owed & &before.owed) - &network.writes_of(new);
@@ -391,7 +407,8 @@ fn goal(run: &Run<'_>, network: &Network) -> Checked {
                 return Err((Rule::SuccessMeansTheGoal, "a healthy node does not serve".into()));
             };
             let has_all = network.owed.is_subset(&network.writes_of(leader));
-            let is_whole = has_all || leader.1.cluster != CLUSTER || !run.has_recovery_record();
+            let is_whole =
+                has_all || leader.1.cluster != CLUSTER || !run.has_recovery_record_of(network, leader);
             require(is_whole, Rule::HealthyMeansAllWrites, || "its leader lacks acknowledged writes".into())?;
             let is_rival = |other: &Placed<'_>| {
                 let has_common_past = !network.writes_of(*other).is_disjoint(&network.writes_of(leader));

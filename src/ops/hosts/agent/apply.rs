@@ -167,7 +167,7 @@ fn forget_members(node: &NodeSpec) -> Done<Option<String>> {
 }
 
 /// Whether the server gets back an id that another host has held meanwhile. Its data lacks the txns acknowledged there, so its
-/// vote could lose them.
+/// vote could lose them. A new ensemble has no such txns.
 fn has_stale_data(wanted: &ApplyRequest) -> bool {
     let node = &wanted.node;
     let joined = |zoo_cfg: &str, id: &str| {
@@ -189,7 +189,7 @@ fn has_stale_data(wanted: &ApplyRequest) -> bool {
         Some(since) if lacks_line => is_older(&node.node_file(), &since),
         since => before.is_some_and(|before| joined(&before, id) != since),
     };
-    is_other && Path::new(&node.data).join("version-2").is_dir()
+    is_other && !wanted.initialize && Path::new(&node.data).join("version-2").is_dir()
 }
 
 /// Whether a file was last modified more than an hour, the margin for clock skew, before `time` (UTC, `YYYYMMDDhhmmss`).
