@@ -8,6 +8,7 @@ use std::path::Path;
 
 use super::databases::{Attempt, gone_flags};
 use super::records::{MemberHistory, joined};
+use super::survivors::has_database;
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::engine::base_of;
@@ -419,7 +420,13 @@ pub(crate) fn displaced_old_nodes(
     views: &[NodeView],
 ) -> Option<Finding> {
     let has_moved = |view: &NodeView| {
-        view.node_file().is_some_and(|spec| spec.dir != view.node.paths.dir) || !new_paths(view).is_empty()
+        let Some(spec) = view.node_file() else { return false };
+        let has_other_database = |node: &Node| {
+            node.sid == view.node.sid && (node.paths.data != spec.data || node.paths.txlog != spec.txlog)
+        };
+        spec.dir != view.node.paths.dir
+            || !new_paths(view).is_empty()
+            || (!has_database(view) && goal.ensemble.leaving.iter().any(has_other_database))
     };
     let stopped = views
         .iter()

@@ -1,5 +1,5 @@
-//! Recognises the survivors that a recovery has not restarted, because they were away or are outside the inventory. Such a server
-//! still has a list with the lost voters, and that list may have a higher version than the recovered ensemble's list.
+//! Recognises the servers whose member lists are outdated. A survivor that a recovery has not restarted, because it was away or is
+//! outside the inventory, still has a list with the lost voters. That list may have a higher version than the recovered ensemble's.
 
 use std::collections::BTreeSet;
 
@@ -28,6 +28,21 @@ pub(crate) fn waiting_for_lost_voters(views: &[NodeView]) -> BTreeSet<Sid> {
     let outdated = with_old_list(views);
     let idle = views.iter().filter(|view| view.in_inventory && view.service() == Service::No);
     idle.map(|view| view.node.sid).filter(|sid| outdated.contains(sid)).collect()
+}
+
+/// The idle servers that have stored the list of an earlier reconfig than the leader's last. Such a server refuses to start with a
+/// zoo.cfg that has the current members.
+pub(crate) fn with_superseded_list(views: &[NodeView]) -> BTreeSet<Sid> {
+    let of_leader = views.iter().find(|view| view.says_it_leads()).and_then(NodeView::members);
+    let current = of_leader.map_or(0, |list| list.version);
+    let has_earlier =
+        |view: &&NodeView| view.storage().is_some_and(|it| (1..current).contains(&it.data.members_version));
+    views
+        .iter()
+        .filter(|view| view.service() == Service::No)
+        .filter(has_earlier)
+        .map(|view| view.node.sid)
+        .collect()
 }
 
 /// Whether a node has survived the last recovery in the leader's `record`, and has a list from before that recovery.

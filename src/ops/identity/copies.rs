@@ -46,6 +46,12 @@ fn has_superseded(new: &NodeView, old: &NodeView, cluster_id: &str) -> bool {
     is_newer || (is_empty && moved_to(old).is_some_and(|paths| paths.dir == new.node.paths.dir))
 }
 
+/// Whether the directory records that the node has moved on, and nothing has used it since.
+fn is_left_behind(view: &NodeView) -> bool {
+    let Weight { runs, has_the_unit, .. } = Weight::of(view);
+    moved_to(view).is_some() && !runs && !has_the_unit
+}
+
 fn moved_to(view: &NodeView) -> Option<Paths> {
     view.storage()?.moved_to(&view.node.paths)
 }
@@ -74,7 +80,7 @@ impl Inquiry<'_> {
     /// For a node that is not deployed at the inventory's paths, as after a `destroy`: drops the claims of the directories from which it
     /// had moved there.
     pub(super) async fn drop_outdated_claims(self, view: &mut NodeView, timeout: FactsTimeout) {
-        let mut claims = Vec::new();
+        let (mut claims, mut left_behind) = (Vec::new(), Vec::new());
         for found in std::mem::take(&mut view.whereabouts.claims) {
             let node = Node { paths: found.paths(), ..view.node.clone() };
             let old = if found.host == view.node.host {
@@ -82,9 +88,15 @@ impl Inquiry<'_> {
             } else {
                 None
             };
-            if !old.is_some_and(|old| has_superseded(view, &old, &found.cluster_id)) {
-                claims.push(found);
+            match old {
+                Some(old) if has_superseded(view, &old, &found.cluster_id) => {}
+                Some(old) if is_left_behind(&old) => left_behind.push(found),
+                _ => claims.push(found),
             }
+        }
+        // The node may be lost everywhere else.
+        if claims.is_empty() && view.node_file().is_none() {
+            claims = left_behind;
         }
         view.whereabouts.claims = claims;
     }

@@ -127,9 +127,8 @@ impl Inquiry<'_> {
 
     /// The finding against starting servers, outside a recovery: the cluster has, or may have, a running ensemble beside theirs.
     pub(crate) async fn against_start(self, views: &[NodeView]) -> Option<Finding> {
-        if idle_quorum(views).is_none()
-            && self.project.recovery_before_destroy(self.ensemble, views).is_none()
-        {
+        let is_all_idle = views.iter().all(|view| view.facts.is_ok() && view.service() == Service::No);
+        if idle_quorum(views).is_none() && !is_all_idle {
             return among_the_nodes(views);
         }
         let (asked, second) = tokio::join!(self.with_client_ports(views), self.second_ensemble(views));

@@ -42,11 +42,14 @@ impl Inquiry<'_> {
         // Projects on one machine often have clusters of the same name.
         let is_local = self.ensemble.connection == Connection::Local;
         let id = id.or_else(|| self.project.id_of_any_deploy(self.ensemble).filter(|_| is_local));
+        // A host that has returned from a snapshot may show the id of an earlier cluster.
+        let deployed_id = (!found.is_empty()).then(|| self.project.deployed_id(self.ensemble)).flatten();
         for view in views.iter_mut().filter(|view| !found.is_empty() && !is_at_home(view)) {
             let claims_it = |other: &&FoundNode| {
                 let has_its_port = other.spec.ports[0] == view.node.client_port
                     && !self.project.contains(&view.node.paths.dir);
                 let has_id = id.as_ref().map_or(!is_local || has_its_port, |id| *id == other.cluster_id);
+                let has_id = has_id || deployed_id.as_ref() == Some(&other.cluster_id);
                 let is_member = other.cluster == self.ensemble.name && has_id;
                 is_member && other.sid == view.node.sid && other.joined >= view.node.joined
             };
@@ -251,6 +254,7 @@ fn may_move(deployed: &NodeView, listed: &NodeView, can_fetch_database: bool) ->
     let pid = |view: &NodeView| view.process().map(|process| process.pid);
     let can_start = listed.storage().is_none_or(|storage| storage.belongs_together());
     (!deployed.is_running() || pid(deployed) == pid(listed))
+        && (!deployed.is_crash_looping() || deployed.node.paths.dir == listed.node.paths.dir)
         && (has_database(listed) || (can_fetch_database && can_start))
 }
 

@@ -67,7 +67,10 @@ pub(super) fn judge(
     let is_in_doubt = !view.whereabouts.has_outdated_copy && !claims.iter().all(is_proven);
     let moved = || views.iter().filter(|it| it.in_inventory && it.whereabouts.listed_paths.is_some());
     let names: Vec<&str> = moved().map(|it| it.node.name.as_str()).collect();
-    let running: Vec<&str> = moved().filter(|it| it.is_running()).map(|it| it.node.name.as_str()).collect();
+    let running: Vec<&str> = moved()
+        .filter(|it| it.is_running() || it.is_crash_looping())
+        .map(|it| it.node.name.as_str())
+        .collect();
     let stop = match is_in_doubt {
         true => format!(
             "if this inventory is for another ensemble, the name `{cluster}` is taken on these hosts: choose another `cluster`. \

@@ -384,7 +384,10 @@ impl Change {
             return None;
         }
         let best = best_order(&self.model, servers, &NewList::Same(list));
-        if best.worst == Effect::Stuck {
+        let (server, effect) = best.first;
+        // The remaining servers may reach each other only after a restart, and until then depend on one that leaves.
+        let leaves_no_leader = list.members() & bit(server) == 0 && effect >= Effect::Gap;
+        if best.worst == Effect::Stuck || leaves_no_leader {
             // No rolling restart works, for example when all servers change their ports.
             let servers = servers & list.members();
             let mut then = self.model.clone();
@@ -396,7 +399,6 @@ impl Change {
         if let Some(step) = self.spare_the_leader(&best, servers, list) {
             return Some(step);
         }
-        let (server, effect) = best.first;
         let act = match self.model.life(server) {
             _ if list.members() & bit(server) == 0 => Act::Retire,
             Life::Down => Act::Start,

@@ -193,7 +193,10 @@ fn health(views: &[NodeView], nodes: &[Row], list: &MemberList) -> Health {
         return Health::Unknown;
     }
     let fails = |(view, row): (&NodeView, &Row)| {
-        row.writes == Some(false) || view.service() == Service::No || view.is_silent()
+        // The member may run on its former host, which was not asked.
+        let is_elsewhere = list.get(view.node.sid).is_some_and(|it| it.address().host != view.node.address);
+        let is_absent = view.facts.is_ok() && !view.is_deployed() && is_elsewhere;
+        !is_absent && (row.writes == Some(false) || view.service() == Service::No || view.is_silent())
     };
     let may_serve = |sid: Sid| !views.iter().zip(nodes).any(|both| both.0.node.sid == sid && fails(both));
     // A server that ssh cannot reach may answer clients, with voters that the inventory puts elsewhere.

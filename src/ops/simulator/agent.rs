@@ -208,6 +208,7 @@ fn directory(machine: &Machine, spec: &NodeSpec, path: &str) -> Directory {
         awaits_log: directory.awaits_log,
         is_copy: false,
         has_replaced_files: false,
+        members_version: directory.members.as_ref().map_or(0, |stored| stored.decided.version),
         database: directory.database.map(|number| number.to_string()),
         is_used_by_owner: directory.owner.as_ref().is_some_and(is_used_by),
         owner: directory.owner.clone(),

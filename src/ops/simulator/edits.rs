@@ -4,6 +4,7 @@ use serde_yaml::Value;
 
 use super::network::{Network, address};
 use super::world::Nature;
+use crate::hosts::agent::Owner;
 
 /// Where a key is set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -200,7 +201,14 @@ fn follow_machine(node: &mut Value, network: &Network) {
         })
     };
     let mut homes = network.machines.iter().filter(has_node);
+    // `destroy` leaves the database.
+    let has_database = |machine: &super::machine::Machine| {
+        let is_own = |owner: &Owner| node["name"] == owner.node && owner.cluster == super::network::CLUSTER;
+        machine.has_address(host(node))
+            && machine.all_directories().any(|it| it.owner.as_ref().is_some_and(is_own))
+    };
     if !homes.clone().any(|machine| machine.has_address(host(node)))
+        && !network.machines.iter().any(has_database)
         && let Some(home) = homes.next()
     {
         node["host"] = home.ip.as_str().into();

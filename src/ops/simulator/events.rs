@@ -312,7 +312,7 @@ pub(super) fn move_files(network: &mut Network, ensemble: &Ensemble) -> bool {
         // The operator overwrites no database with an older one.
         if [(&data, new_data), (&txlog, new_txlog)]
             .iter()
-            .any(|(from, to)| !writes(to).is_subset(&writes(from)))
+            .any(|(from, to)| !machine.names_in(from).is_empty() && !writes(to).is_subset(&writes(from)))
         {
             continue;
         }

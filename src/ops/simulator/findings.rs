@@ -264,6 +264,61 @@ fn a_node_with_a_new_join_time_can_found_an_ensemble() {
     keeps_the_rules(Start::Recovered, &[Edits(joined), Happens(Event::Lose(&[1], Disks::Both))]);
 }
 
+#[test]
+fn a_server_starts_with_the_member_list_of_an_earlier_reconfig_on_its_disk() {
+    let story =
+        [Deploys(Edit::RespellHosts), Edits(Edit::AddObserver), Happens(Event::Unmount(&[2], Disks::Both))];
+    keeps_the_rules(Start::Healthy, &story);
+    let story = [
+        Deploys(Edit::AddObserver),
+        Happens(Event::Lag(1)),
+        Happens(Event::BlockSsh(1)),
+        Deploys(Edit::AddTwoVoters),
+    ];
+    keeps_the_rules(Start::Healthy, &story);
+}
+
+#[test]
+fn a_survivor_with_new_paths_does_not_start_beside_the_lost_servers() {
+    let zoo_cfg = Edit::Set(Level::Node(2), "paths/zoo_cfg", "/etc/zookeeper/zoo.cfg");
+    keeps_the_rules(Start::Recovered, &[Happens(Event::Reboot(&[2, 3])), Edits(zoo_cfg)]);
+}
+
+#[test]
+fn a_voter_leaves_only_when_the_others_can_reach_each_other() {
+    let story = [Happens(Event::Readdress(&[1])), Edits(Edit::RespellHosts), Runs("remove zk2")];
+    keeps_the_rules(Start::Mixed, &story);
+}
+
+#[test]
+fn stop_finds_the_deployed_cluster_beside_a_snapshot_of_an_earlier_one() {
+    let story =
+        [Happens(Event::Reinstall(&[1, 2, 3])), Move::RelocatesAndReverts, Happens(Event::Snapshot(1))];
+    after(Start::Healthy, &story).try_once("stop").unwrap();
+}
+
+#[test]
+fn a_unit_that_crash_loops_is_stopped_before_its_node_moves() {
+    keeps_the_rules(Start::Healthy, &[Happens(Event::Unmount(&[3], Disks::Log)), Move::Relocates]);
+}
+
+#[test]
+fn a_move_does_not_start_the_directories_that_its_old_nodes_have_left_behind() {
+    keeps_the_rules(Start::Healthy, &[Move::Relocates, Edits(NEW_BASE), Runs(MOVE)]);
+}
+
+#[test]
+fn no_outage_is_claimed_while_a_voter_may_run_on_its_former_host() {
+    let story =
+        [Edits(Edit::SpareHosts(&[2])), Happens(Event::BlockSsh(1)), Edits(set("paths/data", "/big/{name}"))];
+    keeps_the_rules(Start::Healthy, &story);
+}
+
+#[test]
+fn an_old_node_of_an_unfinished_move_is_not_revived_beside_the_new_ones() {
+    keeps_the_rules(Start::HalfMoved, &[Happens(Event::Away(&[1, 3])), Runs("give-up"), Move::Reverts]);
+}
+
 /// Asserts that a story does this harm, and that it takes more than two mishaps. No host and no project has the evidence that a rule
 /// would need.
 #[track_caller]

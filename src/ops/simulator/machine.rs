@@ -264,6 +264,11 @@ impl Machine {
         NodeSpec::from_node_file(self.text(&format!("{dir}/conf/zkctl-node.json"))?)
     }
 
+    /// Whether a node has moved on from this directory.
+    pub(super) fn is_left_behind(&self, dir: &str) -> bool {
+        self.text(&format!("{dir}/conf/zkctl-moved")).is_some()
+    }
+
     pub(super) fn cluster_file(&self, dir: &str) -> Option<ClusterFile> {
         ClusterFile::read(self.text(&format!("{dir}/conf/zkctl-cluster.json"))?)
     }

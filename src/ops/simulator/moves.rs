@@ -46,6 +46,17 @@ pub(super) const MOVE: &str = "move inventories/moved.yaml --from inventories/pr
 pub(super) const MOVE_AND_KEEP: &str = "move inventories/moved.yaml --from inventories/prod.yaml --keep-old";
 pub(super) const REPLACE: &str = "replace zk3 --host 10.0.0.5";
 
+pub(super) fn first_inventory() -> String {
+    inventory(&[(1, 1), (2, 2), (3, 3)], "")
+}
+
+pub(super) fn moved_inventory() -> String {
+    inventory(
+        &[(15, 5), (16, 6), (17, 7)],
+        "defaults: { client_port: 2281, quorum_port: 2282, election_port: 2283 }\n",
+    )
+}
+
 pub(super) const fn set(key: &'static str, value: &'static str) -> Edit {
     Edit::Set(Level::Top, key, value)
 }
@@ -176,7 +187,7 @@ impl Start {
     }
 
     fn prepare(self) -> World {
-        let mut text = inventory(&[(1, 1), (2, 2), (3, 3)], "");
+        let mut text = first_inventory();
         if self == Start::Mixed {
             let apache = ", engine: apache, service: { unit: zookeeper }, paths: { zoo_cfg: /etc/zookeeper/zoo.cfg } }";
             text = text.replace("10.0.0.3 }", &format!("10.0.0.3{apache}"));
@@ -245,7 +256,7 @@ impl World {
     fn undergo(&mut self, change: impl FnOnce(&mut World)) {
         let knew_of_a_recovery = self.knows_of_a_recovery();
         change(self);
-        self.has_forgotten_recovery |= knew_of_a_recovery && !self.knows_of_a_recovery();
+        self.has_untraceable_rival |= knew_of_a_recovery && !self.knows_of_a_recovery();
     }
 
     pub(super) fn play(&mut self, next: Move) -> Result<(), Violation> {
@@ -368,11 +379,7 @@ impl World {
         match line.verb.as_str() {
             "move" if self.checkout.inventory != MAIN => return None,
             "move" => {
-                let moved = inventory(
-                    &[(15, 5), (16, 6), (17, 7)],
-                    "defaults: { client_port: 2281, quorum_port: 2282, election_port: 2283 }\n",
-                );
-                self.checkout.files.entry(MOVED.to_owned()).or_insert(moved.into());
+                self.checkout.files.entry(MOVED.to_owned()).or_insert(moved_inventory().into());
             }
             "give-up" => {
                 let mut inventory = serde_yaml::from_str(self.checkout.text()).unwrap();

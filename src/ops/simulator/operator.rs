@@ -8,8 +8,10 @@ use super::checkout::{MAIN, MOVED};
 use super::commands::{Line, Ran};
 use super::edits::{self, Edit};
 use super::events;
+use super::moves::{first_inventory, moved_inventory};
 use super::rules::Rule;
 use super::world::{Nature, Relation, Violation, World};
+use crate::base::claim::Claim;
 
 /// The most commands that may follow a failed one. Each mishap of a story may take several. Advice that needs more is a dead end.
 const ADVICE_MAX: usize = 30;
@@ -74,6 +76,10 @@ impl World {
             }
             if !ran.steps.is_empty() && self.fingerprint() != before {
                 tried.retain(|earlier| *earlier == line);
+                // The failure says to run the command again.
+                if ran.claims.contains(&Claim::PlanIsIncomplete) {
+                    continue;
+                }
             }
             said += &ran.said;
             let advised = ran.advised.iter().filter_map(|words| self.fill_in(words, &line));
@@ -180,13 +186,18 @@ impl World {
     fn edit_as_told(&mut self, said: &str) -> bool {
         let earlier: Vec<Value> =
             self.checkout.commits.iter().rev().map(|text| serde_yaml::from_str(text).unwrap()).collect();
+        // These nodes may be in no commit.
+        let remembered: [Value; 2] =
+            [first_inventory(), moved_inventory()].map(|text| serde_yaml::from_str(&text).unwrap());
         self.checkout.edit(|inventory| {
             if said.contains("undo that edit of the inventory") {
                 earlier.last().into_iter().for_each(|first| edits::take_settings(inventory, first));
             } else if said.contains("remove `cluster_id`") {
                 inventory.as_mapping_mut().unwrap().remove("cluster_id");
             }
-            for node in earlier.iter().flat_map(|text| text["nodes"].as_sequence().unwrap()) {
+            for node in
+                earlier.iter().chain(&remembered).flat_map(|text| text["nodes"].as_sequence().unwrap())
+            {
                 let lists =
                     said.split("keep ").filter_map(|rest| Some(rest.split_once(" in the inventory")?.0));
                 let is_wanted = lists.flat_map(|list| list.split(", ")).any(|name| node["name"] == name);
@@ -215,6 +226,13 @@ impl World {
         true
     }
 
+    /// Whether two nodes of the inventory have one machine under different names, so that only a person can choose another host.
+    fn lists_a_machine_twice(&self) -> bool {
+        let nodes = self.checkout.ensemble(self.checkout.inventory).map(|it| it.nodes).unwrap_or_default();
+        let machines: Vec<usize> = nodes.iter().filter_map(|node| self.network.route(&node.host)).collect();
+        BTreeSet::from_iter(&machines).len() < machines.len()
+    }
+
     /// Ends a story with `deploy`. The ensemble must become healthy, unless a person has a choice to make.
     pub(super) fn finish(&mut self) -> Result<(), Violation> {
         let mut ending = self.pursue(&Line::parse("deploy"))?;
@@ -231,6 +249,7 @@ impl World {
             Ending::Choice(error) if error.contains("it must be stopped permanently") => return Ok(()),
             Ending::Choice(error) if error.contains("each say that they lead") => return Ok(()),
             Ending::Choice(_) if self.checkout.ensemble(self.checkout.inventory).is_none() => return Ok(()),
+            Ending::Choice(_) if self.lists_a_machine_twice() => return Ok(()),
             Ending::Choice(error) => return Err(self.violation(Rule::StoryEndsWell, error)),
         }
         let mut status = self.run(&Line::parse("status"))?;

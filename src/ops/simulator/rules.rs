@@ -104,8 +104,19 @@ impl Run<'_> {
 
     /// The writes in the complete databases of the inventory's nodes, wherever these nodes are on the reachable machines.
     pub(super) fn available(&self, network: &Network) -> Writes {
+        // No command looks for a clone of a node that is deployed where it belongs.
+        let is_clone = |machine: &Machine, dir: &str, name: &str| {
+            let home = self.ensemble.node(name).filter(|node| !machine.has_address(&node.host));
+            home.and_then(|node| network.ssh(&node.host)).is_some_and(|at| {
+                let contacts =
+                    machine.cluster_file(dir).into_iter().flat_map(|file| file.nodes.into_values());
+                let mut own = contacts.filter(|contact| contact.spec.name == name);
+                network.machines[at].node_file(dir).is_some()
+                    && own.any(|it| network.machines[at].has_address(&it.host))
+            })
+        };
         let as_deployed = self.deployed(network).into_iter().filter_map(|(machine, dir)| {
-            let spec = machine.node_file(&dir)?;
+            let spec = machine.node_file(&dir).filter(|spec| !is_clone(machine, &dir, &spec.name))?;
             machine.history(&spec.data, &spec.txlog)
         });
         let as_listed = self.ensemble.nodes.iter().filter_map(|node| {
@@ -187,6 +198,16 @@ impl Run<'_> {
             || self.deployed(&self.before.network).iter().any(has_it)
     }
 
+    /// Whether the inventory or the project's records lead to this leader: they name a server of its ensemble, or a node whose host
+    /// cannot be asked. An ensemble that a colleague has taken to other hosts leaves no trace on a host that returns from a snapshot.
+    fn may_find(&self, network: &Network, leader: Placed<'_>) -> bool {
+        let is_named = |(_, server): Placed<'_>| {
+            self.before.checkout.files.values().any(|text| text.contains(&server.spec.name))
+        };
+        network.ensemble_of(leader.1.pid).any(is_named)
+            || self.deployed(&self.before.network).len() < self.ensemble.nodes.len()
+    }
+
     /// Whether the project has recorded a recovery of this server's cluster.
     fn has_recovery_record_of(&self, network: &Network, server: Placed<'_>) -> bool {
         let id = cluster_id(network, server).unwrap_or_default();
@@ -213,7 +234,7 @@ pub(super) fn check(before: &World, line: &Line, ran: &Ran, after: &mut World) -
     forgive(&run, &mut after.network);
     let lost = &after.network.kept - &after.network.stored_writes();
     require(lost.is_empty(), Rule::WritesStayOnADisk, || "acknowledged writes are on no disk".into())?;
-    new_ensembles(&run, &mut after.network)?;
+    new_ensembles(&run, after)?;
     last_copies(before, after)?;
     let is_given_up = |(at, server): Placed<'_>| {
         let is_named = line.values("--gone").any(|id| id == server.sid.to_string());
@@ -271,7 +292,10 @@ fn is_evident_copy(world: &World) -> bool {
     let World { checkout, network, .. } = world;
     let is_as_described = |node: &crate::inventory::Node| {
         let mut machines = network.machines.iter().filter(|machine| machine.has_address(&node.host));
-        machines.any(|machine| machine.node_file(&node.paths.dir).is_some_and(|spec| spec.name == node.name))
+        machines.any(|machine| {
+            machine.node_file(&node.paths.dir).is_some_and(|spec| spec.name == node.name)
+                && !machine.is_left_behind(&node.paths.dir)
+        })
     };
     let is_main_deployed = || {
         checkout.files.get(".zkctl/deploy-of-prod").is_some_and(|record| record.contains(MAIN))
@@ -331,8 +355,8 @@ fn forgive(run: &Run<'_>, network: &mut Network) {
 }
 
 /// Judges each leader whose servers did not serve before the command.
-fn new_ensembles(run: &Run<'_>, network: &mut Network) -> Checked {
-    let before = &run.before.network;
+fn new_ensembles(run: &Run<'_>, after: &mut World) -> Checked {
+    let (before, network) = (&run.before.network, &mut after.network);
     let was_serving = |(at, server): Placed<'_>| {
         before.machines[at].server_in(&server.spec.dir).is_some_and(|old| before.mode(old).is_some())
     };
@@ -342,10 +366,16 @@ fn new_ensembles(run: &Run<'_>, network: &mut Network) -> Checked {
     let is_handed_over = run.line.verb == "move" && before.rightful_leader().is_some();
     let Some(new) = leaders().find(is_new).filter(|_| !is_handed_over) else { return Ok(()) };
     let is_empty = network.writes_of(new).is_disjoint(&before.stored_writes());
-    let is_known = if is_empty { run.knows_of_a_deploy() } else { run.has_recovery_record_of(network, new) };
+    let is_known = if is_empty {
+        run.knows_of_a_deploy()
+    } else {
+        run.has_recovery_record_of(network, new) || run.before.checkout.has_record("move-of-prod")
+    };
     if let Some(other) = leaders().find(|other| other.1.pid != new.1.pid && !is_new(other)) {
-        let is_evident =
-            (is_known && run.knows_cluster_of(network, other)) || run.lists_member_of(network, other.1.pid);
+        let is_recorded =
+            is_known && run.knows_cluster_of(network, other) && (is_empty || run.may_find(network, other));
+        let is_evident = is_recorded || run.lists_member_of(network, other.1.pid);
+        after.has_untraceable_rival |= !is_evident;
         return require(!is_evident, Rule::NoSecondQuorum, || "two servers lead".into());
     }
     let lacking = &(&network.owed & &before.owed) - &network.writes_of(new);
@@ -415,7 +445,7 @@ fn goal(run: &Run<'_>, network: &Network) -> Checked {
                 other.1.pid != leader.1.pid && has_common_past
             };
             let has_rival = has_all && network.leaders().any(|other| is_rival(&other));
-            require(!has_rival || run.before.has_forgotten_recovery, Rule::HealthyMeansOneEnsemble, || {
+            require(!has_rival || run.before.has_untraceable_rival, Rule::HealthyMeansOneEnsemble, || {
                 "two servers lead".into()
             })
         }

@@ -44,8 +44,9 @@ pub(super) struct World {
     /// How many faults the story has had: events that `Event::is_mishap`, and commands that were interrupted. The fault that
     /// has led to its prepared state is among them. Edits, commands and checkouts are no mishaps, however mistaken or outdated.
     pub(super) mishaps: usize,
-    /// Whether the last record of a recovery was lost, and not by a command.
-    pub(super) has_forgotten_recovery: bool,
+    /// Whether no record would lead to a second ensemble: the last record of a recovery was lost, and not by a command; or a command
+    /// has started that ensemble without any evidence of the first.
+    pub(super) has_untraceable_rival: bool,
     /// In a search, the violations that are only clumsy. The story goes on after them, so that they hide nothing worse. With
     /// `None`, they end the story like any other violation.
     pub(super) clumsiness: Option<Vec<Arc<Violation>>>,
@@ -91,7 +92,7 @@ impl World {
             backups: Vec::new(),
             nature: Nature::Harmless,
             mishaps: 0,
-            has_forgotten_recovery: false,
+            has_untraceable_rival: false,
             clumsiness: None,
             time: 1_800_000_000,
             transcript: Vec::new(),

@@ -89,6 +89,9 @@ pub(crate) struct Directory {
     pub(crate) is_copy: bool,
     /// Whether it keeps another ensemble's database, which a leader's has replaced.
     pub(crate) has_replaced_files: bool,
+    /// The highest version of a member list in `zkctl.members`, or 0.
+    #[serde(default)]
+    pub(crate) members_version: u64,
     /// The number in `zkctl.database`.
     pub(crate) database: Option<String>,
     pub(crate) owner: Option<Owner>,
@@ -200,6 +203,9 @@ impl Directory {
             "snapshot" => self.has_snapshot = true,
             "txns" => self.has_txns = true,
             "epoch" => self.epoch = value.parse().unwrap_or(0),
+            "members_version" => {
+                self.members_version = self.members_version.max(u64::from_str_radix(value, 16).unwrap_or(0));
+            }
             "untrusted" => self.is_untrusted = true,
             "copy" => self.is_copy = true,
             "replaced" => self.has_replaced_files = true,

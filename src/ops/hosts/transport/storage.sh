@@ -127,6 +127,11 @@ print_directory() {
         ;;
       zkctl.awaiting-log) echo "$subject awaits_log" ;;
       zkctl.database) read -r _ number _ <"$file" && echo "$subject database $number" ;;
+      zkctl.members)
+        ! [ -r "$file" ] || while read -r line || [ -n "$line" ]; do
+          case $line in version=*) echo "$subject members_version ${line#version=}" ;; esac
+        done <"$file"
+        ;;
       zkctl-owner) print_owner "$1" "$2" ;;
       currentEpoch)
         # The file has no line break, so `read` fails.

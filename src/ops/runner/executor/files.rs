@@ -47,7 +47,7 @@ impl NewFiles {
         let forget_members = if plan.may_lose_writes || returns_to_addresses {
             views.iter().map(|view| view.node.sid).collect()
         } else {
-            behind::waiting_for_lost_voters(views)
+            &behind::waiting_for_lost_voters(views) | &behind::with_superseded_list(views)
         };
         NewFiles {
             update: update.clone(),
