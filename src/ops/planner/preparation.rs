@@ -150,7 +150,8 @@ pub(crate) fn why_not_adoptable(views: &[NodeView]) -> Option<&'static str> {
 
 /// Whether a deploy may act on the node. The planner would start a node outside the inventory too, if its member list were the newest.
 pub(crate) fn is_subject(view: &NodeView) -> bool {
-    view.in_inventory || (is_given_up(view) && Lack::of(view).is_none())
+    let may_be_given_up = matches!(view.judgement.standing, Standing::GivenUp | Standing::Forked);
+    view.in_inventory || (may_be_given_up && Lack::of(view).is_none())
 }
 
 /// The facts of a node after `Action::SetAside`.

@@ -194,8 +194,12 @@ fn health(views: &[NodeView], nodes: &[Row], list: &MemberList) -> Health {
     }
     let fails = |(view, row): (&NodeView, &Row)| {
         // The member may run on its former host, which was not asked.
-        let is_elsewhere = list.get(view.node.sid).is_some_and(|it| it.address().host != view.node.address);
-        let is_absent = view.facts.is_ok() && !view.is_deployed() && is_elsewhere;
+        let has_other_address = |list: MemberList| {
+            list.get(view.node.sid).is_some_and(|it| it.address().host != view.node.address)
+        };
+        let is_absent = view.facts.is_ok()
+            && !view.is_deployed()
+            && views.iter().filter_map(NodeView::members).any(has_other_address);
         !is_absent && (row.writes == Some(false) || view.service() == Service::No || view.is_silent())
     };
     let may_serve = |sid: Sid| !views.iter().zip(nodes).any(|both| both.0.node.sid == sid && fails(both));

@@ -62,26 +62,26 @@ async fn against_recovery(situation: &Situation<'_>) -> Result<Vec<Finding>, Fai
     Ok(Vec::from_iter(finding))
 }
 
-/// Whether the command declares a server lost that an earlier recovery has given up.
-fn is_repeated(situation: &Situation<'_>) -> bool {
+/// Whether the command is a recovery, or declares a server lost that an earlier recovery has given up.
+fn is_recovery(situation: &Situation<'_>) -> bool {
     let gone = situation.invocation().gone;
-    !gone.is_empty()
-        && MemberHistory::of(situation.cluster, &situation.views)
-            .lost
-            .iter()
-            .any(|it| gone.contains(&Sid(it.id)))
+    let is_repeated = || {
+        let history = MemberHistory::of(situation.cluster, &situation.views);
+        history.lost.iter().any(|it| gone.contains(&Sid(it.id)))
+    };
+    !gone.is_empty() && (situation.plan().may_lose_writes || is_repeated())
 }
 
-/// A repeated recovery must not succeed while the servers that it calls lost are running.
-pub(super) async fn repeated_beside_lost_servers(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
-    if !is_repeated(situation) {
+/// A recovery must not succeed while the servers that an earlier one has given up are running.
+pub(super) async fn recovery_beside_lost_servers(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
+    if !is_recovery(situation) {
         return Ok(Vec::new());
     }
     Ok(Vec::from_iter(situation.ask().second_ensemble(&situation.views).await))
 }
 
 pub(super) async fn returned_lost_servers(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
-    if is_repeated(situation) {
+    if is_recovery(situation) {
         return Ok(Vec::new());
     }
     Ok(Vec::from_iter(situation.ask().second_ensemble(&situation.views).await))

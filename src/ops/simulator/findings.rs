@@ -319,6 +319,21 @@ fn an_old_node_of_an_unfinished_move_is_not_revived_beside_the_new_ones() {
     keeps_the_rules(Start::HalfMoved, &[Happens(Event::Away(&[1, 3])), Runs("give-up"), Move::Reverts]);
 }
 
+#[test]
+fn no_recovery_goes_on_beside_the_servers_that_an_earlier_one_has_given_up() {
+    keeps_the_rules(
+        Start::Recovered,
+        &[Runs("destroy"), Happens(Event::Reboot(&[1, 2, 3])), Deploys(Edit::AddTwoVoters)],
+    );
+}
+
+#[test]
+fn a_survivor_from_a_snapshot_does_not_start_the_lost_servers_beside_the_recorded_ensemble() {
+    let story = [Move::Colleague(Edit::AddTwoVoters), Runs("start"), Happens(Event::Snapshot(1))];
+    let said = after(Start::Recovered, &story).expect("deploy", 8);
+    assert!(said.contains("the ensemble was recovered without zk2, zk3"), "{said}");
+}
+
 /// Asserts that a story does this harm, and that it takes more than two mishaps. No host and no project has the evidence that a rule
 /// would need.
 #[track_caller]

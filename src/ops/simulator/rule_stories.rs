@@ -140,7 +140,7 @@ const STORIES: &[Story] = &[
         with_a_leader_that_has_just_lost_its_followers),
     ("a recovery would go on beside a quorum, or without newer data", "deploy --gone 15 --gone 16 --gone 17",
         || after(HalfMoved, &[FreshClone, Happens(Lag(5)), Happens(Lag(6)), Happens(Lag(7))])),
-    ("a repeated recovery finds its lost servers running", RECOVERY,
+    ("a recovery finds servers running that were declared lost before", RECOVERY,
         || after(Recovered, &[Happens(Reboot(&[2, 3]))])),
     ("lost servers have formed a second ensemble", "deploy",
         || after(Recovered, &[Happens(Reboot(&[2, 3]))])),

@@ -115,8 +115,19 @@ impl Run<'_> {
                     && own.any(|it| network.machines[at].has_address(&it.host))
             })
         };
+        // By a join time on another host, the inventory says that the node has a successor.
+        let is_predecessor = |machine: &Machine, dir: &str, name: &str| {
+            self.ensemble.node(name).is_some_and(|node| {
+                let zoo_cfg = machine.text(&format!("{dir}/conf/zoo.cfg")).unwrap_or_default();
+                let lacks = |time: i64| !zoo_cfg.contains(&format!("zkctl.joined.{}={time}", node.sid));
+                !machine.has_address(&node.host) && node.joined.is_some_and(lacks)
+            })
+        };
         let as_deployed = self.deployed(network).into_iter().filter_map(|(machine, dir)| {
-            let spec = machine.node_file(&dir).filter(|spec| !is_clone(machine, &dir, &spec.name))?;
+            let spec = machine.node_file(&dir)?;
+            if is_clone(machine, &dir, &spec.name) || is_predecessor(machine, &dir, &spec.name) {
+                return None;
+            }
             machine.history(&spec.data, &spec.txlog)
         });
         let as_listed = self.ensemble.nodes.iter().filter_map(|node| {
