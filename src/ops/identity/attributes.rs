@@ -419,22 +419,9 @@ pub(crate) fn displaced_old_nodes(
     attempt: &Attempt,
     views: &[NodeView],
 ) -> Option<Finding> {
-    let has_moved = |view: &NodeView| {
-        let Some(spec) = view.node_file() else { return false };
-        let has_other_database = |node: &Node| {
-            node.sid == view.node.sid && (node.paths.data != spec.data || node.paths.txlog != spec.txlog)
-        };
-        spec.dir != view.node.paths.dir
-            || !new_paths(view).is_empty()
-            || (!has_database(view) && goal.ensemble.leaving.iter().any(has_other_database))
-    };
-    let stopped = views
-        .iter()
-        .filter(|view| goal.moves_away_from(view.node.sid) && view.is_deployed() && !view.is_running());
-    let names: Vec<&str> = stopped
-        .filter(|view| lost_address(view).is_some() || has_moved(view))
-        .map(|view| view.node.name.as_str())
-        .collect();
+    let stopped = views.iter().filter(|view| goal.moves_away_from(view.node.sid) && !view.is_running());
+    let names: Vec<&str> =
+        stopped.filter(|view| is_displaced(goal, view)).map(|view| view.node.name.as_str()).collect();
     if names.is_empty() || views.iter().any(NodeView::says_it_leads) {
         return None;
     }
@@ -444,4 +431,20 @@ pub(crate) fn displaced_old_nodes(
         names.join(", ")
     );
     Some(Finding::error(what, advice!("run `{}`, and then the move again", deploy)))
+}
+
+/// Whether an old node of a move is no longer at the address or the paths with which it was deployed.
+fn is_displaced(goal: Wanted<'_>, view: &NodeView) -> bool {
+    let Some(listed) = goal.ensemble.leaving.iter().find(|node| node.sid == view.node.sid) else {
+        return false;
+    };
+    let Some(spec) = view.node_file().filter(|_| view.is_deployed()) else {
+        let has_left = view.facts.as_ref().is_ok_and(|facts| facts.retired);
+        return view.has_data() && !has_left && listed.paths.dir != view.node.paths.dir;
+    };
+    let has_other_database = listed.paths.data != spec.data || listed.paths.txlog != spec.txlog;
+    lost_address(view).is_some()
+        || spec.dir != view.node.paths.dir
+        || !new_paths(view).is_empty()
+        || (has_other_database && !has_database(view))
 }

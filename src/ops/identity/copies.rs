@@ -43,7 +43,11 @@ fn has_superseded(new: &NodeView, old: &NodeView, cluster_id: &str) -> bool {
     };
     let is_newer = owner(new).is_some_and(is_nodes_own) && Weight::of(new).epoch > epoch;
     let is_empty = !new.has_data() && !new.is_deployed();
-    is_newer || (is_empty && moved_to(old).is_some_and(|paths| paths.dir == new.node.paths.dir))
+    let (new_paths, old_paths) = (&new.node.paths, &old.node.paths);
+    let shares_database = new_paths.data == old_paths.data && new_paths.txlog == old_paths.txlog;
+    is_newer
+        || ((is_empty || shares_database)
+            && moved_to(old).is_some_and(|paths| paths.dir == new.node.paths.dir))
 }
 
 /// Whether the directory records that the node has moved on, and nothing has used it since.

@@ -386,7 +386,8 @@ impl Change {
         let best = best_order(&self.model, servers, &NewList::Same(list));
         let (server, effect) = best.first;
         // The remaining servers may reach each other only after a restart, and until then depend on one that leaves.
-        let leaves_no_leader = list.members() & bit(server) == 0 && effect >= Effect::Gap;
+        let leaves_no_leader =
+            list.members() & bit(server) == 0 && effect >= Effect::Gap && list.voters & !servers == 0;
         if best.worst == Effect::Stuck || leaves_no_leader {
             // No rolling restart works, for example when all servers change their ports.
             let servers = servers & list.members();

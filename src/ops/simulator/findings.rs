@@ -334,6 +334,20 @@ fn a_survivor_from_a_snapshot_does_not_start_the_lost_servers_beside_the_recorde
     assert!(said.contains("the ensemble was recovered without zk2, zk3"), "{said}");
 }
 
+#[test]
+fn a_node_can_leave_after_only_its_directory_has_moved() {
+    keeps_the_rules(
+        Start::Healthy,
+        &[Deploys(Edit::Set(Level::Node(2), "paths/dir", "/opt/third")), Edits(Edit::RemoveLast)],
+    );
+}
+
+#[test]
+fn a_move_goes_on_after_the_directories_of_its_old_nodes_were_moved() {
+    let story = [Interrupts(MOVE, 14), Happens(Event::Away(&[1])), Edits(NEW_BASE), Runs("lead zk1")];
+    keeps_the_rules(Start::Healthy, &story);
+}
+
 /// Asserts that a story does this harm, and that it takes more than two mishaps. No host and no project has the evidence that a rule
 /// would need.
 #[track_caller]

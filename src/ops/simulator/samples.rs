@@ -192,7 +192,7 @@ fn a_move_finds_the_old_servers_after_their_hosts_have_swapped_addresses() {
 #[test]
 fn a_move_is_completed_after_its_old_nodes_were_recovered() {
     let mut world = Start::Healthy.world();
-    world.interrupt_before(MOVE, "change the members");
+    world.interrupt_before(MOVE, "reconfigure");
     world.play(Happens(Event::Lose(&[1, 2], Disks::Both))).unwrap();
     world.expect("deploy --gone 1 --gone 2 --survivor zk3", 0);
     world.expect(MOVE, 0);

@@ -56,6 +56,27 @@ fn members_that_a_client_has_changed_are_shown_and_changed_back() {
     assert!(project.expect("deploy --yes", 0).contains("nothing to change"));
 }
 
+/// The server's stored member list is that of an earlier reconfig, as if its host had been away during the last one.
+#[test]
+#[ignore = "runs many commands on real servers: make gate-slow"]
+fn a_server_that_has_missed_a_reconfig_starts_with_the_current_members() {
+    let project = Project::new("missed-reconfig");
+    let deploy = |ids| {
+        project.write("inventories/local.yaml", &nodes_of(&project, ids));
+        project.expect("deploy inventories/local.yaml --yes", 0)
+    };
+    deploy(1..=3);
+    deploy(1..=4);
+    let stored = project.node("zk1").join("data/version-2/zkctl.members");
+    let earlier = fs::read(&stored).unwrap();
+    deploy(1..=5);
+    project.expect("stop zk1 --yes", 0);
+    fs::write(&stored, earlier).unwrap();
+
+    let said = deploy(1..=5);
+    assert!(said.contains("healthy: 5 of 5 voters serve"), "{said}");
+}
+
 /// With weights, one server can be a quorum and two others none.
 #[test]
 #[ignore = "restarts servers many times: make gate-slow"]
