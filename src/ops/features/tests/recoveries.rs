@@ -588,7 +588,7 @@ fn destroying_the_lost_nodes_keeps_the_record() {
     world.write(&inventory("zk4", ""));
     world.run(&Invocation::Destroy).unwrap();
     assert!(record(&world).is_some(), "the host keeps the recovered data");
-    world.block_on(crate::features::destroy(&world.context(), true, false)).unwrap();
+    world.block_on(destroy(&world.context(), true, false)).unwrap();
     assert_eq!(record(&world), None);
 }
 
