@@ -243,8 +243,13 @@ fn deploy_without(goal: Wanted<'_>, lost: Sid) -> Advice {
 /// Every member that any server lists.
 fn known_members(views: &[NodeView]) -> BTreeMap<Sid, Member> {
     let mut out = BTreeMap::new();
+    // The new server of a change that is given up lists the other new servers, which never were members.
+    let of_leader = views.iter().find(|view| view.says_it_leads()).and_then(NodeView::members);
+    let is_abandoned = |view: &NodeView| {
+        !view.in_inventory && of_leader.as_ref().is_some_and(|list| list.get(view.node.sid).is_none())
+    };
     // A running server's list takes precedence over a stopped one's, and the list of a later deploy over that of an earlier one.
-    let mut views = Vec::from_iter(views);
+    let mut views = Vec::from_iter(views.iter().filter(|view| !is_abandoned(view)));
     let deployed = |view: &NodeView| view.history()?.current().map(|list| (list.number, list.at.clone()));
     views.sort_by_key(|view| Reverse((view.is_running(), deployed(view))));
     for member in views.into_iter().filter_map(NodeView::members).flat_map(|list| list.members) {

@@ -136,6 +136,18 @@ impl Inquiry<'_> {
         (twin.facts.is_err() || (is_member && !is_same_process(&twin, moved))).then_some(twin)
     }
 
+    /// The node on its former host, if the command allows it to move, and that host still has a database of it.
+    pub(crate) async fn original_of(self, views: &[NodeView], moved: &NodeView) -> Option<Node> {
+        let name = Some(&moved.node.name).filter(|name| self.project.moves.contains(*name))?;
+        let old = known_elsewhere(self.ensemble, views, name)
+            .filter(|old| !moved.whereabouts.addresses.contains(&old.address))?;
+        let original = self.survey(&[old], false, FactsTimeout::ForAnswers(ANSWER)).await.pop()?;
+        let owner = original.storage()?.data.owner.as_ref()?;
+        let is_own =
+            owner.node == *name && Some(&owner.cluster_id) == cluster_id(&self.ensemble.name, views).as_ref();
+        (is_own && has_database(&original)).then_some(original.node)
+    }
+
     /// Like `twin`, if no reachable node belongs to an ensemble, so that only the project knows the earlier host.
     async fn twin_in_project(self, node: &Node) -> Option<NodeView> {
         let old = self.project.deployed_elsewhere(self.ensemble, node)?;

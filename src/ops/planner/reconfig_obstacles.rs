@@ -123,7 +123,10 @@ fn static_beside_reconfigured(views: &[NodeView]) -> impl Iterator<Item = Findin
     views.iter().filter(move |view| any && uses_dynamic_files(view)).map(|view| {
         let what = "it reads the member list only from zoo.cfg, but zkctl's servers use a list that was changed by reconfig";
         let migrate = zkctl!("migrate", "--to", "zkctl");
-        let fix = advice!("run the same engine on all nodes before you change the members: `{}`", migrate);
+        let fix = match view.is_deployed() {
+            true => advice!("run the same engine on all nodes before you change the members: `{}`", migrate),
+            false => "give the node `engine: zkctl` in the inventory".into(),
+        };
         Finding::error(what, fix).on(&view.node.name)
     })
 }

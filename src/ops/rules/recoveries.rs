@@ -136,20 +136,28 @@ pub(super) async fn stale_copies(situation: &Situation<'_>) -> Result<Vec<Findin
         return Ok(findings);
     };
     for view in survivors(views) {
-        let Some(paths) = view.whereabouts.left_behind.clone() else { continue };
-        let original = Node { paths, ..view.node.clone() };
+        let original = match view.whereabouts.left_behind.clone() {
+            Some(paths) => Some(Node { paths, ..view.node.clone() }),
+            None => situation.ask().original_of(situation.gathered, view).await,
+        };
+        let Some(original) = original else { continue };
         let (new, Paths { data, txlog, .. }) = (view.database_dirs(), &original.paths);
+        let (key, on_host) = match original.host == view.node.host {
+            true => ("paths", String::new()),
+            false => ("node's `host`", format!(" on {}", original.host)),
+        };
+        let its_database = format!("its database in {data} and {txlog}{on_host}");
         let what = match (files.last_zxid(&original).await, files.last_zxid(&view.node).await) {
             (Ok(old), Ok(copy)) if old <= copy => continue,
-            (Ok(old), Ok(copy)) => format!(
-                "its database in {data} and {txlog} ends with zxid {old}, but the copy in {new} ends with {copy}"
-            ),
+            (Ok(old), Ok(copy)) => {
+                format!("{its_database} ends with zxid {old}, but the copy in {new} ends with {copy}")
+            }
             (Err(why), _) | (_, Err(why)) => {
-                format!("its database in {data} and {txlog} cannot be compared with the copy in {new}: {why}")
+                format!("{its_database} cannot be compared with the copy in {new}: {why}")
             }
         };
         let fix = format!(
-            "correct the paths in the inventory, or copy the files again while the server is stopped. To go on with the present copy instead, rename {data}/version-2"
+            "correct the {key} in the inventory, or copy the files again while the server is stopped. To go on with the present copy instead, rename {data}/version-2{on_host}"
         );
         findings.push(Finding::error(what, fix).on(&view.node.name));
     }

@@ -208,7 +208,8 @@ fn follow_machine(node: &mut Value, network: &Network) {
             && machine.all_directories().any(|it| it.owner.as_ref().is_some_and(is_own))
     };
     if !homes.clone().any(|machine| machine.has_address(host(node)))
-        && !network.machines.iter().any(has_database)
+        && (homes.clone().any(|machine| !machine.servers.is_empty())
+            || !network.machines.iter().any(has_database))
         && let Some(home) = homes.next()
     {
         node["host"] = home.ip.as_str().into();

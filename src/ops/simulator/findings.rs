@@ -348,6 +348,25 @@ fn a_move_goes_on_after_the_directories_of_its_old_nodes_were_moved() {
     keeps_the_rules(Start::Healthy, &story);
 }
 
+#[test]
+fn a_node_does_not_move_to_an_outdated_clone_while_its_former_host_has_newer_data() {
+    for command in ["stop", "destroy"] {
+        let story = [Happens(Event::Clone(1)), Runs("status"), Runs(command), Edits(Edit::SpareHosts(&[2]))];
+        let said = after(Start::Recovered, &story).expect("deploy --allow-move zk1", 1);
+        assert!(said.contains("on 10.0.0.1 ends with zxid"), "{said}");
+    }
+}
+
+#[test]
+fn the_new_servers_of_an_abandoned_move_can_be_removed_one_by_one() {
+    let story = [
+        Move::DownDuring(&[5], MOVE_AND_KEEP, 13),
+        Edits(Edit::SwapHosts),
+        Happens(Event::SwapAddresses(3, 1)),
+    ];
+    keeps_the_rules(Start::Healthy, &story);
+}
+
 /// Asserts that a story does this harm, and that it takes more than two mishaps. No host and no project has the evidence that a rule
 /// would need.
 #[track_caller]

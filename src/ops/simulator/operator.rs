@@ -253,7 +253,11 @@ impl World {
             Ending::Choice(error) => return Err(self.violation(Rule::StoryEndsWell, error)),
         }
         let mut status = self.run(&Line::parse("status"))?;
-        if removal_in_status(&status).is_some() {
+        // A move starts three servers.
+        for _ in 0..3 {
+            if removal_in_status(&status).is_none() {
+                break;
+            }
             self.pursue(&Line::parse("deploy"))?;
             status = self.run(&Line::parse("status"))?;
         }
