@@ -10,6 +10,7 @@ use super::judgement::Evidence;
 use super::records::{MemberHistory, cluster_id};
 use super::recoveries::{RecoveryRecord, Witness};
 use super::unfinished_move;
+use crate::base::finding::Finding;
 use crate::base::{durable, git};
 use crate::hosts::agent::sha256;
 use crate::hosts::facts::{ClusterFile, NodeView};
@@ -196,6 +197,24 @@ impl Project {
     ) -> Option<MemberHistory> {
         let is_destroyed = MemberHistory::of_each(&ensemble.name, views).is_empty();
         is_destroyed.then(|| self.recorded_recovery(ensemble, views)).flatten()
+    }
+
+    /// The finding if the hosts have no cluster file, and only databases from before the recorded recovery.
+    pub(super) fn against_unrecovered_data(
+        &self,
+        ensemble: &Ensemble,
+        views: &[NodeView],
+    ) -> Option<Finding> {
+        let has_only_data =
+            MemberHistory::of_each(&ensemble.name, views).is_empty() && views.iter().any(NodeView::has_data);
+        if !has_only_data || self.recorded_recovery(ensemble, views).is_some() {
+            return None;
+        }
+        let path = self.recoveries(ensemble, views).into_iter().next()?.path;
+        let what = "the databases of these nodes have missed the last recovery, so they could form a second ensemble with outdated data";
+        let fix =
+            format!("use the current inventory. If the recovered ensemble no longer exists, remove {path}");
+        Some(Finding::error(what, fix))
     }
 
     /// Where a recovery is recorded: in the operator's project, and in that of the inventory if that is another one. The names have

@@ -367,6 +367,13 @@ fn the_new_servers_of_an_abandoned_move_can_be_removed_one_by_one() {
     keeps_the_rules(Start::Healthy, &story);
 }
 
+#[test]
+fn a_database_from_before_a_recovery_is_not_deployed_after_a_destroy() {
+    let story = [Runs("destroy"), Happens(Event::Revert(1)), Edits(Edit::RespellHosts)];
+    let said = after(Start::Recovered, &story).expect("deploy", 8);
+    assert!(said.contains("have missed the last recovery") && !said.contains("[1]"), "{said}");
+}
+
 /// Asserts that a story does this harm, and that it takes more than two mishaps. No host and no project has the evidence that a rule
 /// would need.
 #[track_caller]
