@@ -51,7 +51,10 @@ impl Inquiry<'_> {
                 let has_id = id.as_ref().map_or(!is_local || has_its_port, |id| *id == other.cluster_id);
                 let has_id = has_id || deployed_id.as_ref() == Some(&other.cluster_id);
                 let is_member = other.cluster == self.ensemble.name && has_id;
-                is_member && other.sid == view.node.sid && other.joined >= view.node.joined
+                // A later join time in the inventory does not hide the node on its own host.
+                let is_no_predecessor = other.joined >= view.node.joined
+                    || (!view.is_deployed() && is_beside(other, view, self.ensemble.connection) && !is_local);
+                is_member && other.sid == view.node.sid && is_no_predecessor
             };
             let mut claims: Vec<&FoundNode> = view.whereabouts.neighbours.iter().filter(claims_it).collect();
             if claims.is_empty() && !view.is_deployed() {

@@ -206,7 +206,15 @@ fn health(views: &[NodeView], nodes: &[Row], list: &MemberList) -> Health {
     // A server that ssh cannot reach may answer clients, with voters that the inventory puts elsewhere.
     let answers_clients =
         views.iter().zip(nodes).any(|(view, row)| view.facts.is_err() && row.state == NodeState::Serving);
-    if list.is_quorum(may_serve) || answers_clients { Health::Unknown } else { Health::NoQuorum }
+    // It may also follow the voters of a reconfig that only the files of stopped servers show.
+    let stored = views.iter().filter_map(NodeView::members).filter(MemberList::is_from_reconfig);
+    let may_follow_others = views.iter().any(|view| view.facts.is_err())
+        && stored.max_by_key(|list| list.version).is_some_and(|list| list.is_quorum(may_serve));
+    if list.is_quorum(may_serve) || answers_clients || may_follow_others {
+        Health::Unknown
+    } else {
+        Health::NoQuorum
+    }
 }
 
 fn summary(health: Health, views: &[NodeView], nodes: &[Row], list: &MemberList) -> Advice {

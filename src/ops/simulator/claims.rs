@@ -37,8 +37,12 @@ fn holds(claim: Claim, run: &Run<'_>, network: &Network) -> bool {
         // `check_efficiency` counts these.
         Claim::PlanIsIncomplete => true,
         Claim::OlderInventory => {
-            let has_moved_node =
-                |machine: &Machine| machine.node_dirs().iter().any(|dir| dir.ends_with("/zk15"));
+            let has_moved_node = |machine: &Machine| {
+                machine
+                    .node_dirs()
+                    .iter()
+                    .any(|dir| ["/zk15", "/zk16", "/zk17"].iter().any(|it| dir.ends_with(it)))
+            };
             let is_before_a_move = run.before.checkout.has_record("move-of-prod")
                 || (run.line.inventory(&run.before.checkout) == MAIN
                     && network.machines.iter().any(has_moved_node));

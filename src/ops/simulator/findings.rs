@@ -374,6 +374,18 @@ fn a_database_from_before_a_recovery_is_not_deployed_after_a_destroy() {
     assert!(said.contains("have missed the last recovery") && !said.contains("[1]"), "{said}");
 }
 
+#[test]
+fn a_later_join_time_does_not_hide_a_node_at_other_paths() {
+    let joined = Edit::Set(Level::Node(2), "joined", "20200101000000");
+    keeps_the_rules(Start::Recovered, &[Edits(joined), Move::Copies(PINNED_COPY)]);
+}
+
+#[test]
+fn no_outage_is_claimed_while_an_old_node_may_follow_the_new_ones() {
+    let story = [Happens(Event::BlockSsh(1)), Edits(Edit::SpareHosts(&[2]))];
+    after(Start::HalfMoved, &story).try_once("stop zk2").unwrap();
+}
+
 /// Asserts that a story does this harm, and that it takes more than two mishaps. No host and no project has the evidence that a rule
 /// would need.
 #[track_caller]
