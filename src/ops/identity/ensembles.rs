@@ -127,9 +127,6 @@ impl Inquiry<'_> {
 
     /// The finding against starting servers, outside a recovery: the cluster has, or may have, a running ensemble beside theirs.
     pub(crate) async fn against_start(self, views: &[NodeView]) -> Option<Finding> {
-        if let Some(finding) = self.project.against_unrecovered_data(self.ensemble, views) {
-            return Some(finding);
-        }
         let is_all_idle = views.iter().all(|view| view.facts.is_ok() && view.service() == Service::No);
         if idle_quorum(views).is_none() && !is_all_idle {
             return among_the_nodes(views);

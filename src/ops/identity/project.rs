@@ -200,7 +200,7 @@ impl Project {
     }
 
     /// The finding if the hosts have no cluster file, and only databases from before the recorded recovery.
-    pub(super) fn against_unrecovered_data(
+    pub(crate) fn against_unrecovered_data(
         &self,
         ensemble: &Ensemble,
         views: &[NodeView],

@@ -109,6 +109,13 @@ pub(super) fn separate_quorums(situation: &Situation<'_>) -> Vec<Finding> {
     Vec::from_iter(earlier::separate_quorums(&situation.views, |view| situation.control().is_due(view)))
 }
 
+/// It also binds a recovery, which would otherwise go on from the outdated databases.
+pub(super) fn unrecovered_data(situation: &Situation<'_>) -> Option<Finding> {
+    let inquiry = situation.ask();
+    let finding = inquiry.project.against_unrecovered_data(inquiry.ensemble, situation.gathered)?;
+    situation.plan().steps.iter().any(Step::starts).then_some(finding)
+}
+
 /// Keeps a plan from starting a second ensemble while ssh cannot reach the first. A recovery has rules of its own.
 pub(super) async fn beside_an_ensemble(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
     let plan = situation.plan();

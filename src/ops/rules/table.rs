@@ -194,6 +194,8 @@ pub(super) const RULES: &[Rule] = &[
         Probe(|it| Box::pin(recoveries::returned_lost_servers(it)))),
     rule("a node would start from an outdated copy of its database", &[Start, Upgrade, Deploy], &[FAILED], Always,
         Probe(|it| Box::pin(recoveries::stale_copies(it)))),
+    rule("all databases are from before the last recovery", &[Start, Upgrade, Deploy], &[PREFLIGHT], Always,
+        Probe(|it| Box::pin(async { Ok(Vec::from_iter(starts::unrecovered_data(it))) }))),
     rule("servers would start beside a running ensemble", &[Stop, Start, Upgrade, Restore, Deploy], &[PREFLIGHT], Always,
         Probe(|it| Box::pin(starts::beside_an_ensemble(it)))),
 ];

@@ -7,7 +7,7 @@ use super::edits::Level::Node;
 use super::events::Disks::{Both, Data};
 use super::events::Event::{
     Away, BlockSsh, CloneWithUnits, Crash, Lag, Leftovers, Lose, Mend, MoveFiles, Readdress, Reboot,
-    Reinstall, SwapAddresses, Unreadable,
+    Reinstall, Revert, SwapAddresses, Unreadable,
 };
 use super::moves::Move::{Deploys, Edits, FreshClone, Happens, Interrupts, Runs, StaleBranch};
 use super::moves::Start::{HalfMoved, HalfReplaced, Healthy, Recovered};
@@ -146,6 +146,8 @@ const STORIES: &[Story] = &[
         || after(Recovered, &[Happens(Reboot(&[2, 3]))])),
     ("a node would start from an outdated copy of its database", "deploy --allow-move zk1,zk2,zk3",
         || after(Healthy, &[Happens(COPY_FILES), Runs("stop"), Edits(COPIED_DATA), Edits(COPIED_TXLOG)])),
+    ("all databases are from before the last recovery", "deploy",
+        || after(Recovered, &[Runs("destroy"), Happens(Revert(1)), Edits(Edit::RespellHosts)])),
     ("servers would start beside a running ensemble", "start",
         || after(Recovered, &[Happens(BlockSsh(1)), FreshClone, StaleBranch])),
 ];
