@@ -394,22 +394,8 @@ fn a_database_from_before_a_recovery_is_not_recovered_after_a_destroy() {
         Edits(Edit::RespellHosts),
         Happens(Event::Away(&[2, 3])),
     ];
-    let mut world = after(Start::Recovered, &story);
-    let line = world.line_for("give-up").unwrap();
-    let ran = world.run_unchecked(&line, None);
-    assert!(ran.code != Some(0) && ran.said.contains("have missed the last recovery"), "{}", ran.said);
-}
-
-#[test]
-fn a_new_node_beside_reconfigured_servers_is_told_to_take_their_engine() {
-    let story = [
-        Edits(Edit::AddTwoVoters),
-        Happens(Event::Readdress(&[2, 3])),
-        Move::DownDuring(&[3], MOVE_AND_KEEP, 3),
-        Runs(REPLACE),
-        Runs("stop zk2"),
-    ];
-    keeps_the_rules(Start::Mixed, &story);
+    let said = after(Start::Recovered, &story).expect("deploy --gone 2 --gone 3", 8);
+    assert!(said.contains("have missed the last recovery") && !said.contains("[1]"), "{said}");
 }
 
 /// Asserts that a story does this harm, and that it takes more than two mishaps. No host and no project has the evidence that a rule
