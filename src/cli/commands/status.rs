@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use super::prelude::*;
 use crate::cli::output::escape::own_sequences;
-use crate::cli::output::{can_redraw, status};
+use crate::cli::output::progress::with_known_inventory;
+use crate::cli::output::{can_redraw, json_text, status, try_out};
 use zkctl_ops::features::Examination;
 
 /// Also moves the cursor to the top.
@@ -46,7 +47,11 @@ impl Run for Status {
         let (inventory, nodes) = self.nodes.split();
         cli.on(inventory).operate(async |context, screen| {
             let direct = self.client.only_with_server(context, &nodes)?;
-            let context = if self.watch && direct.is_none() { context.settled()? } else { context.clone() };
+            let context = if self.watch && direct.is_none() {
+                with_known_inventory(context.settled()?)
+            } else {
+                context.clone()
+            };
             let redraws = self.watch && can_redraw(std::io::stdout());
             loop {
                 let Examination { status, builds, notes } = match &direct {
@@ -56,24 +61,20 @@ impl Run for Status {
                     }
                     None => features::examine(&context, &nodes).await?,
                 };
-                if screen.json {
-                    print_json(&status::json(&status, &builds, &notes));
+                let report = if screen.json {
+                    json_text(&status::json(&status, &builds, &notes))
                 } else {
-                    if redraws {
-                        out(&own_sequences(CLEAR_SCREEN));
+                    let status = status::with_builds(&status, &builds);
+                    let table = status::for_stdout(&status, &notes, self.wide, screen.colour_out);
+                    match (self.watch, redraws) {
+                        (false, _) => table,
+                        (true, true) => own_sequences(CLEAR_SCREEN) + &table,
+                        (true, false) => table + "\n",
                     }
-                    status::print(
-                        &status::with_builds(&status, &builds),
-                        &notes,
-                        self.wide,
-                        screen.colour_out,
-                    );
-                }
-                if !self.watch {
+                };
+                let has_reader = try_out(&report).is_ok();
+                if !self.watch || !has_reader {
                     return Ok(status.exit());
-                }
-                if !redraws && !screen.json {
-                    out("\n");
                 }
                 tokio::time::sleep(Duration::from_secs(2)).await;
             }

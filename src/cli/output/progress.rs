@@ -1,7 +1,7 @@
 //! Events as they happen: a line per node that redraws itself on a terminal. A pipe gets one line per node and step.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
@@ -9,6 +9,7 @@ use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use super::escape::for_terminal;
 use super::plan;
 use super::streams::{err, paint};
+use zkctl_ops::features::Context;
 use zkctl_ops::runner::event::{Event, Reporter};
 
 /// The least time between two lines in a pipe about one node's unfinished work.
@@ -192,6 +193,22 @@ impl Reporter for Progress {
                 }
             }
             Event::Note(text) => self.line(text),
+        }
+    }
+}
+
+/// The context for a command that has already named its inventory, and reads it again.
+pub(crate) fn with_known_inventory(mut context: Context) -> Context {
+    context.reporter = Arc::new(KnownInventory(context.reporter));
+    context
+}
+
+struct KnownInventory(Arc<dyn Reporter>);
+
+impl Reporter for KnownInventory {
+    fn report(&self, event: &Event<'_>) {
+        if !matches!(event, Event::Inventory { .. }) {
+            self.0.report(event);
         }
     }
 }

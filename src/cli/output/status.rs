@@ -13,7 +13,12 @@ use zkctl_ops::planner::status::{Health, NodeState, Row, Status, TlsStates, dura
 
 /// Prints the table, as wide as the terminal allows.
 pub(crate) fn print(status: &Status, notes: &[String], wide: bool, colour: bool) {
-    out(&text(status, notes, wide, colour, Table::new().width()));
+    out(&for_stdout(status, notes, wide, colour));
+}
+
+/// What `print` prints.
+pub(crate) fn for_stdout(status: &Status, notes: &[String], wide: bool, colour: bool) -> String {
+    text(status, notes, wide, colour, Table::new().width())
 }
 
 /// The status with the checksum of each zkctl server's binary behind its version, as in `3.9.5-zkctl.0.2.0+27bcd093b120`.

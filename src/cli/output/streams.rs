@@ -41,8 +41,13 @@ pub(crate) fn can_redraw(stream: impl IsTerminal) -> bool {
 
 /// Writes indented JSON to stdout.
 pub(crate) fn print_json(value: &impl Serialize) {
+    out(&json_text(value));
+}
+
+/// Indented JSON with a final newline.
+pub(crate) fn json_text(value: &impl Serialize) -> String {
     let text = serde_json::to_string_pretty(value);
-    out(&(text.unwrap_or_else(|error| serde_json::json!({ "error": error.to_string() }).to_string()) + "\n"));
+    text.unwrap_or_else(|error| serde_json::json!({ "error": error.to_string() }).to_string()) + "\n"
 }
 
 /// Prints an error and returns `code`.

@@ -9,6 +9,8 @@ use harness::wait::until;
 use jiff::{SignedDuration, Timestamp};
 use rustix::process::Signal;
 use std::fs::{self, File};
+use std::io::Read;
+use std::process::Stdio;
 use zkctl::wire::opcode::OpCode;
 
 #[test]
@@ -17,6 +19,7 @@ fn a_pipe_gets_short_and_plain_output() {
     let project = Project::new("first-minutes");
     a_deploy_prints_one_line_for_each_node_and_step(&project);
     watching_sends_no_terminal_codes(&project);
+    watching_ends_with_its_reader(&project);
     logs_warns_of_a_time_in_the_future(&project);
     deletions_are_reported_as_deleted(&project);
     a_killed_server_is_told_from_a_stopped_one(&project);
@@ -39,6 +42,18 @@ fn watching_sends_no_terminal_codes(project: &Project) {
     watch.kill().unwrap();
     watch.wait().unwrap();
     assert!(!said.contains('\x1b') && said.contains("\n\nNODE "), "{said:?}");
+}
+
+fn watching_ends_with_its_reader(project: &Project) {
+    for format in ["table", "json"] {
+        let mut command = project.command(&format!("status --watch -o {format}"));
+        let mut watch = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        watch.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
+        until("the command has noticed the closed pipe", || watch.try_wait().unwrap().is_some());
+        let ended = watch.wait_with_output().unwrap();
+        let said = String::from_utf8_lossy(&ended.stderr);
+        assert!(ended.status.success() && said.matches("inventory: ").count() <= 1, "{said}");
+    }
 }
 
 fn logs_warns_of_a_time_in_the_future(project: &Project) {

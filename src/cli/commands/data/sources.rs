@@ -1,20 +1,19 @@
 //! From the arguments of `zkctl data` to open sources and sessions.
 
-use std::sync::Arc;
-
 use jiff::Timestamp;
 
 use crate::cli::commands::container::own_server;
 use crate::cli::commands::prelude::*;
 use crate::cli::commands::restore::{local_time, moment, zxid};
 use crate::cli::commands::snapshot::rebuild;
+use crate::cli::output::progress::with_known_inventory;
 use zkctl_client::ServerList;
 use zkctl_client::subtree::{DEFAULT_RATE, Detail};
 use zkctl_ops::features::ClientPorts;
 use zkctl_ops::features::data::{
     self, Access, Credentials, Location, Reading, Selection, Servers, Source, znode_path,
 };
-use zkctl_ops::runner::event::{Event, Reporter};
+use zkctl_ops::runner::event::Event;
 use zkctl_proto::zxid::Zxid;
 
 /// The flags of every subcommand.
@@ -221,7 +220,7 @@ impl Sides {
         cli.operate(async |context, _| {
             let mut context = context.clone();
             if self.ports.is_some() {
-                context.reporter = Arc::new(KnownInventory(context.reporter));
+                context = with_known_inventory(context);
             }
             let (rate, skips_unreadable) = (self.rate, self.skips_unreadable);
             let reading = Reading { context: &context, detail, rate, skips_unreadable, rebuild };
@@ -237,17 +236,6 @@ impl Sides {
             }
             result
         })
-    }
-}
-
-/// Does not name the inventory a second time.
-struct KnownInventory(Arc<dyn Reporter>);
-
-impl Reporter for KnownInventory {
-    fn report(&self, event: &Event<'_>) {
-        if !matches!(event, Event::Inventory { .. }) {
-            self.0.report(event);
-        }
     }
 }
 

@@ -27,7 +27,7 @@ pub(crate) struct ExtraFacts {
     pub(crate) truncated: Vec<String>,
     pub(crate) full_tree: Option<FullTree>,
     pub(crate) vitals: Vitals,
-    /// No server runs, and the last one has left a file that zkctl removes when it stops a server.
+    /// No server runs, and the last one has left a file or a unit's state that a stop would have removed.
     pub(crate) has_exited_unasked: bool,
     /// Known only if the server is Apache's, and reports digests or mismatches.
     pub(crate) charset: Option<Charset>,

@@ -85,7 +85,9 @@ async fn node_facts(
         }
         let extra = ExtraFacts {
             truncated: truncated_copies(&node),
-            has_exited_unasked: facts.process.is_none() && facts.unknown.is_none() && has_process_file(&node),
+            has_exited_unasked: facts.process.is_none()
+                && facts.unknown.is_none()
+                && (has_process_file(&node) || units::has_lost_its_server(&node)),
             ..ExtraFacts::default()
         };
         (facts, server, extra, node)

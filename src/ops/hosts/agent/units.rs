@@ -75,6 +75,20 @@ pub(super) fn keeps_starting(node: &NodeSpec, has_unit_file: bool) -> bool {
     has_unit_file && is_active(&of_node(node))
 }
 
+/// Whether the unit of a foreign server that does not run shows that nobody has stopped it. The state `failed` proves nothing, since
+/// a JVM answers SIGTERM with an exit code of 143.
+pub(super) fn has_lost_its_server(node: &NodeSpec) -> bool {
+    if !node.is_foreign() || node.unit.is_empty() {
+        return false;
+    }
+    let unit = of_node(node);
+    match query_state(&unit, "is-active").as_deref() {
+        Some("active") => true,
+        Some("failed") => matches!(&*ask(&unit, "property", "Result"), "signal" | "core-dump" | "oom-kill"),
+        _ => false,
+    }
+}
+
 /// Whether systemd has restarted the unit more than once since it was started. Before version 235, systemd does not count that.
 pub(super) fn has_failed_repeatedly(unit: &Unit) -> bool {
     ask(unit, "property", "NRestarts").parse().is_ok_and(|restarts: u32| restarts > 1)
