@@ -160,10 +160,27 @@ pub(crate) fn other_id(view: &NodeView) -> Option<Finding> {
         }
         return Some(Finding::error(format!("{file} marks {RESTORING}"), fix));
     }
+    let other = match my_id_from_text(&found) {
+        Ok(id) if id == sid => return None,
+        Ok(id) => id,
+        // Debian's package installs a myid that holds a request to replace its text.
+        Err(text) => {
+            let what = format!("{file} holds no id, but the text `{text}`");
+            return Some(Finding::error(
+                what,
+                format!("if this is the directory of node {sid}, write {sid} into that file"),
+            ));
+        }
+    };
     let what =
-        format!("{file} holds id {found}, but the inventory says {sid}; a node's id cannot be changed");
-    (my_id_from_text(&found) != Ok(sid))
-        .then_some(Finding::error(what, "correct the inventory, or use another directory"))
+        format!("{file} holds id {other}, but the inventory says {sid}; a node's id cannot be changed");
+    let fix = match view.facts.as_ref().is_ok_and(|facts| facts.retired) {
+        true => {
+            "the directory has the data of a removed server. Use another directory, or empty this one if you no longer need that data"
+        }
+        false => "correct the inventory, or use another directory",
+    };
+    Some(Finding::error(what, fix))
 }
 
 /// Servers that were removed from an ensemble must not found a new one: clients would see their stale data.

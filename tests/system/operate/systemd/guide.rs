@@ -46,6 +46,16 @@ fn the_guide_is_true_from_page_to_page() {
     go_back_to_apache(&reader, &way_back);
     expect_engine(&reader, &migration, "Apache ");
     assert_eq!(reader.run("zkctl get /jobs/nightly/schedule --quiet"), "04:00");
+    a_killed_apache_server_is_told_from_a_stopped_one(&reader, &world);
+}
+
+fn a_killed_apache_server_is_told_from_a_stopped_one(reader: &Reader<'_>, world: &SystemdHosts) {
+    let note = "zk1: its server has exited, but zkctl did not stop it";
+    world.on("zk1", "kill -9 $(cat /run/zookeeper/zookeeper.pid)");
+    until("status names the killed server", || reader.try_run("zkctl status").stdout.contains(note));
+    reader.run("zkctl start zk1 --yes && zkctl stop zk1 --yes");
+    let said = reader.try_run("zkctl status").expect(10).stdout;
+    assert!(!said.contains(note), "{said}");
 }
 
 fn deploy_and_go_back(world: &SystemdHosts, page: &Page) {
@@ -90,9 +100,16 @@ fn change_members(reader: &Reader<'_>, world: &SystemdHosts, page: &Page) {
     reader.edit("zookeeper", "\nservice:\n", "\nservice:\n  create_user: true\n");
     reader.follow(page);
 
+    let replace = format!("{} --yes", page.quote("zkctl replace zk3 --host 192.168.10.129"));
+    reader.try_run(&replace).expect(1).says("the data of a removed server");
     page.quote("The data of a removed server stays on its host until you delete it by hand");
-    world.on(SPARE.0, "rm -r /var/lib/zookeeper/*");
-    reader.run(&format!("{} --yes", page.quote("zkctl replace zk3 --host 192.168.10.129")));
+    world.on(SPARE.0, "rm -r /var/lib/zookeeper/* /etc/zookeeper && userdel zookeeper");
+
+    // The way back needs Apache ZooKeeper on the new host too.
+    install(world, &[SPARE], include_str!("installations/debian_untouched.sh"));
+    reader.try_run(&replace).expect(1).says("holds no id").says("write 3 into that file");
+    world.on(SPARE.0, "echo 3 >/var/lib/zookeeper/myid");
+    reader.run(&replace);
 
     page.quote("change the node's `host` in the inventory");
     world.on("zk2", "ip addr add 192.168.10.227/24 dev eth0");
@@ -102,11 +119,9 @@ fn change_members(reader: &Reader<'_>, world: &SystemdHosts, page: &Page) {
 }
 
 fn go_back_to_apache(reader: &Reader<'_>, page: &Page) {
-    let refusal = reader.try_run("zkctl migrate --to apache --yes").expect(8);
-    refusal.says("zk3: its server would be stopped").says("remove `metrics_port`");
+    reader.try_run("zkctl migrate --to apache --yes").expect(8).says("remove `metrics_port`");
 
     page.quote("Every host needs its Apache installation");
-    reader.run("zkctl replace zk3 --host 192.168.10.128 --yes");
     page.quote("remove `metrics_port` from the inventory");
     reader.edit("zookeeper", "  metrics_port: 7000\n", "");
     reader.follow(page);
