@@ -22,7 +22,7 @@ FURTHER_PAGE = "docs/internals/measurements.md"
 COLOURS = {"zkctl": "#1f6feb", "apache": "#9aa4af"}
 FULL_LOADS = [(mix, "tmpfs") for mix in MIXES] + [("set", "disk"), ("create", "disk")]
 # What the tables and the chart call the loads of `zkctl bench -m`.
-LOAD_NAMES = {"get": "reads", "set": "writes", "create": "creates", "mixed": "90 % reads", "app": "application"}
+LOAD_NAMES = {"get": "reads", "set": "writes", "create": "creates", "mixed": "90 % reads", "app": "sessions with watches"}
 # The rows whose figure `s` is the time until a follower serves.
 REJOINS = ("a follower rejoins", "a leader with a quota")
 SPREAD = "lowest to highest round (zkctl; Apache)"
@@ -37,6 +37,9 @@ def number(value: float) -> str:
         return f"{value:.1f}" if value >= 0.995 else f"{value:.2g}"
     return f"{value if value < 100 else float(f'{value:.3g}'):,.0f}"
 
+def unit(key: str) -> str:
+    return UNITS.get(key, UNITS.get(key.split("_")[-1], ""))
+
 def is_given_up(results: Results, row: str, key: str, name: str) -> bool:
     return row in REJOINS and key == "s" and results.median(row, key, name) >= REJOIN_SECONDS_MAX
 
@@ -50,7 +53,7 @@ def cell(results: Results, row: str, key: str, name: str = "zkctl") -> str:
     """
     if is_given_up(results, row, key, name):
         return "given up"
-    return number(results.median(row, key, name)) + UNITS.get(key, UNITS.get(key.split("_")[-1], ""))
+    return number(results.median(row, key, name)) + unit(key)
 
 def gain(results: Results, row: str, key: str, rival: str = "apache") -> str:
     """How many times better zkctl is, as the quotient of the two cells that the page shows."""
@@ -64,7 +67,7 @@ def gain(results: Results, row: str, key: str, rival: str = "apache") -> str:
 def spread(results: Results, row: str, key: str) -> str:
     """The lowest and the highest round of zkctl, and of Apache."""
     rounds = ([run[key] for run in results.rows[row][name].values()] for name in COLOURS)
-    return "; ".join(f"{number(min(values))}–{number(max(values))}" if len(values) > 1 else "one run" for values in rounds)
+    return "; ".join(f"{number(min(values))}–{number(max(values))}{unit(key)}" if len(values) > 1 else "one run" for values in rounds)
 
 def table(head: list[str], rows: list[list[str]]) -> str:
     """A table whose first column is text, and whose other columns are figures.
