@@ -71,7 +71,7 @@ pub(super) fn text_with(
     );
     line(&mut out, 0, &format!("cluster: {}", quoted(cluster)), "");
     if is_apache {
-        line(&mut out, 0, "engine: apache", "`apache` is the one that is installed there");
+        line(&mut out, 0, "engine: apache", "the server that runs; `zkctl migrate` changes it");
     }
     if imported.servers().any(|(_, server)| needs_reconfig_auth(server)) {
         out.push_str("# To change the members, zkctl needs a user who may do that. Name a file that holds\n");
@@ -494,7 +494,7 @@ mod tests {
 
     const THREE_NODES: &str = "\
 cluster: prod
-engine: apache                          # `apache` is the one that is installed there
+engine: apache                          # the server that runs; `zkctl migrate` changes it
 
 ssh:
   become: sudo                          # commands run as `sudo -n`

@@ -118,8 +118,8 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
     let given = owner::settle(node)?;
     if given > 0 {
         let user = node.user.as_deref().unwrap_or_default();
-        let entries = if given == 1 { "file or directory" } else { "files and directories" };
-        changed.push(format!("gave {given} {entries} to {user}"));
+        let entries = if given == 1 { "path" } else { "paths" };
+        changed.push(format!("made {user} the owner of {given} {entries}"));
     }
     Ok(changed)
 }

@@ -129,9 +129,12 @@ impl Executor {
             let request = Request::Reconfigure { node, members: members.to_dynamic_text() };
             self.ordered(leader, &request, failed).await?
         };
+        let version = order::members_version(&text);
         if views.iter().any(rewrites_zoo_cfg) {
-            self.wait_for_files(members, order::members_version(&text)).await;
+            self.wait_for_files(members, version).await;
         }
+        let text =
+            version.map_or(text, |version| format!("committed the new member list, version {version:x}"));
         self.reporter.report(&Event::Done { node: leader.name.clone(), text });
         self.await_quorum("the members had changed").await
     }
