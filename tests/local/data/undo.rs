@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::{Read as _, Write as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -13,6 +14,12 @@ use harness::wait::until;
 use serde_json::json;
 use zkctl::wire::opcode::OpCode;
 use zkctl_proto::format::files::SnapshotName;
+
+/// A host sends each file through gzip. This stand-in notes the file's path, since the progress lines name only some files.
+const NOTING_GZIP: &str = r#"#!/bin/sh
+readlink /proc/$$/fd/0 >>"$HOME/copied"
+PATH=${PATH#*:} exec gzip "$@"
+"#;
 
 /// One server that begins a new txn log every few txns, and purges none.
 struct Operator {
@@ -26,6 +33,10 @@ impl Operator {
         let config = "config: { preAllocSize: 16, snapCount: 20, maxSessionTimeout: 600000 }";
         project.edit("\nnodes:", &format!("\n{config}\nnodes:"));
         ["zk2", "zk3"].iter().for_each(|node| project.edit(&format!("- {{ name: {node}"), "#"));
+        let gzip = project.path.join("noting/gzip");
+        fs::create_dir(project.path.join("noting")).unwrap();
+        fs::write(&gzip, NOTING_GZIP).unwrap();
+        fs::set_permissions(gzip, fs::Permissions::from_mode(0o755)).unwrap();
         project.expect("deploy -y", 0);
         fs::create_dir(project.path.join("tmp")).unwrap();
         let address = ([127, 0, 0, 1], project.ports[0]).into();
@@ -68,13 +79,17 @@ impl Operator {
 
     /// Runs a line, and returns the number of logs that it has copied, and the most that TMPDIR was seen to hold.
     fn copies(&self, line: &str) -> (usize, usize) {
+        let copied = self.project.path.join("copied");
+        fs::write(&copied, "").unwrap();
+        let line = format!("PATH=$HOME/noting:$PATH {line}");
         std::thread::scope(|scope| {
-            let (running, mut most) = (scope.spawn(|| self.run(line, 0).stderr), 0);
+            let (running, mut most) = (scope.spawn(|| drop(self.run(&line, 0))), 0);
             while !running.is_finished() {
                 most = most.max(logs_below(&self.project.path.join("tmp")));
                 std::thread::sleep(Duration::from_millis(2));
             }
-            (running.join().unwrap().matches("copying log.").count(), most)
+            running.join().unwrap();
+            (fs::read_to_string(&copied).unwrap().matches("/version-2/log.").count(), most)
         })
     }
 }

@@ -282,7 +282,7 @@ fn quorum_ports_of_a_running_ensemble_change_without_stranding_anyone() {
     change(zk1 + 1, zk1 + 5);
     change(zk1 + 2, zk1 + 6);
     let said = project.expect("deploy --yes", 0);
-    assert!(said.contains("zk1, zk3 move\n") && !said.contains("restart"), "{said}");
+    assert!(said.contains("zk1, zk3 get new addresses\n") && !said.contains("restart"), "{said}");
     assert!(project.expect("deploy --yes", 0).contains("nothing to change"));
     // Each of them finds the others where they are now.
     assert!(project.expect("restart --yes", 0).contains("healthy: 3 of 3 voters serve"));
