@@ -1,12 +1,14 @@
 //! `tls rotate` and `tls revoke` on real servers, with Apache's Java client and kazoo.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 use std::time::Duration;
 
 use zkctl::client::{Client, Options, Tls};
 use zkctl::config::{Store, TlsSettings};
 
+use harness::command::Finished;
 use harness::paths;
 use harness::project::{INVENTORY, Project};
 use harness::wait::{DEADLINE, block_on, until};
@@ -114,12 +116,21 @@ fn renew_clients(project: &Project) {
     }
 }
 
-/// Runs a command that must end at this file of a node, because a directory is in the way of its replacement.
+/// A stand-in for the `dd` with which a host's script writes a file. It fails in the directory in which `$FAILING_FILE` is prepared.
+const FAILING_DD: &str = r#"#!/bin/sh
+case $(pwd -P) in */"$FAILING_FILE".part) exit 1 ;; esac
+PATH=${PATH#*:} exec dd "$@"
+"#;
+
+/// Runs a command that must end at this file of a node, because the file cannot be written.
 fn interrupt(project: &Project, line: &str, node: &str, file: &str) {
-    let obstacle = project.node(node).join(format!("conf/tls/{file}.part"));
-    fs::create_dir(&obstacle).unwrap();
-    says(project, line, 4, &format!("{node}/conf/tls/{file} could not be written"));
-    fs::remove_dir(obstacle).unwrap();
+    let (stand_ins, file) = (project.path.join("stand-ins"), format!("{node}/conf/tls/{file}"));
+    project.write("stand-ins/dd", FAILING_DD);
+    fs::set_permissions(stand_ins.join("dd"), fs::Permissions::from_mode(0o755)).unwrap();
+    let path = format!("{}:{}", stand_ins.display(), std::env::var("PATH").unwrap());
+    let mut command = project.command(line);
+    command.env("PATH", path).env("FAILING_FILE", &file);
+    Finished::of(&mut command, line).expect(4).says(&format!("{file} could not be written"));
 }
 
 /// Runs `work` as an operator who has this version of the CA file.
