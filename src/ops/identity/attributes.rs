@@ -382,13 +382,15 @@ pub(crate) fn id_of_a_successor(goal: Wanted<'_>, views: &[NodeView]) -> Option<
     })
 }
 
-/// The finding if every node with data gets a later `joined` time. Each would distrust its database, as that of a predecessor.
+/// Whether the node gets a later `joined` time than it is deployed with. It then distrusts its database, as that of a predecessor.
+pub(crate) fn is_successor(view: &NodeView) -> bool {
+    // Apache's zoo.cfg has no such time.
+    let records_it = view.node_file().is_some_and(|spec| spec.engine.profile().reads_zkctl_settings);
+    records_it && view.node.joined > joined(std::slice::from_ref(view)).remove(&view.node.sid)
+}
+
+/// The finding if every node with data gets a later `joined` time.
 pub(crate) fn only_successors(views: &[NodeView]) -> Option<Finding> {
-    let is_successor = |view: &NodeView| {
-        // Apache's zoo.cfg has no such time.
-        let records_it = view.node_file().is_some_and(|spec| spec.engine.profile().reads_zkctl_settings);
-        records_it && view.node.joined > joined(std::slice::from_ref(view)).remove(&view.node.sid)
-    };
     let with_data = || views.iter().filter(|view| view.has_data());
     let first = with_data().next().filter(|_| with_data().all(is_successor))?;
     let what = "a later `joined` time makes a server discard its database, and no other node has one";
@@ -441,6 +443,13 @@ pub(crate) fn displaced_old_nodes(
     attempt: &Attempt,
     views: &[NodeView],
 ) -> Option<Finding> {
+    // Once the new nodes have the votes, the move starts no old node.
+    let newest = views.iter().filter_map(NodeView::members).max_by_key(|list| list.version);
+    if newest.is_some_and(|list| {
+        list.voters().all(|voter| goal.ensemble.node_of(voter.sid).is_some()) && list.is_from_reconfig()
+    }) {
+        return None;
+    }
     let stopped = views.iter().filter(|view| goal.moves_away_from(view.node.sid) && !view.is_running());
     let names: Vec<&str> =
         stopped.filter(|view| is_displaced(goal, view)).map(|view| view.node.name.as_str()).collect();

@@ -43,7 +43,10 @@ impl Inquiry<'_> {
         let has_leader = views.iter().any(|view| is_member(view) && view.says_it_leads());
         let left_behind = if has_leader { history.joining_beyond(views) } else { Vec::new() };
         let suspects = [history.lost.as_slice(), &left_behind].concat();
-        if suspects.is_empty() {
+        // If the members serve and none of them leads, a suspect that leads is their own leader.
+        let follow_a_suspect = views.iter().all(|view| view.facts.is_ok() && !view.says_it_leads())
+            && views.iter().any(|view| is_member(view) && view.acknowledges_writes());
+        if suspects.is_empty() || follow_a_suspect {
             return None;
         }
         let nodes: Vec<Node> = suspects.iter().filter_map(|server| server.node(self.ensemble)).collect();

@@ -100,12 +100,19 @@ impl Inquiry<'_> {
                 }
             }
         }
-        // Before a move has deployed a new node, only the old nodes know the members that neither inventory names.
+        // Before a move has deployed a new node, only the old nodes know the members that neither inventory names, or
+        // that the old one has on another host.
         if !ensemble.leaving.is_empty() && !views.iter().any(NodeView::is_deployed) {
             let mut unlisted = outside(ensemble, &others);
-            unlisted.retain(|node| others.iter().all(|view| view.node.sid != node.sid));
-            let found = self.survey(&unlisted, session, timeout).await;
-            others.extend(found.into_iter().filter(NodeView::is_deployed));
+            unlisted.retain(|node| others.iter().all(|view| view.node.sid != node.sid || is_empty(view)));
+            for found in
+                self.survey(&unlisted, session, timeout).await.into_iter().filter(NodeView::is_deployed)
+            {
+                match others.iter_mut().find(|view| view.node.sid == found.node.sid) {
+                    Some(at_wrong_host) => *at_wrong_host = found,
+                    None => others.push(found),
+                }
+            }
         }
         let id = cluster_id(&ensemble.name, views);
         let known = id
@@ -113,8 +120,8 @@ impl Inquiry<'_> {
             .or_else(|| cluster_id(&ensemble.name, &others))
             .or_else(|| self.project.id_of_any_deploy(ensemble));
         // Hosts of the two groups may have swapped their addresses.
-        let is_missing = |view: &&mut NodeView| view.facts.is_ok() && !view.is_deployed() && !view.has_data();
-        let (missing, hosts) = (Vec::from_iter(views.iter_mut().filter(is_missing)), reachable(&others));
+        let (missing, hosts) =
+            (Vec::from_iter(views.iter_mut().filter(|view| is_empty(view))), reachable(&others));
         let mut located: Vec<NodeView> = missing.iter().map(|view| (**view).clone()).collect();
         Box::pin(self.locate(&mut located, &hosts, known.clone(), session, timeout)).await;
         let is_elsewhere = |(_, found): &(_, NodeView)| found.facts.is_err();
@@ -202,6 +209,11 @@ fn listed_address(views: &[NodeView], sid: Sid) -> Option<String> {
     let lists = views.iter().filter_map(NodeView::members).filter(|list| list.get(sid).is_some());
     let newest = lists.max_by_key(|list| list.version)?;
     Some(newest.get(sid)?.address().host.clone())
+}
+
+/// Whether the node's place is known to have neither its files nor a database.
+fn is_empty(view: &NodeView) -> bool {
+    view.facts.is_ok() && !view.is_deployed() && !view.has_data()
 }
 
 fn reachable(views: &[NodeView]) -> Vec<Node> {

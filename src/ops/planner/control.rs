@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::membership::Act;
+use super::membership::{Act, Change};
 use super::model::{Effect, Set, bit, each};
 use super::preparation::{Preparation, as_if_set_aside, note_on_setting_aside};
 use super::step::{Backup, Update};
@@ -208,7 +208,6 @@ fn start(seen: &Observation, views: &[NodeView], due: Set) -> Step {
 
 /// Stops observers, then followers, then the leader. A partial stop needs `--force` if it loses the quorum.
 fn stop(wanted: &Control, seen: &Observation, views: &[NodeView], due: Set, plan: &mut Plan) {
-    let mut model = seen.change.model.clone();
     let names = seen.names(views, due);
     // A node whose host cannot be reached may well run, and so may one that the members know at another address.
     let live = live_members(views).unwrap_or_default();
@@ -218,6 +217,7 @@ fn stop(wanted: &Control, seen: &Observation, views: &[NodeView], due: Set, plan
         has_other_address && !view.is_deployed() && !wanted.nodes.contains(&view.node.name)
     };
     let unseen = seen.change.unreachable | seen.set_of(views.iter().filter(is_elsewhere));
+    let mut model = Change { unreachable: unseen, ..seen.change.clone() }.infer_leader().model;
     let others = (model.running() | unseen) & !due != 0;
     if others
         && model.leader().is_some()

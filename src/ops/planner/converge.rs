@@ -91,6 +91,7 @@ pub(crate) fn judged(
     }
 
     draft.add_moves();
+    draft.check_starts_outside_the_inventory(recovery);
     draft.check_restarts_outside_the_inventory();
     draft.note_quorum_loss();
     draft.check_keep_old_in_recovery(recovery);
@@ -260,6 +261,19 @@ impl<'a> Draft<'a> {
             steps.iter_mut().for_each(|step| step.serves = false);
         }
         self.plan.steps.extend(steps);
+    }
+
+    /// A move writes no files for its old nodes, so it can start only those that are deployed.
+    fn check_starts_outside_the_inventory(&mut self, recovery: &Recovery) {
+        let Some(deploy) = recovery.attempt().deploy_of_old_nodes() else { return };
+        let starts =
+            |name: &String| self.plan.steps.iter().any(|step| step.starts() && step.nodes.contains(name));
+        let lacks_files =
+            |view: &&NodeView| !view.in_inventory && !view.is_deployed() && starts(&view.node.name);
+        let Some(view) = self.views.iter().find(lacks_files) else { return };
+        let what = "the move needs the vote of this old node, but it is not deployed";
+        let fix = advice!("run `{}`, and then the move again", deploy.args(["--allow-older"]));
+        self.verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix).on(&view.node.name)]);
     }
 
     /// Without reconfigs, servers learn members only from zoo.cfg, which is not rewritten for a node outside the inventory.

@@ -10,6 +10,7 @@ use crate::hosts::agent::protocol::{NodeFacts, NodeSpec};
 use crate::hosts::agent::{settings_sha256, sha256};
 use crate::hosts::facts::{ClusterFile, NodeView};
 use crate::identity::MemberHistory;
+use crate::identity::attributes;
 use crate::inventory::{Manager, Node, Scope};
 use crate::planner::render::{Rendered, settings};
 use zkctl_proto::config::MemberList;
@@ -160,6 +161,9 @@ pub(super) fn reasons_to_restart(goal: &Goal, view: &NodeView, facts: &NodeFacts
         && process.release.as_deref() != Some(release)
     {
         why.push(format!("it gets release {release}"));
+    }
+    if attributes::is_successor(view) && view.acknowledges_writes() {
+        why.push("it gets a later `joined` time, so it must copy the database again".into());
     }
     let kept = spec(goal, view);
     let before = view.node_file();

@@ -421,7 +421,10 @@ fn remove_unit(machine: &mut Machine, node: &NodeSpec, takes_over: bool) {
     let deployed = machine.node_file(&node.dir);
     for spec in deployed.iter().chain([node]) {
         let has_moved = spec.unit == node.unit && (takes_over || machine.node_file(&spec.dir).is_none());
-        let dir = machine.unit_dir(spec).filter(|dir| *dir == node.dir || (*dir == spec.dir && has_moved));
+        let cluster_id = |dir: &str| machine.cluster_file(dir).map(|file| file.id);
+        let is_of_cluster = |dir: &str| cluster_id(dir).is_some() && cluster_id(dir) == cluster_id(&node.dir);
+        let is_origin = |dir: &str| has_moved && (dir == spec.dir || (takes_over && is_of_cluster(dir)));
+        let dir = machine.unit_dir(spec).filter(|dir| *dir == node.dir || is_origin(dir));
         if let Some(dir) = dir.map(str::to_owned) {
             machine.take_below(&unit_file(spec));
             if dir != node.dir {

@@ -68,7 +68,8 @@ pub(super) enum Event {
     SwapAddresses(usize, usize),
     /// On the first three hosts, the servers are stopped, and what is below one directory is moved to another.
     MoveFiles(&'static str, &'static str),
-    /// On those of the first three hosts that are on, one directory is copied with `cp -a` to another that no server uses.
+    /// On those of the first three hosts that are on, one directory is copied with `cp -a` to another that no server uses, and
+    /// that has no newer database.
     CopyFiles(&'static str, &'static str),
 }
 
@@ -148,7 +149,10 @@ impl Event {
             }
             Event::CopyFiles(from, to) => {
                 let is_in_use = |machine: &Machine| machine.enabled.iter().any(|dir| dir.starts_with(to));
-                let machines = network.machines[..3].iter_mut().filter(|it| !it.is_off && !is_in_use(it));
+                let is_free = |machine: &Machine| {
+                    !machine.is_off && !is_in_use(machine) && !has_newer_database(machine, to, from)
+                };
+                let machines = network.machines[..3].iter_mut().filter(|machine| is_free(machine));
                 machines.for_each(|machine| machine.copy(from, to));
             }
             Event::SwapAddresses(one, other) => {
@@ -216,6 +220,14 @@ fn take_image(image: &Machine, machine: &mut Machine) {
     machine.unmounted.clone_from(&image.unmounted);
     machine.enabled.clone_from(&image.enabled);
     machine.closed.clone_from(&image.closed);
+}
+
+/// Whether a database below `top` has writes that its counterpart below `other` lacks.
+fn has_newer_database(machine: &Machine, top: &str, other: &str) -> bool {
+    let writes = |dir: &str| machine.directory(dir).map(Directory::writes).unwrap_or_default();
+    let databases = machine.files.keys().filter_map(|path| path.strip_suffix("/version-2"));
+    let mut below = databases.filter(|dir| dir.starts_with(top));
+    below.any(|dir| !writes(dir).is_subset(&writes(&dir.replacen(top, other, 1))))
 }
 
 fn close_databases(machine: &mut Machine) {

@@ -398,6 +398,12 @@ fn a_database_from_before_a_recovery_is_not_recovered_after_a_destroy() {
     assert!(said.contains("have missed the last recovery") && !said.contains("[1]"), "{said}");
 }
 
+#[test]
+fn a_node_that_moves_and_leaves_systemd_leaves_no_unit() {
+    let third_dir = Edit::Set(Level::Node(2), "paths/dir", "/opt/third");
+    keeps_the_rules(Start::Healthy, &[Edits(third_dir), Edits(set("service/manager", "process"))]);
+}
+
 /// Asserts that a story does this harm, and that it takes more than two mishaps. No host and no project has the evidence that a rule
 /// would need.
 #[track_caller]

@@ -44,6 +44,8 @@ impl World {
         let mut said = String::new();
         // The first of them that was a refusal, and has left the next step to a person.
         let mut choice = None;
+        // The command that has asked for an edit of the inventory, and how often commands have asked to wait for hosts.
+        let (mut after_edit, mut waits) = (None, 0);
         for _ in 0..ADVICE_MAX {
             tried.insert(line.clone());
             let before = self.fingerprint();
@@ -89,7 +91,14 @@ impl World {
                 choice.get_or_insert_with(|| first_error(&ran));
             }
             alternatives.splice(0..0, advised.iter().cloned());
-            if let Some(next) = alternatives.iter().find(|next| !tried.contains(next)) {
+            if ran.said.contains("in the inventory until") {
+                after_edit = Some(line.clone());
+            }
+            // Two commands that each get half way take turns, until the missing hosts are back.
+            waits += usize::from(ran.said.contains("when these nodes answer"));
+            let is_stuck = waits > 2 && self.network.machines.iter().any(|it| it.is_off || it.blocks_ssh);
+            let is_new = |next: &&Line| !is_stuck && !tried.iter().any(|earlier| includes(earlier, next));
+            if let Some(next) = alternatives.iter().find(is_new) {
                 line = next.clone();
                 self.give_up_hosts(&line);
                 if line.verb == goal.verb && !line.has("-i") {
@@ -100,7 +109,8 @@ impl World {
                 choice = None;
                 tried.clear();
                 alternatives.clear();
-                (goal, line) = (wanted.clone(), wanted.clone());
+                waits = 0;
+                (goal, line) = (wanted.clone(), after_edit.take().unwrap_or_else(|| wanted.clone()));
             } else if advised.is_empty() || CHOICES.iter().any(|choice| said.contains(choice)) {
                 return Ok(Ending::Choice(first_error(&ran)));
             } else if let Some(error) = choice {
@@ -247,6 +257,8 @@ impl World {
             Ending::Success => {}
             // Only a person knows whether a host that the inventory no longer names is lost.
             Ending::Choice(error) if error.contains("it must be stopped permanently") => return Ok(()),
+            // Only a person can stop a server that zkctl cannot reach.
+            Ending::Choice(error) if error.contains("cannot be treated as permanently lost") => return Ok(()),
             Ending::Choice(error) if error.contains("each say that they lead") => return Ok(()),
             Ending::Choice(_) if self.checkout.ensemble(self.checkout.inventory).is_none() => return Ok(()),
             Ending::Choice(_) if self.lists_a_machine_twice() => return Ok(()),
@@ -266,6 +278,14 @@ impl World {
             _ => Err(self.violation(Rule::StoryEndsWell, "the ensemble is not healthy")),
         }
     }
+}
+
+/// Whether a line is the `other` one, or differs from it only by allowing further nodes to move.
+fn includes(line: &Line, other: &Line) -> bool {
+    let only_allows_more = other.flags.is_subset(&line.flags)
+        && (&line.flags - &other.flags).iter().all(|(flag, _)| flag == "--allow-move");
+    let allows_any = other.has("--allow-move") || line.flags == other.flags;
+    only_allows_more && allows_any && Line { flags: line.flags.clone(), ..other.clone() } == *line
 }
 
 /// The command that stops a server of an unfinished change. The rows of a status hold their advice only as text.

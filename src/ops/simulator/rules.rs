@@ -453,7 +453,8 @@ fn goal(run: &Run<'_>, network: &Network) -> Checked {
             require(is_whole, Rule::HealthyMeansAllWrites, || "its leader lacks acknowledged writes".into())?;
             let is_rival = |other: &Placed<'_>| {
                 let has_common_past = !network.writes_of(*other).is_disjoint(&network.writes_of(leader));
-                other.1.pid != leader.1.pid && has_common_past
+                // A renamed cluster has left the project's records of its former name behind.
+                other.1.pid != leader.1.pid && has_common_past && other.1.cluster == leader.1.cluster
             };
             let has_rival = has_all && network.leaders().any(|other| is_rival(&other));
             require(!has_rival || run.before.has_untraceable_rival, Rule::HealthyMeansOneEnsemble, || {

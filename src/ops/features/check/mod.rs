@@ -68,6 +68,8 @@ enum Blocks {
     Files(String),
     /// Starting this node's server.
     Start(String),
+    /// Opening this node's peer ports, at a start or when a reconfig gives it a new address.
+    Listen(String),
     /// Connections from one node to a port of another, or to all its ports.
     Link { from: String, to: String, port: Option<u16> },
 }

@@ -37,7 +37,7 @@ pub(super) fn names(out: &mut Findings<'_>, hosts: &[CheckedHost]) {
                 |from: &Node| Blocks::Link { from: from.name.clone(), to: node.name.clone(), port: None };
             let blocks: Vec<Blocks> = match (own, is_local) {
                 (true, true) => ensemble.nodes.iter().filter(|other| !here.has(other)).map(link).collect(),
-                (true, false) if !node.listens_on_all() => vec![Blocks::Start(node.name.clone())],
+                (true, false) if !node.listens_on_all() => vec![Blocks::Listen(node.name.clone())],
                 (false, _) if is_local || found.is_empty() => here.nodes.iter().map(link).collect(),
                 _ => Vec::new(),
             };

@@ -13,6 +13,7 @@ use crate::base::failure::exit;
 use crate::base::finding::{Finding, Verdict};
 use crate::features::check::other_engine;
 use crate::features::deploy_goal::DeployGoal;
+use crate::hosts::facts::live_members;
 use crate::hosts::facts::{NodeView, named_files};
 use crate::inventory::{Connection, Ensemble, Inventory, Node};
 use crate::planner::converge::{JudgedPlan, obstacles};
@@ -122,6 +123,8 @@ fn with_port_holders(views: &[NodeView], hosts: &[CheckedHost]) -> Vec<NodeView>
 pub(super) struct Needs<'a> {
     written: BTreeSet<&'a str>,
     started: Vec<&'a Node>,
+    /// The members that get a new address while they run.
+    readdressed: Vec<&'a Node>,
     /// The servers that a starting one may have to follow. Empty if that is unknown: after a loss of quorum, no attempt at
     /// recovery is refused.
     leaders: Vec<&'a Node>,
@@ -143,7 +146,12 @@ impl<'a> Needs<'a> {
             leaders
                 .retain(|node| views.iter().any(|view| view.node.name == node.name && view.says_it_leads()));
         }
+        let live =
+            live_members(views).filter(|_| plan.steps.iter().any(Step::reconfigures)).unwrap_or_default();
+        let has_new_address =
+            |node: &&Node| live.get(node.sid).is_some_and(|member| member.address().host != node.address);
         Needs {
+            readdressed: ensemble.nodes.iter().filter(has_new_address).collect(),
             written: nodes_of(|step| step.uploads() || step.update().is_some()),
             started: started.into_iter().filter_map(|name| ensemble.node(name)).collect(),
             leaders,
@@ -164,6 +172,9 @@ impl<'a> Needs<'a> {
         let (from, to, port) = match blocks {
             Blocks::Files(name) => return self.written.contains(name.as_str()),
             Blocks::Start(name) => return self.started.iter().any(|node| node.name == *name),
+            Blocks::Listen(name) => {
+                return self.started.iter().chain(&self.readdressed).any(|node| node.name == *name);
+            }
             Blocks::Link { from, to, port } => (from, to, port),
         };
         let is = |source: &Node, target: &Node, wanted: u16| {

@@ -10,6 +10,7 @@ use super::probe::{file_of_unit, unit_file};
 use super::protocol::NodeSpec;
 use super::state::{self, Unit};
 use super::{accounts, selinux};
+use crate::hosts::facts::ClusterFile;
 
 /// Shell functions about what a unit runs, and what depends on it.
 pub(crate) const FUNCTIONS: &str = include_str!("units.sh");
@@ -124,7 +125,22 @@ pub(super) fn journal(unit: &Unit, since: SystemTime, lines: usize) -> Vec<Strin
 /// directory from which its files have come.
 pub(super) fn settle(node: &NodeSpec, content: Option<&str>, changed: &mut Vec<String>) -> Done<()> {
     let origin = accounts::deployed(node).filter(|deployed| deployed.unit == node.unit);
-    settle_with(node, origin.map(|deployed| deployed.dir), content, changed)
+    settle_with(node, directory_of_unit(node).or(origin.map(|deployed| deployed.dir)), content, changed)
+}
+
+/// The directory in which the node's unit starts a server, if that directory is of the node's cluster. A node may have left it with
+/// nothing but its database.
+fn directory_of_unit(node: &NodeSpec) -> Option<String> {
+    let dir = working_directory(&fs::read_to_string(unit_file(node)).ok()?)?.replace("%%", "%");
+    let cluster_id = |node: &NodeSpec| {
+        let text = accounts::read_record(node, &node.cluster_file()).ok()?;
+        Some(serde_json::from_str::<ClusterFile>(&text).ok()?.id)
+    };
+    (cluster_id(&NodeSpec { dir: dir.clone(), ..node.clone() })? == cluster_id(node)?).then_some(dir)
+}
+
+fn working_directory(unit: &str) -> Option<String> {
+    unit.lines().find_map(|line| line.strip_prefix("WorkingDirectory=")).map(str::to_owned)
 }
 
 /// Removes the node's units. If its files are a copy, the original keeps its unit.
@@ -163,10 +179,8 @@ fn install(node: &NodeSpec, content: &str, changed: &mut Vec<String>) -> Done<()
         changed.push("enabled lingering, so that the server runs when no user is logged in".into());
     }
     let path = unit_file(node);
-    let directory =
-        |text: &str| text.lines().find_map(|line| line.strip_prefix("WorkingDirectory=")).map(str::to_owned);
-    let before = fs::read_to_string(&path).ok().and_then(|text| directory(&text));
-    if let Some(before) = before.filter(|before| Some(before) != directory(content).as_ref())
+    let before = fs::read_to_string(&path).ok().and_then(|text| working_directory(&text));
+    if let Some(before) = before.filter(|before| Some(before) != working_directory(content).as_ref())
         && is_active(&of_node(node))
     {
         return Err(format!("{} runs a server in {before}; stop that server first", node.unit));
