@@ -105,12 +105,13 @@ impl Inquiry<'_> {
         if !ensemble.leaving.is_empty() && !views.iter().any(NodeView::is_deployed) {
             let mut unlisted = outside(ensemble, &others);
             unlisted.retain(|node| others.iter().all(|view| view.node.sid != node.sid || is_empty(view)));
-            for found in
-                self.survey(&unlisted, session, timeout).await.into_iter().filter(NodeView::is_deployed)
-            {
+            for found in self.survey(&unlisted, session, timeout).await {
                 match others.iter_mut().find(|view| view.node.sid == found.node.sid) {
-                    Some(at_wrong_host) => *at_wrong_host = found,
-                    None => others.push(found),
+                    Some(at_wrong_host) if found.is_deployed() || found.facts.is_err() => {
+                        *at_wrong_host = found
+                    }
+                    None if found.is_deployed() => others.push(found),
+                    _ => {}
                 }
             }
         }

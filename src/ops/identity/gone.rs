@@ -14,10 +14,11 @@ use super::survivors::{DatabaseFiles, has_database};
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Finding;
+use crate::hosts::agent::Sibling;
 use crate::hosts::facts::host_report::{HostReport, Reach, dial, read};
 use crate::hosts::facts::{ANSWER, Lack, NodeView, Service, acknowledges_writes, live_members};
 use crate::hosts::transport::{FactsTimeout, Output, by_host};
-use crate::inventory::Node;
+use crate::inventory::{Node, Paths};
 use zkctl_proto::config::Member;
 use zkctl_proto::ids::Sid;
 
@@ -131,8 +132,16 @@ impl Inquiry<'_> {
     async fn twin(self, views: &[NodeView], moved: &NodeView) -> Option<NodeView> {
         let old = known_elsewhere(self.ensemble, views, &moved.node.name)
             .filter(|old| !moved.whereabouts.addresses.contains(&old.address))?;
-        let twin = self.survey(slice::from_ref(&old), false, FactsTimeout::ForAnswers(ANSWER)).await.pop()?;
-        let is_member = twin.cluster_file().map(|file| file.id) == cluster_id(&self.ensemble.name, views);
+        let (id, timeout) = (cluster_id(&self.ensemble.name, views), FactsTimeout::ForAnswers(ANSWER));
+        let mut twin = self.survey(slice::from_ref(&old), false, timeout).await.pop()?;
+        // The record of a clone may be older than a change of directory on the former host.
+        let runs_it =
+            |it: &&Sibling| it.name == old.name && it.pid.is_some() && Some(&it.cluster_id) == id.as_ref();
+        if let Some(sibling) = twin.extra.siblings.iter().find(runs_it).filter(|_| !twin.is_running()) {
+            let paths = Paths { dir: sibling.dir.clone(), ..old.paths.clone() };
+            twin = self.survey(&[Node { paths, ..old.clone() }], false, timeout).await.pop()?;
+        }
+        let is_member = twin.cluster_file().map(|file| file.id) == id;
         (twin.facts.is_err() || (is_member && !is_same_process(&twin, moved))).then_some(twin)
     }
 

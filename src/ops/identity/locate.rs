@@ -200,6 +200,7 @@ impl Inquiry<'_> {
                     is_in_use && has_database(&deployed) && (old.data != new.data || old.txlog != new.txlog);
                 listed.whereabouts.left_behind = has_two.then(|| old.clone());
                 listed.whereabouts.old_dir = (old.dir != new.dir).then(|| old.dir.clone());
+                listed.whereabouts.old_members = deployed.members().filter(|_| has_database(listed));
                 listed.whereabouts.claims.clear();
             }
         }

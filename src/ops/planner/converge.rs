@@ -195,11 +195,17 @@ impl<'a> Draft<'a> {
         };
         self.plan.initialize = !self.views.iter().any(may_have_data);
         if self.plan.initialize && self.goal.ensemble.leaving.is_empty() {
-            self.plan.notes.push(
-                Claim::NoData
+            let mut neighbours = self.views.iter().flat_map(|view| &view.whereabouts.neighbours);
+            let note = match neighbours.any(|other| other.cluster == self.goal.ensemble.name) {
+                true => {
+                    "the inventory's directories have no data, so this command creates a new, empty ensemble"
+                        .into()
+                }
+                false => Claim::NoData
                     .worded("no node has data, so this command creates a new, empty ensemble")
                     .into(),
-            );
+            };
+            self.plan.notes.push(note);
         }
     }
 

@@ -204,12 +204,13 @@ fn readdress(views: &[NodeView], goal: &MemberList, lists: &mut [(Sid, MemberLis
     changed
 }
 
-/// Whether a running server seeks the leader at an address that the leader no longer has. It may never learn the `live` list.
+/// Whether a running server does not know the leader, or seeks it at an address that it no longer has. The server may never learn the
+/// `live` list.
 fn is_astray(view: &NodeView, live: &MemberList, views: &[NodeView]) -> bool {
     let Some(leader) = views.iter().find(|view| view.says_it_leads()) else { return false };
     let host = |list: &MemberList| Some(list.get(leader.node.sid)?.address().host.clone());
     let sought = view.members().and_then(|own| host(&own));
-    view.is_running() && view.service() == Service::No && sought.is_some() && sought != host(live)
+    view.is_running() && view.service() == Service::No && sought != host(live)
 }
 
 /// The common member list, if all servers can reconfig: the newest from a reconfig, else the one that all started with.

@@ -24,7 +24,8 @@ fn holds(claim: Claim, run: &Run<'_>, network: &Network) -> bool {
         Claim::NotRunning => deployed_subjects().all(|(machine, dir)| machine.server_in(&dir).is_none()),
         Claim::SecondEnsemble => {
             let rightful = network.rightful_leader().map(|(_, leader)| leader.pid);
-            network.leaders().any(|(_, leader)| leader.cluster == CLUSTER && Some(leader.pid) != rightful)
+            let is_second = |pid: i32| Some(pid) != rightful || !run.lists_member_of(network, pid);
+            network.leaders().any(|(_, leader)| leader.cluster == CLUSTER && is_second(leader.pid))
         }
         Claim::NoQuorum => {
             let is_about_old_nodes = run.line.verb == "status" && run.ran.said.contains("a move of cluster");

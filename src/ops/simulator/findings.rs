@@ -404,6 +404,80 @@ fn a_node_that_moves_and_leaves_systemd_leaves_no_unit() {
     keeps_the_rules(Start::Healthy, &[Edits(third_dir), Edits(set("service/manager", "process"))]);
 }
 
+#[test]
+fn a_stop_counts_on_a_leader_that_the_inventory_puts_on_another_host() {
+    let said =
+        after(Start::Healthy, &[Runs("lead zk3"), Edits(Edit::SpareHosts(&[2]))]).expect("stop zk1 zk2", 5);
+    assert!(said.contains("writes stop without zk1, zk2"), "{said}");
+}
+
+#[test]
+fn a_running_server_gets_no_address_that_its_host_lacks() {
+    let other_address = Edit::Set(Level::Node(2), "address", "10.0.0.99");
+    let said = after(Start::Healthy, &[Edits(other_address)]).expect("deploy --allow-move zk3", 8);
+    assert!(said.contains("is not an address of its host") && !said.contains("[1]"), "{said}");
+}
+
+#[test]
+fn a_server_with_a_later_join_time_can_vote_after_the_deploy() {
+    let later_time = Edit::Set(Level::Node(2), "joined", "20200101000000");
+    keeps_the_rules(Start::Healthy, &[Deploys(later_time), Runs("stop zk2")]);
+}
+
+#[test]
+fn a_move_stops_an_old_node_that_its_inventory_puts_on_another_host() {
+    keeps_the_rules(Start::Healthy, &[Edits(Edit::SwapHosts), Edits(Edit::RemoveLast), Runs(MOVE)]);
+    keeps_the_rules(
+        Start::Healthy,
+        &[Happens(Event::BlockSsh(3)), Edits(Edit::SwapHosts), Runs(MOVE_AND_KEEP)],
+    );
+}
+
+#[test]
+fn a_move_does_not_try_to_start_an_old_node_that_was_destroyed() {
+    keeps_the_rules(Start::Recovered, &[Interrupts(MOVE_AND_KEEP, 13), Runs("destroy"), Runs("restart")]);
+}
+
+#[test]
+fn a_move_that_has_handed_over_the_votes_needs_no_deploy_of_its_old_nodes() {
+    let story = [Edits(NEW_TXLOG), Happens(Event::Lose(&[5, 6], Disks::Log)), Runs("backup --keep 1")];
+    keeps_the_rules(Start::HalfMoved, &story);
+}
+
+#[test]
+fn a_new_server_that_has_missed_the_reconfig_of_a_move_is_restarted() {
+    keeps_the_rules(Start::HalfReplaced, &[Move::DownDuring(&[5], MOVE_AND_KEEP, 15)]);
+}
+
+#[test]
+fn a_database_that_moves_alone_starts_with_its_former_members() {
+    let story = [Deploys(Edit::RespellHosts), Deploys(NEW_BASE), Edits(Edit::AddObserver), Move::Relocates];
+    keeps_the_rules(Start::Healthy, &story);
+}
+
+#[test]
+fn a_clone_does_not_start_while_its_original_runs_in_another_directory() {
+    keeps_the_rules(
+        Start::Recovered,
+        &[Move::Relocates, Happens(Event::Clone(1)), Deploys(Edit::SpareHosts(&[2]))],
+    );
+}
+
+#[test]
+fn no_recovery_is_advised_for_nodes_that_were_never_deployed() {
+    let story = [Edits(Edit::AddTwoVoters), Happens(Event::Readdress(&[1, 2, 3]))];
+    let said = after(Start::Healthy, &story).expect("replace zk3 --host 10.0.0.4", 4);
+    assert!(!said.contains("--gone"), "{said}");
+}
+
+#[test]
+fn the_leader_of_the_members_is_no_second_ensemble() {
+    let story = [Interrupts("add zk6 --host 10.0.0.6", 22), Edits(Edit::RemoveLast), Deploys(NEW_BASE)];
+    let mut world = Start::Healthy.world();
+    world.clumsiness = Some(Vec::new());
+    story.iter().try_for_each(|next| world.play(*next)).unwrap();
+}
+
 /// Asserts that a story does this harm, and that it takes more than two mishaps. No host and no project has the evidence that a rule
 /// would need.
 #[track_caller]

@@ -316,8 +316,9 @@ impl World {
                 let clone = self.checkout.fresh_clone();
                 let own = std::mem::replace(&mut self.checkout, clone);
                 self.play(Move::Deploys(edit))?;
+                let is_valid = self.checkout.ensemble(self.checkout.inventory).is_some();
                 self.checkout = own;
-                self.fall_behind();
+                if is_valid { self.fall_behind() } else { self.harden(Nature::Unknown) }
             }
             Move::JobDeploys => {
                 self.go_to_fresh_clone();

@@ -20,8 +20,9 @@ const READ_ONLY: [&str; 6] = ["status", "logs", "check", "audit", "data", "backu
 const DEPLOYING: [&str; 2] = ["deploy", "move"];
 
 /// Advice that leaves a decision to a person, whatever commands it also names.
-const CHOICES: [&str; 4] = [
+const CHOICES: [&str; 5] = [
     "move the files on each host",
+    "correct the node's `host` in the inventory",
     "may have the last remaining database",
     "whose data you want to discard",
     "if the old ensemble no longer exists",
@@ -58,7 +59,7 @@ impl World {
                 // What has failed before may succeed now.
                 tried.retain(|earlier| *earlier == line);
                 alternatives.clear();
-                choice = None;
+                (choice, after_edit) = (None, None);
                 line = goal.clone();
                 continue;
             }
@@ -110,7 +111,7 @@ impl World {
                 tried.clear();
                 alternatives.clear();
                 waits = 0;
-                (goal, line) = (wanted.clone(), after_edit.take().unwrap_or_else(|| wanted.clone()));
+                (goal, line) = (wanted.clone(), after_edit.clone().unwrap_or_else(|| wanted.clone()));
             } else if advised.is_empty() || CHOICES.iter().any(|choice| said.contains(choice)) {
                 return Ok(Ending::Choice(first_error(&ran)));
             } else if let Some(error) = choice {
@@ -204,6 +205,13 @@ impl World {
                 earlier.last().into_iter().for_each(|first| edits::take_settings(inventory, first));
             } else if said.contains("remove `cluster_id`") {
                 inventory.as_mapping_mut().unwrap().remove("cluster_id");
+            }
+            if said.contains("has the same name or id as") {
+                let is_new = |node: &Value| {
+                    remembered[1]["nodes"].as_sequence().unwrap().iter().any(|it| it["id"] == node["id"])
+                };
+                // It was kept only for a deploy of new addresses.
+                return edits::nodes(inventory).retain(|node| !is_new(node));
             }
             for node in
                 earlier.iter().chain(&remembered).flat_map(|text| text["nodes"].as_sequence().unwrap())

@@ -400,8 +400,11 @@ fn no_majority(views: &[NodeView], so: &str) -> Failure {
     let names = |views: &[&NodeView]| -> String {
         views.iter().map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(", ")
     };
-    if left.is_empty() {
-        let failure = Failure::new(exit::PARTIAL, format!("no host can be reached, so {so}"));
+    // A node that was never deployed has nothing with which it could go on.
+    let has_survivor = left.iter().any(|view| view.is_deployed() || view.has_data());
+    if !has_survivor {
+        let hosts = if left.is_empty() { "host" } else { "host of a deployed node" };
+        let failure = Failure::new(exit::PARTIAL, format!("no {hosts} can be reached, so {so}"));
         return failure.state("nothing was changed").advise(advice!("`{}` shows the cause", zkctl!("check")));
     }
     let flags = gone.iter().flat_map(|view| ["--gone".to_owned(), view.node.sid.to_string()]);

@@ -367,7 +367,7 @@ impl NodeView {
         let configured = self.configuration().map(|config| &config.members);
         // A node without zoo.cfg has left. A zoo.cfg that names a dynamic file lists no members itself.
         let at_start = decided.or(configured).or(last).filter(|_| facts.zoo_cfg.is_some());
-        let list = running.or(at_start)?;
+        let list = running.or(at_start).or(self.whereabouts.old_members.as_ref())?;
         // A standalone server need not list itself.
         Some(if list.members.is_empty() {
             MemberList { members: vec![self.node.member()], version: 0, groups: None }

@@ -8,6 +8,7 @@ use crate::base::support::keyed_lines;
 use crate::hosts::agent::protocol::NodeSpec;
 use crate::hosts::transport::{Command, decoded, host_address};
 use crate::inventory::Paths;
+use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
 
 /// A node that is deployed on a host.
@@ -42,6 +43,8 @@ pub(crate) struct Whereabouts {
     pub(crate) has_outdated_copy: bool,
     /// The directory in which a node that may move is still deployed.
     pub(crate) old_dir: Option<String>,
+    /// The member list in `old_dir`, if only the node's database has moved from there.
+    pub(crate) old_members: Option<MemberList>,
     /// Other paths at which the node has a database, which may be newer than that at the inventory's paths.
     pub(crate) left_behind: Option<Paths>,
     /// Which of its earlier and new addresses provably lead to its host.
