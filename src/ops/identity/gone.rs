@@ -244,7 +244,7 @@ impl Inquiry<'_> {
             )
             .into(),
             false => advice!(
-                "`{}` stops the old server, and then starts the new one",
+                "`{}` stops the old server, and then starts the new one. If no move is intended, correct the node's `host` in the inventory",
                 zkctl!("replace", name, "--host", host)
             ),
         };

@@ -485,8 +485,10 @@ impl<'a> Draft<'a> {
 
     fn restarts_with_new_list(&self, view: &NodeView) -> bool {
         let Some(old) = view.members() else { return false };
+        // A stopped server would not find the others at their new addresses either.
+        let needs_list = |step: &&Step| step.restarts() || (step.starts() && self.plan.readdresses);
         let restarts =
-            self.plan.steps.iter().filter(|step| step.restarts() && step.nodes.contains(&view.node.name));
+            self.plan.steps.iter().filter(needs_list).filter(|step| step.nodes.contains(&view.node.name));
         restarts
             .filter_map(|step| step.update()?.members.as_ref())
             .any(|new| !old.is_same_but_for_clients(new))

@@ -478,6 +478,24 @@ fn the_leader_of_the_members_is_no_second_ensemble() {
     story.iter().try_for_each(|next| world.play(*next)).unwrap();
 }
 
+#[test]
+fn a_stopped_node_that_leaves_is_not_started_beside_new_addresses() {
+    keeps_the_rules(
+        Start::Healthy,
+        &[Runs("stop"), Happens(Event::CrashLoop(&[1, 2])), Edits(Edit::RemoveLast)],
+    );
+}
+
+#[test]
+fn a_node_on_a_clone_during_a_restore_is_told_to_correct_its_host() {
+    let story = [
+        Move::DownDuring(&[3], "restore backup", 6),
+        Edits(Edit::SpareHosts(&[2])),
+        Happens(Event::CloneWithUnits(3)),
+    ];
+    keeps_the_rules(Start::Healthy, &story);
+}
+
 /// Asserts that a story does this harm, and that it takes more than two mishaps. No host and no project has the evidence that a rule
 /// would need.
 #[track_caller]

@@ -229,9 +229,16 @@ impl World {
     /// Does one thing by hand that makes the hosts and the inventory agree. Returns whether there was any.
     fn do_chore(&mut self, said: &str) -> bool {
         let ensemble = self.checkout.ensemble(self.checkout.inventory);
+        let is_misplaced = self.checkout.has_record("move-of") && said.contains("but the inventory names");
+        let new_nodes =
+            self.checkout.ensemble(MOVED).filter(|_| is_misplaced && !said.contains("the same name or id"));
         let done = if self.correct_hosts() {
             "corrects the hosts in the inventory"
-        } else if ensemble.is_some_and(|ensemble| events::move_files(&mut self.network, &ensemble)) {
+        } else if ensemble
+            .iter()
+            .chain(&new_nodes)
+            .any(|ensemble| events::move_files(&mut self.network, ensemble))
+        {
             "moves the files"
         } else if events::bring_back_hosts(&mut self.network) {
             "brings the hosts back"

@@ -137,3 +137,16 @@ fn destroy_fails_if_it_loses_sight_of_a_node_that_only_its_process_has_shown() {
     std::fs::remove_file(world.path(".zkctl/deploy-of-prod")).unwrap();
     fails(&world, "destroy --confirm prod").says("its files were not removed");
 }
+
+#[test]
+#[ignore = "boots hosts with systemd: make gate-slow"]
+fn a_node_that_leaves_systemd_and_its_directory_leaves_no_unit() {
+    let world = with_systemd(3);
+    world.zkctl("deploy --yes").expect(0);
+    world.zkctl("stop zk3 --yes").expect(0);
+    // The node takes no file along, and copies the database from the others.
+    world.edit("name: zk3,", "name: zk3, paths: { dir: /opt/third }, service: { manager: process },");
+    world.zkctl("deploy --allow-move zk3 --yes").expect(0).says("healthy");
+    assert!(world.servers_on("zk3").contains("/opt/third/"));
+    assert!(!world.on("zk3", "ls -R /etc/systemd/system").contains("zkctl-prod-zk3"));
+}
