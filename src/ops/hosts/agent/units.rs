@@ -10,7 +10,6 @@ use super::probe::{file_of_unit, unit_file};
 use super::protocol::NodeSpec;
 use super::state::{self, Unit};
 use super::{accounts, selinux};
-use crate::hosts::facts::ClusterFile;
 
 /// Shell functions about what a unit runs, and what depends on it.
 pub(crate) const FUNCTIONS: &str = include_str!("units.sh");
@@ -134,7 +133,7 @@ fn directory_of_unit(node: &NodeSpec) -> Option<String> {
     let dir = working_directory(&fs::read_to_string(unit_file(node)).ok()?)?.replace("%%", "%");
     let cluster_id = |node: &NodeSpec| {
         let text = accounts::read_record(node, &node.cluster_file()).ok()?;
-        Some(serde_json::from_str::<ClusterFile>(&text).ok()?.id)
+        serde_json::from_str::<serde_json::Value>(&text).ok()?.get("id").cloned()
     };
     (cluster_id(&NodeSpec { dir: dir.clone(), ..node.clone() })? == cluster_id(node)?).then_some(dir)
 }
