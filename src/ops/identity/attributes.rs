@@ -12,7 +12,7 @@ use super::survivors::has_database;
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::engine::base_of;
-use crate::hosts::facts::{NodeView, Service, Standing, live_members};
+use crate::hosts::facts::{NodeView, Service, Standing, live_members, newest_members};
 use crate::inventory::{Ensemble, Node};
 use zkctl_proto::config::{Member, my_id_from_text};
 use zkctl_proto::format::files::RESTORING;
@@ -282,7 +282,7 @@ pub(crate) fn has_unknown_voters(cluster: &str, views: &[NodeView]) -> bool {
 /// The finding if the votes have gone to servers of which the inventory's nodes know nothing but their addresses.
 pub(crate) fn unknown_voters(gone: &BTreeSet<Sid>, cluster: &str, views: &[NodeView]) -> Option<Finding> {
     let joining = MemberHistory::of(cluster, views).joining;
-    let stored = || views.iter().filter_map(NodeView::members).max_by_key(|list| list.version);
+    let stored = || newest_members(views);
     let handed_over = || stored().filter(|list| list.is_quorum(|sid| joining.contains_key(&sid.0)));
     // A server that runs without serving may have an outdated list.
     let serves = views.iter().any(|view| matches!(view.service(), Service::As(_)));
@@ -444,7 +444,7 @@ pub(crate) fn displaced_old_nodes(
     views: &[NodeView],
 ) -> Option<Finding> {
     // Once the new nodes have the votes, the move starts no old node.
-    let newest = views.iter().filter_map(NodeView::members).max_by_key(|list| list.version);
+    let newest = newest_members(views);
     if newest.is_some_and(|list| {
         list.voters().all(|voter| goal.ensemble.node_of(voter.sid).is_some()) && list.is_from_reconfig()
     }) {

@@ -1,11 +1,13 @@
 //! Chooses among the directories of one host in which a node is deployed. A move with `cp -a` leaves the old one complete, apart from a
 //! record of the new paths.
 
+use std::slice;
+
 use super::Inquiry;
 use super::survivors::has_database;
 use crate::hosts::agent::Owner;
-use crate::hosts::facts::NodeView;
 use crate::hosts::facts::search::FoundNode;
+use crate::hosts::facts::{ANSWER, NodeView};
 use crate::hosts::transport::FactsTimeout;
 use crate::inventory::{Connection, Node, Paths};
 
@@ -79,6 +81,33 @@ impl Inquiry<'_> {
         let same =
             view.extra.siblings.iter().filter(|it| it.cluster_id == own.id && it.name == view.node.name);
         same.map(|it| it.dir.clone()).filter(is_within_reach).chain(recorded).collect()
+    }
+
+    /// The facts of a node on a host that the inventory no longer names. The record of its paths may be older than a change of
+    /// directory there, so among the directories that have this member of the cluster, the one with the most evidence is chosen.
+    pub(super) async fn survey_former_host(self, old: Node, cluster_id: Option<&str>) -> Option<NodeView> {
+        let timeout = FactsTimeout::ForAnswers(ANSWER);
+        let mut recorded = self.survey(&[old], false, timeout).await.pop()?;
+        let Some(id) = cluster_id else { return Some(recorded) };
+        self.search_hosts(slice::from_mut(&mut recorded), &[]).await;
+
+        let old = &recorded.node;
+        let is_same_member =
+            |found: &&FoundNode| found.cluster_id == id && found.sid == old.sid && found.joined >= old.joined;
+        let deployed = recorded.whereabouts.neighbours.iter().filter(is_same_member).map(FoundNode::paths);
+        let mut copies = Vec::new();
+        // `destroy` leaves only the database of the new directory.
+        for paths in deployed.chain(moved_to(&recorded)) {
+            copies.extend(self.survey(&[Node { paths, ..old.clone() }], false, timeout).await);
+        }
+        let is_present = |view: &NodeView| {
+            let of_file = view.cluster_file().map(|file| file.id);
+            let of_owner = owner(view).map(|owner| owner.cluster_id.clone());
+            of_file.or(of_owner).as_deref() == Some(id) && !is_left_behind(view)
+        };
+        let own = is_present(&recorded).then(|| Weight::of(&recorded));
+        let best = copies.into_iter().filter(is_present).max_by_key(Weight::of);
+        Some(best.filter(|best| Some(Weight::of(best)) > own).unwrap_or(recorded))
     }
 
     /// For a node that is not deployed at the inventory's paths, as after a `destroy`: drops the claims of the directories from which it

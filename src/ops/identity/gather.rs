@@ -129,8 +129,7 @@ impl Inquiry<'_> {
         missing.into_iter().zip(located).filter(is_elsewhere).for_each(|(view, found)| *view = found);
         Box::pin(self.locate(&mut others, &reachable(views), known, session, timeout)).await;
         others[..recorded].iter_mut().for_each(|view| forget_successor(view, id.as_deref()));
-        let newest =
-            views.iter().chain(&others).filter_map(NodeView::members).max_by_key(|list| list.version);
+        let newest = facts::newest_members(views.iter().chain(&others));
         let is_member =
             |view: &NodeView| newest.as_ref().is_some_and(|list| list.get(view.node.sid).is_some());
         let has_not_left = |view: &NodeView| view.facts.is_err() || view.is_deployed() || is_member(view);

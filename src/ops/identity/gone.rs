@@ -2,7 +2,6 @@
 //! servers would have one id, or two ensembles would serve.
 
 use std::collections::BTreeSet;
-use std::slice;
 use std::sync::Arc;
 
 use tokio::task::JoinSet;
@@ -14,11 +13,10 @@ use super::survivors::{DatabaseFiles, has_database};
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Finding;
-use crate::hosts::agent::Sibling;
 use crate::hosts::facts::host_report::{HostReport, Reach, dial, read};
-use crate::hosts::facts::{ANSWER, Lack, NodeView, Service, acknowledges_writes, live_members};
-use crate::hosts::transport::{FactsTimeout, Output, by_host};
-use crate::inventory::{Node, Paths};
+use crate::hosts::facts::{Lack, NodeView, Service, acknowledges_writes, live_members};
+use crate::hosts::transport::{Output, by_host};
+use crate::inventory::Node;
 use zkctl_proto::config::Member;
 use zkctl_proto::ids::Sid;
 
@@ -132,15 +130,8 @@ impl Inquiry<'_> {
     async fn twin(self, views: &[NodeView], moved: &NodeView) -> Option<NodeView> {
         let old = known_elsewhere(self.ensemble, views, &moved.node.name)
             .filter(|old| !moved.whereabouts.addresses.contains(&old.address))?;
-        let (id, timeout) = (cluster_id(&self.ensemble.name, views), FactsTimeout::ForAnswers(ANSWER));
-        let mut twin = self.survey(slice::from_ref(&old), false, timeout).await.pop()?;
-        // The record of a clone may be older than a change of directory on the former host.
-        let runs_it =
-            |it: &&Sibling| it.name == old.name && it.pid.is_some() && Some(&it.cluster_id) == id.as_ref();
-        if let Some(sibling) = twin.extra.siblings.iter().find(runs_it).filter(|_| !twin.is_running()) {
-            let paths = Paths { dir: sibling.dir.clone(), ..old.paths.clone() };
-            twin = self.survey(&[Node { paths, ..old.clone() }], false, timeout).await.pop()?;
-        }
+        let id = cluster_id(&self.ensemble.name, views);
+        let twin = self.survey_former_host(old, id.as_deref()).await?;
         let is_member = twin.cluster_file().map(|file| file.id) == id;
         (twin.facts.is_err() || (is_member && !is_same_process(&twin, moved))).then_some(twin)
     }
@@ -150,10 +141,10 @@ impl Inquiry<'_> {
         let name = Some(&moved.node.name).filter(|name| self.project.moves.contains(*name))?;
         let old = known_elsewhere(self.ensemble, views, name)
             .filter(|old| !moved.whereabouts.addresses.contains(&old.address))?;
-        let original = self.survey(&[old], false, FactsTimeout::ForAnswers(ANSWER)).await.pop()?;
+        let id = cluster_id(&self.ensemble.name, views)?;
+        let original = self.survey_former_host(old, Some(&id)).await?;
         let owner = original.storage()?.data.owner.as_ref()?;
-        let is_own =
-            owner.node == *name && Some(&owner.cluster_id) == cluster_id(&self.ensemble.name, views).as_ref();
+        let is_own = owner.node == *name && owner.cluster_id == id;
         (is_own && has_database(&original)).then_some(original.node)
     }
 
@@ -165,7 +156,7 @@ impl Inquiry<'_> {
             Some(_) => Some(self.project.deployed_id(self.ensemble)?),
             None => None,
         };
-        let twin = self.survey(&[old], false, FactsTimeout::ForAnswers(ANSWER)).await.pop()?;
+        let twin = self.survey_former_host(old, id.as_deref()).await?;
         let is_member = twin
             .cluster_file()
             .is_some_and(|file| file.name == self.ensemble.name && id.is_none_or(|id| id == file.id));

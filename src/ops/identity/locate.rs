@@ -104,7 +104,7 @@ impl Inquiry<'_> {
     }
 
     /// Searches each host on which a node is missing, has a new address, or has other directories. Returns all nodes that are deployed there.
-    async fn search_hosts(self, views: &mut [NodeView], other: &[Node]) -> Vec<FoundNode> {
+    pub(super) async fn search_hosts(self, views: &mut [NodeView], other: &[Node]) -> Vec<FoundNode> {
         let lists: Vec<MemberList> = views.iter().filter_map(NodeView::members).collect();
         let addresses = |node: &Node| {
             let listed = lists.iter().filter_map(|list| Some(list.get(node.sid)?.address().host.clone()));

@@ -496,6 +496,23 @@ fn a_node_on_a_clone_during_a_restore_is_told_to_correct_its_host() {
     keeps_the_rules(Start::Healthy, &story);
 }
 
+#[test]
+fn a_node_does_not_move_to_an_outdated_clone_while_its_stopped_original_is_in_another_directory() {
+    for command in ["stop", "destroy"] {
+        let story = [
+            Runs("stop"),
+            Happens(Event::Clone(1)),
+            Move::Relocates,
+            Runs("status"),
+            Runs(command),
+            Move::Reverts,
+            Edits(Edit::SpareHosts(&[2])),
+        ];
+        let said = after(Start::Recovered, &story).expect("deploy --allow-move zk1", 1);
+        assert!(said.contains("/srv/copy/disk2/zk1 on 10.0.0.1 ends with zxid"), "{said}");
+    }
+}
+
 /// Asserts that a story does this harm, and that it takes more than two mishaps. No host and no project has the evidence that a rule
 /// would need.
 #[track_caller]

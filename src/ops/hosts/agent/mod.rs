@@ -79,7 +79,7 @@ pub use state::{State, Unit, note_members, write_state};
 pub(crate) use state::{settings_sha256, sha256};
 pub(crate) use storage_facts::{Directory, DirectoryUser, Owner, Storage};
 pub(crate) use stranger::Stranger;
-pub(crate) use units::FUNCTIONS as UNIT_FUNCTIONS;
+pub(crate) use units::{FUNCTIONS as UNIT_FUNCTIONS, working_directory};
 pub(crate) use unreadable_files::{NodeFile, UnreadableFiles, unreadable_files};
 pub(crate) use vitals::{ask_vitals, is_apache};
 

@@ -130,7 +130,7 @@ pub(super) fn settle(node: &NodeSpec, content: Option<&str>, changed: &mut Vec<S
 /// The directory in which the node's unit starts a server, if that directory is of the node's cluster. A node may have left it with
 /// nothing but its database.
 fn directory_of_unit(node: &NodeSpec) -> Option<String> {
-    let dir = working_directory(&fs::read_to_string(unit_file(node)).ok()?)?.replace("%%", "%");
+    let dir = working_directory(&fs::read_to_string(unit_file(node)).ok()?)?;
     let cluster_id = |node: &NodeSpec| {
         let text = accounts::read_record(node, &node.cluster_file()).ok()?;
         serde_json::from_str::<serde_json::Value>(&text).ok()?.get("id").cloned()
@@ -138,8 +138,9 @@ fn directory_of_unit(node: &NodeSpec) -> Option<String> {
     (cluster_id(&NodeSpec { dir: dir.clone(), ..node.clone() })? == cluster_id(node)?).then_some(dir)
 }
 
-fn working_directory(unit: &str) -> Option<String> {
-    unit.lines().find_map(|line| line.strip_prefix("WorkingDirectory=")).map(str::to_owned)
+/// The directory in which a unit of zkctl runs its server.
+pub(crate) fn working_directory(unit: &str) -> Option<String> {
+    Some(unit.lines().find_map(|line| line.strip_prefix("WorkingDirectory="))?.replace("%%", "%"))
 }
 
 /// Removes the node's units. If its files are a copy, the original keeps its unit.

@@ -33,7 +33,7 @@ pub(crate) use standing::{Judgement, Standing};
 use self::search::Whereabouts;
 use super::agent::earlier_wording::Silence;
 use super::agent::protocol::{Answer, HostFacts, NodeFacts, NodeSpec, ProcessFacts};
-use super::agent::{ExtraFacts, Mode, OldUnit, Srvr, Storage};
+use super::agent::{ExtraFacts, Mode, OldUnit, Srvr, Storage, working_directory};
 use super::transport::{Found, NoFacts, Target};
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
@@ -349,7 +349,7 @@ impl NodeView {
     /// The working directory of the node's unit, if it is not the node's directory.
     pub fn unit_elsewhere(&self) -> Option<String> {
         let unit = self.facts.as_ref().ok()?.unit.as_deref()?;
-        let dir = unit.lines().find_map(|line| line.strip_prefix("WorkingDirectory="))?.replace("%%", "%");
+        let dir = working_directory(unit)?;
         (dir != self.node.paths.dir).then_some(dir)
     }
 
@@ -402,11 +402,15 @@ impl NodeView {
     }
 }
 
+/// The newest member list among these nodes, whether their servers run or not.
+pub(crate) fn newest_members<'v>(views: impl IntoIterator<Item = &'v NodeView>) -> Option<MemberList> {
+    views.into_iter().filter_map(NodeView::members).max_by_key(|list| list.version)
+}
+
 /// The ensemble's current member list: the leader's, else the newest of a running server.
 pub fn live_members(views: &[NodeView]) -> Option<MemberList> {
-    let running = || views.iter().filter(|view| view.is_running()).filter_map(NodeView::members);
     let of_leader = views.iter().find(|view| view.says_it_leads()).and_then(NodeView::members);
-    of_leader.or_else(|| running().max_by_key(|list| list.version))
+    of_leader.or_else(|| newest_members(views.iter().filter(|view| view.is_running())))
 }
 
 /// Whether a write was acknowledged just now.
