@@ -43,7 +43,7 @@ fn the_guide_is_true_from_page_to_page() {
     until("zk1 has lost its quorum", || reader.try_run("zkctl status").stdout.contains("0 of 3 voters"));
     reader.follow(&down);
 
-    go_back_to_apache(&reader, &way_back);
+    go_back_to_apache(&reader, &world, &way_back);
     expect_engine(&reader, &migration, "Apache ");
     assert_eq!(reader.run("zkctl get /jobs/nightly/schedule --quiet"), "04:00");
     a_killed_apache_server_is_told_from_a_stopped_one(&reader, &world);
@@ -118,10 +118,13 @@ fn change_members(reader: &Reader<'_>, world: &SystemdHosts, page: &Page) {
     assert!(said.contains("zk2 gets a new address") && !said.contains("firewall"), "{said}");
 }
 
-fn go_back_to_apache(reader: &Reader<'_>, page: &Page) {
-    reader.try_run("zkctl migrate --to apache --yes").expect(8).says("remove `metrics_port`");
-
+fn go_back_to_apache(reader: &Reader<'_>, world: &SystemdHosts, page: &Page) {
     page.quote("Every host needs its Apache installation");
+    world.on("zk1", "mount -t tmpfs hidden /usr/share/java");
+    let refusal = reader.try_run("zkctl migrate --to apache --yes").expect(8);
+    refusal.says("zk1: its server would be stopped").says("remove `metrics_port`");
+    world.on("zk1", "umount /usr/share/java");
+
     page.quote("remove `metrics_port` from the inventory");
     reader.edit("zookeeper", "  metrics_port: 7000\n", "");
     reader.follow(page);
