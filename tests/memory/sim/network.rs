@@ -168,6 +168,8 @@ impl World {
     }
 
     pub(crate) fn deliver(&mut self, id: u64) -> Check {
+        // One retry serves both directions. With one for each, the events would double while neither end reads.
+        let mut will_retry = false;
         for side in 0..2 {
             while let Some(wire) = self.wires.get_mut(&id) {
                 let (from, to) = (wire.ends[side], wire.ends[1 - side]);
@@ -197,7 +199,9 @@ impl World {
                 }
                 let server = self.nodes[&to.0].server.as_ref().filter(|_| self.options.pauses_links);
                 if server.is_some_and(|server| !takes_peer_bytes(server, to.2)) {
-                    self.after(5, SimEvent::Bytes(id));
+                    if !std::mem::replace(&mut will_retry, true) {
+                        self.after(5, SimEvent::Bytes(id));
+                    }
                     break;
                 }
                 let pipe = &mut wire.pipes[side];

@@ -249,6 +249,12 @@ fn a_learner_far_behind_a_full_tree_catches_up() {
     }
 }
 
+/// Neither end of a link reads while its disk is behind. The simulator's own retries then multiplied until time stood still.
+#[test]
+fn a_link_waits_while_both_its_ends_wait_for_their_disks() {
+    assert_eq!(run(1_185_414_600).err().map(|(error, _)| error), None);
+}
+
 /// Two candidates let others go first for equally long, so the one that no follower reaches won each election.
 #[test]
 fn an_unreachable_candidate_yields_to_one_that_has_failed_once() {
