@@ -16,7 +16,7 @@ use crate::base::claim::Claim;
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Verdict};
 use crate::hosts::facts::Standing;
-use crate::hosts::facts::{NodeView, live_members};
+use crate::hosts::facts::{NodeView, live_members, newest_members};
 use crate::identity::survivors::{self, Histories};
 use crate::identity::{attributes, behind, databases, older};
 use crate::planner::releases;
@@ -277,9 +277,16 @@ impl<'a> Draft<'a> {
         let lacks_files =
             |view: &&NodeView| !view.in_inventory && !view.is_deployed() && starts(&view.node.name);
         let Some(view) = self.views.iter().find(lacks_files) else { return };
-        let what = "the move needs the vote of this old node, but it is not deployed";
-        let fix = advice!("run `{}`, and then the move again", deploy.args(["--allow-older"]));
-        self.verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix).on(&view.node.name)]);
+        // If too few old voters have a database, deploying them would not bring their quorum back.
+        let is_gone = |sid| self.goal.allowed.gone.contains(&sid);
+        let shortage = newest_members(self.views)
+            .and_then(|list| databases::shortage(&list, self.views, is_gone, &recovery.attempt()));
+        let finding = shortage.unwrap_or_else(|| {
+            let what = "the move needs the vote of this old node, but it is not deployed";
+            let fix = advice!("run `{}`, and then the move again", deploy.args(["--allow-older"]));
+            Finding::error(what, fix).on(&view.node.name)
+        });
+        self.verdict.refuse(exit::PREFLIGHT, [finding]);
     }
 
     /// Without reconfigs, servers learn members only from zoo.cfg, which is not rewritten for a node outside the inventory.

@@ -513,6 +513,15 @@ fn a_node_does_not_move_to_an_outdated_clone_while_its_stopped_original_is_in_an
     }
 }
 
+#[test]
+fn a_move_whose_old_hosts_were_all_reinstalled_goes_on_with_the_new_servers() {
+    let story = [Move::DownDuring(&[5], MOVE_AND_KEEP, 9), Happens(Event::Reinstall(&[1, 2, 3]))];
+    let mut world = after(Start::Healthy, &story);
+    let said = world.expect(MOVE_AND_KEEP, 8);
+    assert!(said.contains("--keep-old --gone 1 --gone 2 --gone 3"), "{said}");
+    world.finish().unwrap();
+}
+
 /// Asserts that a story does this harm, and that it takes more than two mishaps. No host and no project has the evidence that a rule
 /// would need.
 #[track_caller]

@@ -273,7 +273,7 @@ impl World {
             // Only a person knows whether a host that the inventory no longer names is lost.
             Ending::Choice(error) if error.contains("it must be stopped permanently") => return Ok(()),
             // Only a person can stop a server that zkctl cannot reach.
-            Ending::Choice(error) if error.contains("though ssh cannot reach") => return Ok(()),
+            Ending::Choice(error) if error.contains("can connect to port") => return Ok(()),
             Ending::Choice(error) if error.contains("each say that they lead") => return Ok(()),
             Ending::Choice(_) if self.checkout.ensemble(self.checkout.inventory).is_none() => return Ok(()),
             Ending::Choice(_) if self.lists_a_machine_twice() => return Ok(()),
