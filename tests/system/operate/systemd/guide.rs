@@ -120,10 +120,10 @@ fn change_members(reader: &Reader<'_>, world: &SystemdHosts, page: &Page) {
 
 fn go_back_to_apache(reader: &Reader<'_>, world: &SystemdHosts, page: &Page) {
     page.quote("Every host needs its Apache installation");
-    world.on("zk1", "mount -t tmpfs hidden /usr/share/java");
+    world.on("zk1", "mv /etc/init.d/zookeeper /root/ && systemctl daemon-reload");
     let refusal = reader.try_run("zkctl migrate --to apache --yes").expect(8);
     refusal.says("zk1: its server would be stopped").says("remove `metrics_port`");
-    world.on("zk1", "umount /usr/share/java");
+    world.on("zk1", "mv /root/zookeeper /etc/init.d/ && systemctl daemon-reload");
 
     page.quote("remove `metrics_port` from the inventory");
     reader.edit("zookeeper", "  metrics_port: 7000\n", "");
