@@ -10,7 +10,11 @@ use harness::wait::until;
 
 /// Keeps a user namespace in which qemu runs aarch64 binaries. Linux 6.7 and later have such a table for each user namespace;
 /// earlier ones refuse the mount, so the machine's own table is never changed.
+///
+/// The aarch64 libraries are laid below the host's `/usr/lib`. With `QEMU_LD_PREFIX`, qemu would open that prefix in place of `/`,
+/// and the agent, which follows each path from `/`, would write the node's files there.
 const EMULATOR: &str = r#"
+mount -t overlay libraries -o lowerdir=/usr/lib:/usr/aarch64-linux-gnu/lib /usr/lib
 mkdir /run/emulated /run/emulated/table /run/emulated/bin
 printf '#!/bin/sh\n/bin/uname "$@" | sed s/x86_64/aarch64/g\n' >/run/emulated/bin/uname
 chmod 755 /run/emulated/bin/uname
@@ -26,10 +30,10 @@ exec unshare -Urm sh -ec '
 /// Makes every ssh command on a host run in that namespace.
 fn emulate_aarch64(world: &mut SshHosts, host: &str) {
     let enter = "nsenter -U --preserve-credentials -t $(cat /run/emulated/pid)";
-    let variables = "PATH=/run/emulated/bin:$PATH QEMU_LD_PREFIX=/usr/aarch64-linux-gnu";
+    let path = "PATH=/run/emulated/bin:$PATH";
     world.configure_sshd(
         host,
-        &format!("ForceCommand exec {enter} env {variables} sh -c \"$SSH_ORIGINAL_COMMAND\""),
+        &format!("ForceCommand exec {enter} env {path} sh -c \"$SSH_ORIGINAL_COMMAND\""),
     );
     world.start_on(host, EMULATOR);
     until("qemu is registered in a user namespace, which needs Linux 6.7", || {
