@@ -160,7 +160,7 @@ def headlines(results: Results) -> str:
 def chart(results: Results) -> str:
     """A pair of bars for each load, all on one scale."""
     highest = max(results.median(f"{mix} on tmpfs", "per_second", name) for mix in MIXES for name in COLOURS)
-    left, longest, top, pitch = 84, 540, 72, 54
+    left, longest, top, pitch = 168, 456, 72, 54
     height = top + pitch * len(MIXES)
     shapes = [f'<rect width="720" height="{height}" rx="6" fill="#fff"/>',
               '<text x="16" y="26" font-size="15" font-weight="bold">Requests per second, three servers on tmpfs</text>']
