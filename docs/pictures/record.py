@@ -3,7 +3,7 @@
 
 Usage: docs/pictures/record.py ZKCTL_BINARY
 
-The binary must be an optimized build of the version in Cargo.toml, because the pictures show its version and its size.
+The binary must be an optimized build of the version in Cargo.toml, because the pictures show its version and its latencies.
 Deploys inventories/local.yaml in a temporary directory, so its ports must be free. Needs Chromium and chromedriver.
 """
 
