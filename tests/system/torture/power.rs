@@ -10,7 +10,7 @@ use harness::client::Client;
 use harness::ledger;
 use harness::run_dir::fresh_dir;
 use harness::trees::{assert_equal, dump};
-use harness::wait::setting;
+use harness::wait::{setting, until};
 use harness::writers::Writers;
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -25,10 +25,14 @@ const BETWEEN: u64 = 40;
 const BETWEEN_MORE: u64 = 200;
 /// Writes that go on while a moment is waited for.
 const SLACK: u64 = 400;
-/// A moment that does not come within this time is not waited for: the cut comes then.
+/// A moment that is not seen within this time has been missed, and is brought about again.
 const MOMENT: Duration = Duration::from_secs(3);
+/// The pause between two looks for a moment. On a busy machine, a thread that yields gets the CPU back later than one that sleeps.
+const LOOK_PAUSE: Duration = Duration::from_micros(50);
 /// Cuts of one ensemble; then another begins, with other settings.
 const ROUND: u64 = 12;
+/// A `snapCount` that no round reaches, so that no snapshot and no new log segment comes.
+const NO_SNAPSHOTS: u64 = 100_000;
 
 /// When the power goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,10 +69,9 @@ const TURNS: [Moment; ROUND as usize] = [
     Moment::Diff,
 ];
 
-/// Small segments and, mostly, many snapshots.
-fn settings(prng: &mut Prng, round: u64) -> String {
-    let count = if round == 0 { 60 } else { [20, 60, 300, 100_000][prng.below(4) as usize] };
-    format!("snapCount={count}\npreAllocSize={}\n", [16, 64][prng.below(2) as usize])
+/// Mostly a count that gives many snapshots.
+fn snap_count(prng: &mut Prng, round: u64) -> u64 {
+    if round == 0 { 60 } else { [20, 60, 300, NO_SNAPSHOTS][prng.below(4) as usize] }
 }
 
 /// What a run did.
@@ -77,13 +80,12 @@ struct Tally {
     cuts: u64,
     servers_cut: u64,
     writes: u64,
-    /// Cuts whose moment was seen, not only waited for.
-    in_time: u64,
 }
 
 /// One ensemble and who writes to it.
 struct Run<'a> {
     disks: DiskEnsemble,
+    takes_snapshots: bool,
     prng: &'a mut Prng,
     switch: &'a mut PowerSwitch,
     tally: &'a mut Tally,
@@ -117,63 +119,72 @@ impl Run<'_> {
         thread::sleep(Duration::from_micros(self.prng.below(up_to_ms * 1000)));
     }
 
-    /// Looks without a rest until something is there.
-    fn catch(&mut self, mut look: impl FnMut(&DiskEnsemble) -> bool) {
+    /// Looks until something is there. Returns whether it was seen.
+    fn catch(&self, mut look: impl FnMut(&DiskEnsemble) -> bool) -> bool {
         let deadline = Instant::now() + MOMENT;
         while Instant::now() < deadline {
             if look(&self.disks) {
-                self.tally.in_time += 1;
-                return;
+                return true;
             }
-            thread::yield_now();
+            thread::sleep(LOOK_PAUSE);
         }
+        false
     }
 
     fn database(&self, index: usize) -> PathBuf {
         self.disks.ensemble.servers[index].database()
     }
 
-    /// Waits for the moment; who is hit may belong to it.
+    /// Waits for the moment, and returns who is hit. A busy machine can miss a moment that lasts a millisecond, so it is brought
+    /// about until it is seen.
     fn await_moment(&mut self, moment: Moment, writers: &Writers) -> Vec<usize> {
-        let mut victims = self.victims();
-        writers.wait_for(BETWEEN + self.prng.below(BETWEEN_MORE));
-        match moment {
-            Moment::FirstStart | Moment::Load => self.tally.in_time += 1,
-            Moment::Snapshot => {
-                let unfinished = self.database(victims[0]).join("zkctl.snapshot.zkctl-tmp");
-                self.catch(|_| unfinished.exists());
-            }
-            Moment::RollOver => {
-                let first = victims[0];
-                let newest = self.disks.ensemble.servers[first].files("log.").pop();
-                self.catch(|disks| disks.ensemble.servers[first].files("log.").pop() != newest);
-            }
-            Moment::Diff | Moment::Snap => {
-                victims = vec![self.any()];
-                self.fall_behind(victims[0], moment == Moment::Snap, writers);
-            }
-            Moment::Recovery => {
-                self.cut(&victims);
-                self.disks.restart(&victims);
-                self.a_while(60);
-                self.tally.in_time += 1;
-            }
-        }
+        let victims = match moment {
+            Moment::Diff | Moment::Snap => vec![self.any()],
+            _ => self.victims(),
+        };
+        until(&format!("the moment {moment:?} is seen"), || self.bring_about(moment, &victims, writers));
         victims
     }
 
-    /// Stops a server, lets the others go on, starts it and waits until it is being brought up to date.
-    fn fall_behind(&mut self, index: usize, wiped: bool, writers: &Writers) {
+    /// Returns whether the moment was seen.
+    fn bring_about(&mut self, moment: Moment, victims: &[usize], writers: &Writers) -> bool {
+        let first = victims[0];
+        writers.wait_for(BETWEEN + self.prng.below(BETWEEN_MORE));
+        match moment {
+            Moment::FirstStart | Moment::Load => true,
+            Moment::Snapshot | Moment::RollOver if !self.takes_snapshots => true,
+            Moment::Snapshot => {
+                let unfinished = self.database(first).join("zkctl.snapshot.zkctl-tmp");
+                self.catch(|_| unfinished.exists())
+            }
+            Moment::RollOver => {
+                let newest = self.disks.ensemble.servers[first].files("log.").pop();
+                self.catch(|disks| disks.ensemble.servers[first].files("log.").pop() != newest)
+            }
+            Moment::Diff | Moment::Snap => self.fall_behind(first, moment == Moment::Snap, writers),
+            Moment::Recovery => {
+                self.cut(victims);
+                self.disks.restart(victims);
+                self.a_while(60);
+                true
+            }
+        }
+    }
+
+    /// Stops a server, lets the others go on, and starts it. Returns whether it was seen being brought up to date.
+    fn fall_behind(&mut self, index: usize, wiped: bool, writers: &Writers) -> bool {
         self.disks.ensemble.servers[index].kill();
         if wiped {
             self.disks.ensemble.servers[index].wipe();
         }
         writers.wait_for(BETWEEN + self.prng.below(BETWEEN_MORE));
-        let said = about(&self.disks, index);
+        let sent = diffs_sent(&self.disks, index);
         self.disks.ensemble.servers[index].start();
         let incoming = self.database(index).join("zkctl.incoming.zkctl-tmp");
-        self.catch(|disks| if wiped { incoming.exists() } else { about(disks, index) > said });
+        let is_seen =
+            self.catch(|disks| if wiped { incoming.exists() } else { diffs_sent(disks, index) > sent });
         self.a_while(10);
+        is_seen
     }
 
     /// All serve again, and hold all that was acknowledged.
@@ -187,15 +198,17 @@ impl Run<'_> {
 
     /// Cuts the power of a drawn set of servers while they start for the first time ever.
     fn first_start(&mut self) {
-        self.disks.begin_anew();
-        for server in &mut self.disks.ensemble.servers {
-            server.start();
-        }
         let files = ["", "zkctl.lock", "acceptedEpoch", "currentEpoch", "snapshot.0"];
         let file = files[self.prng.below(files.len() as u64) as usize];
         let watching = self.any();
         let watched = self.database(watching).join(file);
-        self.catch(|_| watched.exists());
+        until(&format!("a first start writes {}", watched.display()), || {
+            self.disks.begin_anew();
+            for server in &mut self.disks.ensemble.servers {
+                server.start();
+            }
+            self.catch(|_| watched.exists())
+        });
         self.a_while(40);
         let chosen = 1 + self.prng.below(7);
         let victims: Vec<_> = (0..3).filter(|v| chosen & (1 << v) != 0).collect();
@@ -228,10 +241,11 @@ impl Run<'_> {
     }
 }
 
-/// How often any server has said that it brings this one up to date.
-fn about(disks: &DiskEnsemble, index: usize) -> usize {
-    let text = format!("server {}, at ", index + 1);
-    disks.ensemble.servers.iter().map(|s| s.log().peek().matches(&text).count()).sum()
+/// How often any server has logged that it sends this one a DIFF.
+fn diffs_sent(disks: &DiskEnsemble, index: usize) -> usize {
+    let learner = format!("server {}, ", index + 1);
+    let is_diff = |line: &&str| line.contains(&learner) && line.contains("is sent a DIFF");
+    disks.ensemble.servers.iter().map(|s| s.log().peek().lines().filter(is_diff).count()).sum()
 }
 
 #[test]
@@ -242,14 +256,17 @@ fn no_acknowledged_write_is_lost_to_a_power_cut() {
     let mut tally = Tally::default();
     let mut round = 0;
     while tally.cuts < cuts {
-        let disks = DiskEnsemble::three("power", &settings(&mut prng, round));
+        let snap_count = snap_count(&mut prng, round);
+        let segment_kb = [16, 64][prng.below(2) as usize];
+        let disks =
+            DiskEnsemble::three("power", &format!("snapCount={snap_count}\npreAllocSize={segment_kb}\n"));
+        let takes_snapshots = snap_count != NO_SNAPSHOTS;
         let left = cuts - tally.cuts;
-        let mut run = Run { disks, prng: &mut prng, switch: &mut switch, tally: &mut tally };
+        let mut run = Run { disks, takes_snapshots, prng: &mut prng, switch: &mut switch, tally: &mut tally };
         run.round(left.min(ROUND));
         round += 1;
         eprintln!("{tally:?}: none lost");
     }
-    assert!(tally.in_time * 2 > tally.cuts, "void: most cuts came at no particular moment: {tally:?}");
     assert!(tally.writes >= tally.cuts * BETWEEN / 2, "void: too few writes: {tally:?}");
     let counts = [
         ("cuts", tally.cuts),
