@@ -16,11 +16,12 @@ check-rust:
 	cargo clippy --locked --workspace --no-default-features --lib --bins --benches --test '*' -- -D warnings
 	cargo clippy --locked --workspace --no-default-features --features mutants --test sim -- -D warnings
 
+# At a low priority, the linters get the core that clippy leaves idle towards its end.
 check-others:
 	./tests/reliability --check
 	./tests/manual-links archive
 	python3 -B -m doctest benches/page.py
-	./.ci/lint
+	nice ./.ci/lint
 	./.ci/deny
 
 # FIRST is a command that must pass before the tests are built.
