@@ -1,7 +1,7 @@
 //! The records of releases, and the verdict on what a build has lost of them.
 
 use std::path::PathBuf;
-use std::{fs, thread};
+use std::{env, fs, thread};
 
 use crate::breaks::BEHAVIOUR;
 
@@ -33,6 +33,16 @@ impl Record {
         let mut records = Record::all();
         records.retain(|record| record.directory.join(file).exists());
         assert!(!records.is_empty(), "no record has {file}");
+        records
+    }
+
+    /// The oldest and the newest record with this file, for a test that starts servers for each. `make gate` sets `ALL_RECORDS`,
+    /// which adds those between them.
+    pub(crate) fn sample_having(file: &str) -> Vec<Record> {
+        let mut records = Record::having(file);
+        if env::var_os("ALL_RECORDS").is_none() && records.len() > 2 {
+            records.drain(1..records.len() - 1);
+        }
         records
     }
 

@@ -116,7 +116,7 @@ fn lasting_files(project: &Project) -> Vec<(PathBuf, String)> {
 #[test]
 fn a_stopped_ensemble_is_taken_over_with_all_its_znodes() {
     let _ports = reserve_ports();
-    for record in Record::all() {
+    for record in Record::sample_having("project.tar.gz") {
         let project = unpack(&record, "project.tar.gz");
         let before = lasting_files(&project);
         let status = project.json("status");
@@ -166,7 +166,7 @@ fn a_recovery_record_keeps_the_lost_nodes_from_starting() {
 
 #[test]
 fn a_backup_verifies_and_restores() {
-    for record in &Record::having("backup.tar.gz") {
+    for record in &Record::sample_having("backup.tar.gz") {
         let project = Project::new("restored");
         fs::copy(record.directory.join("backup.tar.gz"), project.path.join("backup.tar.gz")).unwrap();
         project.expect("backup verify backup.tar.gz", 0);
@@ -179,7 +179,7 @@ fn a_backup_verifies_and_restores() {
 
 #[test]
 fn a_backup_with_history_restores_and_reaches_back_before_its_newest_snapshot() {
-    for record in &Record::having("history.tar.gz") {
+    for record in &Record::sample_having("history.tar.gz") {
         let project = Project::new("history");
         for archive in ["history.tar.gz", "backup.tar.gz"] {
             fs::copy(record.directory.join(archive), project.path.join(archive)).unwrap();
@@ -200,7 +200,7 @@ fn a_backup_with_history_restores_and_reaches_back_before_its_newest_snapshot() 
 
 #[test]
 fn a_copy_of_truncated_transactions_is_reported_and_can_be_copied_back() {
-    for record in Record::having("truncated.tar.gz") {
+    for record in Record::sample_having("truncated.tar.gz") {
         let project = Project::new("truncated");
         project.expect("deploy --yes", 0);
         let archive = record.directory.join("truncated.tar.gz");
@@ -219,7 +219,7 @@ fn a_copy_of_truncated_transactions_is_reported_and_can_be_copied_back() {
 
 #[test]
 fn an_export_is_imported_with_all_values_acls_and_modes() {
-    for record in Record::having("export.zk") {
+    for record in Record::sample_having("export.zk") {
         let project = Project::new("imported");
         fs::copy(record.directory.join("export.zk"), project.path.join("export.zk")).unwrap();
         project.expect("deploy --yes", 0);
