@@ -76,6 +76,7 @@ const ADDITIONS: [&str; 7] = [
 ];
 
 #[test]
+#[ignore = "tests a check that only the gate runs: make gate-slow"]
 fn a_new_path_fails_unless_it_is_listed() {
     let project = released("");
     assert_eq!(problems(&project, NEW_PATHS), ADDITIONS.map(|path| format!("{path} is a new public path")));
@@ -85,6 +86,7 @@ fn a_new_path_fails_unless_it_is_listed() {
 }
 
 #[test]
+#[ignore = "tests a check that only the gate runs: make gate-slow"]
 fn a_new_field_or_variant_of_an_exhaustive_type_fails_even_if_it_is_listed() {
     let project = released("config::Mode::Observer\nconfig::Settings.tls\n");
     let edits = [
@@ -105,6 +107,7 @@ fn a_new_field_or_variant_of_an_exhaustive_type_fails_even_if_it_is_listed() {
 }
 
 #[test]
+#[ignore = "tests a check that only the gate runs: make gate-slow"]
 fn a_new_type_must_be_able_to_grow_and_a_module_must_be_a_list() {
     let project = released("Limits\nLimits.most\nfiles\nfiles::purge\n");
     let edits = [

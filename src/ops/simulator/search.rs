@@ -297,7 +297,7 @@ fn search_seeds(first: u64, count: u64) {
 
 #[test]
 fn some_pairs_of_moves_keep_the_rules() {
-    search_pairs(setting("SIM_STRIDE", 211));
+    search_pairs(setting("SIM_STRIDE", 421));
 }
 
 #[test]

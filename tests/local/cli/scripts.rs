@@ -67,6 +67,7 @@ impl Setup {
 }
 
 #[test]
+#[ignore = "runs many commands on an ensemble: make gate-slow"]
 fn mistakes_in_scripts_are_survived_or_warned_of() {
     let setup = Setup::new();
     std::thread::scope(|scope| {

@@ -60,6 +60,7 @@ fn zk_cli(made: &Path, port: u16, command: &[&str]) -> String {
 const ANNA: &str = r"CN=anna,OU=R\+D,O=Example\, Inc.";
 
 #[test]
+#[ignore = "starts several JVMs: make gate-slow"]
 fn apaches_shell_works_over_tls() {
     let (_ensemble, made, port) = locked("shell-tls", "jks", "");
     let who = zk_cli(&made, port, &["whoami"]);

@@ -250,6 +250,11 @@ fn add(name: &str, id: i64, role: Role) -> Invocation {
     Invocation::Members(MemberChange::Add { new, role })
 }
 
+/// Every `step`th case, or all cases if `FAULT_STRIDE` is set, as it is in `make gate`.
+fn sample<T>(cases: impl IntoIterator<Item = T>, step: usize) -> impl Iterator<Item = T> {
+    cases.into_iter().step_by(if std::env::var_os("FAULT_STRIDE").is_some() { 1 } else { step })
+}
+
 /// Runs a command with a fault at each of its calls, each time in a new world, and repeats it until it is done. Covers servers
 /// that can reconfig and those of earlier releases.
 fn with_every_fault(name: &str, prepare: impl Fn(&World), verb: &Invocation, expected: &str) {

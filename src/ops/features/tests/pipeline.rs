@@ -257,7 +257,7 @@ fn the_steps_of_the_dry_run_are_run_under_the_locks_and_audited(row: &Row) {
 }
 
 fn a_run_can_end_after_any_step_and_be_resumed(row: &Row) {
-    for last in 1..row.fresh().2.steps.len() {
+    for last in sample(1..row.fresh().2.steps.len(), 3) {
         let (world, verb, plan) = row.fresh();
         let (hosts, is_interrupt) = (world.hosts.clone(), last % 2 == 0);
         let failure = world.run_steps(&verb, move |number, context| match number == last {

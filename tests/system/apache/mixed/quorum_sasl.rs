@@ -40,6 +40,7 @@ fn finish(ensemble: &Ensemble, writers: Writers) {
 }
 
 #[test]
+#[ignore = "starts several JVMs: make gate-slow"]
 fn servers_of_all_kinds_log_in_at_each_other() {
     let lines = settings("logins-users") + &STEPS.concat();
     let mut ensemble = start("logins", [Apache39, Zkctl, Apache38], &lines);

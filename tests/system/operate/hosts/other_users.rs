@@ -60,6 +60,7 @@ fn follow_advice(world: &SshHosts, said: &str, start: &str) {
 }
 
 #[test]
+#[ignore = "deploys over ssh: make gate-slow"]
 fn a_strangers_trial_is_only_a_neighbour_and_a_strangers_base_is_refused() {
     let world = shared_host("paths: { base: /data/prod }\n");
     start_trial(&world, "zk1", "/data/server");
@@ -86,6 +87,7 @@ fn a_strangers_trial_is_only_a_neighbour_and_a_strangers_base_is_refused() {
 }
 
 #[test]
+#[ignore = "deploys over ssh: make gate-slow"]
 fn a_node_below_another_users_directory_is_operated_with_a_private_agent() {
     let world = shared_host("service: { user: zookeeper }\n");
     world.on("zk1", "chown hdfs /data && chmod 755 /data");

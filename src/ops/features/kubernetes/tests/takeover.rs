@@ -205,6 +205,7 @@ fn take_over_again(cluster: &Simulated) -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "interrupts six takeovers at every call: make gate-slow"]
 fn a_takeover_that_an_uninstall_interrupts_compares_the_volumes_again() {
     // What the other chart then writes on pod 0, and the voters that follow from it.
     let rows: [(&str, &[usize]); 3] = [("", &[1, 2]), ("5-5@1 6-9@2", &[0]), ("5-9@2", &[])];
