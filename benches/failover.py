@@ -17,7 +17,7 @@ from versus import PATIENCE, ROOT, Ensemble, dies_with_us, word
 SOURCES = ROOT / "tests/processes/clients"
 # kazoo's default. The Java and Go clients have none.
 SESSION_MS = 10_000
-KAZOO = "kazoo==2.10.0"
+KAZOO = "kazoo==2.11.0"
 PATHS = (f"/probe-{number}" for number in itertools.count())
 
 

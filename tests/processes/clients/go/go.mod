@@ -1,7 +1,8 @@
 module zkctl.tests/client
 
-go 1.18
+go 1.27
 
-require github.com/go-zookeeper/zk v1.0.4
-
-require github.com/anishathalye/porcupine v1.0.2
+require (
+	github.com/anishathalye/porcupine v1.3.1
+	github.com/go-zookeeper/zk v1.0.4
+)
