@@ -12,9 +12,10 @@ check:
 	$(MAKE) --no-print-directory --jobs=2 --output-sync check-rust check-others
 
 # `--benches` selects the unit tests, and `--test '*'` includes `system`, which `--all-targets` leaves out.
+# Without MAKEFLAGS, cargo does not look for the job server of `check`, which allows only two jobs.
 check-rust:
-	cargo clippy --locked --workspace --no-default-features --lib --bins --benches --test '*' -- -D warnings
-	cargo clippy --locked --workspace --no-default-features --features mutants --test sim -- -D warnings
+	MAKEFLAGS= cargo clippy --locked --workspace --no-default-features --lib --bins --benches --test '*' -- -D warnings
+	MAKEFLAGS= cargo clippy --locked --workspace --no-default-features --features mutants --test sim -- -D warnings
 
 # At a low priority, the linters get the core that clippy leaves idle towards its end.
 check-others:

@@ -127,9 +127,10 @@ pub(crate) fn load() -> Result<&'static Api, Error> {
             return Ok(api);
         }
         // SAFETY: the initializers of MIT's libraries have no preconditions.
-        match unsafe { libloading::Library::new(file) }.and_then(bind) {
+        match unsafe { libloading::Library::new(*file) }.and_then(bind) {
             Ok(api) => return Ok(API.get_or_init(|| api)),
-            Err(error) => why = error.to_string(),
+            // Only the source names the file or the symbol that is missing.
+            Err(error) => why = std::error::Error::source(&error).unwrap_or(&error).to_string(),
         }
     }
     let advice = "install MIT Kerberos 1.11 or later: libgssapi-krb5-2 (Debian), krb5-libs (Red Hat) or krb5 (SUSE, Homebrew)";
@@ -216,7 +217,9 @@ owner!(Name, gss_release_name);
 owner!(Credential, gss_release_cred);
 owner!(
     /// One side's state of an authentication.
-    Context, gss_delete_sec_context, null_mut()
+    Context,
+    gss_delete_sec_context,
+    null_mut()
 );
 
 #[derive(Clone, Copy)]

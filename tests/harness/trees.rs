@@ -38,7 +38,7 @@ pub fn dump(client: &mut Client) -> Dump {
         let ask = |p: &String| [(OpCode::GetData, get_body(p)), (OpCode::GetChildren, get_body(p))];
         let requests: Vec<_> = paths.iter().flat_map(ask).collect();
         let replies = crate::wait::until("a piece of the tree is read", || client.pipeline(&requests).ok());
-        for (path, pair) in paths.into_iter().zip(replies.chunks_exact(2)) {
+        for (path, pair) in paths.into_iter().zip(replies.as_chunks::<2>().0) {
             assert_eq!((pair[0].err, pair[1].err), (ErrorCode::OK, ErrorCode::OK), "{path}");
             let slash = if path == "/" { "" } else { "/" };
             for child in Reader::new(&pair[1].body).strings().unwrap().iter() {

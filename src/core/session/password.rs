@@ -24,10 +24,10 @@ type Password = [u8; PASSWORD_LEN];
 pub fn of_original(session: SessionId) -> Password {
     let mut state = ((session.0 ^ SECRET) as u64 ^ MULTIPLIER) & MASK_48;
     let mut password = [0; PASSWORD_LEN];
-    for chunk in password.chunks_exact_mut(4) {
+    for chunk in password.as_chunks_mut::<4>().0 {
         state = state.wrapping_mul(MULTIPLIER).wrapping_add(0xb) & MASK_48;
         // `Random.next(32)`; `nextBytes` writes the lowest byte first.
-        chunk.copy_from_slice(&((state >> 16) as u32).to_le_bytes());
+        *chunk = ((state >> 16) as u32).to_le_bytes();
     }
     password
 }

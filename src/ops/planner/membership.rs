@@ -321,7 +321,7 @@ impl Change {
             return None;
         }
         if gone != 0 {
-            return self.give(voters & !lowest(gone));
+            return self.give(voters & !gone.isolate_lowest_one());
         }
         if let Some(new) = each(add & self.reachable() & !self.model.running()).next() {
             let list = self.list_with(voters);
@@ -329,14 +329,14 @@ impl Change {
         }
         let ready = add & self.model.serving();
         if ready != 0 {
-            return self.give(voters | lowest(ready));
+            return self.give(voters | ready.isolate_lowest_one());
         }
         // Voters that are down are removed first. Running ones go only after all additions, the leader last.
         let down = remove & !self.model.running();
         let spared = remove & !self.model.leader().map_or(0, bit);
         let next =
             [down, spared, remove].into_iter().find(|set| *set != 0).filter(|_| add == 0 || down != 0)?;
-        self.give(voters & !lowest(next))
+        self.give(voters & !next.isolate_lowest_one())
     }
 
     /// The next move once no more voters can change: updates observers, addresses and settings, then retires servers.
@@ -368,7 +368,7 @@ impl Change {
 
     /// Retires one configured server that is not in `others`.
     fn retire(&self, others: Set) -> Option<Move> {
-        self.stop_for_good(lowest(self.model.configured() & self.reachable() & !others))
+        self.stop_for_good((self.model.configured() & self.reachable() & !others).isolate_lowest_one())
     }
 
     fn stop_for_good(&self, servers: Set) -> Option<Move> {
@@ -469,10 +469,6 @@ fn best_order(model: &Model, servers: Set, list: &NewList<'_>) -> Outcome {
         }
     }
     best.unwrap_or(Outcome { first: (0, Effect::Stuck), worst: Effect::Stuck, gaps: 0 })
-}
-
-fn lowest(set: Set) -> Set {
-    set & set.wrapping_neg()
 }
 
 /// The simulated outcome of one restart order.

@@ -71,7 +71,7 @@ pub(super) fn start(
 
 fn accept(listener: &TcpListener, served: &Arc<(impl Site, Option<Https>)>) {
     let connections = Connections::default();
-    for number in 0.. {
+    for number in 0..=u64::MAX {
         thread::sleep(ACCEPT_EVERY);
         // Out of file descriptors, for example.
         let Ok((stream, _)) = listener.accept() else { continue };

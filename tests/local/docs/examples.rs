@@ -164,7 +164,8 @@ fn invocations(line: &str) -> Vec<Vec<String>> {
 fn parse_only(mut words: Vec<String>) -> Vec<String> {
     if words.first().is_some_and(|word| word == "shell") {
         // After the shell's own options, `--help` would be sent to a server as an argument.
-        let options = words[1..].chunks_exact(2).take_while(|pair| pair[0].starts_with("--")).count();
+        let options =
+            words[1..].as_chunks::<2>().0.iter().take_while(|pair| pair[0].starts_with("--")).count();
         words.truncate(1 + 2 * options);
     }
     words.push("--help".into());

@@ -128,6 +128,7 @@ fn only_kerberos_needs_the_library() {
     shell(&["--kerberos", "version"])
         .expect(2)
         .says("the Kerberos library cannot be loaded")
+        .says("libgssapi_krb5.so.2: file too short")
         .says("libgssapi-krb5-2");
 }
 

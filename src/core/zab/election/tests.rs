@@ -247,8 +247,6 @@ fn a_leader_has_lost_its_quorum_when_its_voter_votes_for_another() {
 
 #[test]
 fn a_voter_that_observes_by_its_own_list_is_not_waited_for() {
-    // In two steps: optimised code of rustc 1.95 frees a value twice that a closure takes, changes and returns
-    // (rust-lang/rust#155241).
     let converted = |(from, said): (Sid, Notification), role: &str| {
         let config = format!("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2{role}\n");
         (from, Notification { config, ..said })

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use super::{Act, Change, Move, lowest};
+use super::{Act, Change, Move};
 use crate::planner::model::{Effect, Life, List, Set, bit, each, set_of};
 
 impl Change {
@@ -90,7 +90,7 @@ impl Change {
         if !self.apache || new == 0 {
             return next.clone();
         }
-        let voters = now.voters | lowest(new);
+        let voters = now.voters | new.isolate_lowest_one();
         let place = |i: usize| match next.places[i] {
             place if place != 0 && (voters | now.members()) & bit(i) != 0 => place,
             _ => now.places[i],

@@ -27,7 +27,7 @@ pub(crate) fn run(data: &[u8]) {
     let seed = u64::from(seed % 16);
     let original = MADE.with_borrow_mut(|m| m.entry(seed).or_insert_with(|| Database::make(seed)).clone());
     let mut changed = original.clone();
-    for edit in edits.chunks_exact(EDIT).take(8) {
+    for edit in edits.as_chunks::<EDIT>().0.iter().take(8) {
         apply(&mut changed, edit);
     }
     let sound_sidecars = original.files.iter().all(|(file, bytes)| {
