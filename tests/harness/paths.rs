@@ -8,9 +8,11 @@ pub fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap()
 }
 
-/// The binary under test. Cargo builds it into the directory above the test binaries.
+/// The binary under test. Cargo builds it into a directory above the test binaries.
 pub fn zkctl() -> PathBuf {
-    env::current_exe().unwrap().ancestors().nth(2).unwrap().join("zkctl")
+    let test = env::current_exe().unwrap();
+    let found = test.ancestors().map(|dir| dir.join("zkctl")).find(|path| path.is_file());
+    found.unwrap_or_else(|| panic!("no directory above {} has the binary: run cargo build", test.display()))
 }
 
 /// A file of tests/install-deps; a test without it fails.
