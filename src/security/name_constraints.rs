@@ -175,8 +175,8 @@ fn is_within(name: &GeneralName<'_>, base: &GeneralName<'_>, is_excluding: bool)
             let (network, mask) = base.split_at(base.len() / 2);
             let fits = |address: &[u8]| {
                 let mut bytes = address.iter().zip(network).zip(mask);
-                // Java excludes an IPv6 address that begins like an excluded IPv4 network. It lets a network with bits outside
-                // its mask match nothing.
+                // Java 17.0.15 excludes an IPv6 address that begins like an excluded IPv4 network. Every Java lets a network with
+                // bits outside its mask match nothing.
                 (address.len() == mask.len() || is_excluding && address.len() > mask.len())
                     && bytes.all(|((own, network), mask)| {
                         own & mask == if is_excluding { network & mask } else { *network }

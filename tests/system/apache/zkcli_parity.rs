@@ -32,6 +32,8 @@ fn theirs() -> Command {
     command.args([
         "-XX:TieredStopAtLevel=1",
         "-XX:+UseSerialGC",
+        // Otherwise the JVM warns of Netty on standard error.
+        "-Dsun.misc.unsafe.memory.access=allow",
         "-Dorg.slf4j.simpleLogger.defaultLogLevel=off",
     ]);
     command.arg("-cp").arg(jars.join("*")).arg("org.apache.zookeeper.ZooKeeperMain");

@@ -1,7 +1,7 @@
 //! Which chains get through a handshake, as a server's and as a client's, compared with Apache ZooKeeper's trust manager.
 
 use crate::rigs::pki::{Pki, handshake, handshake_of, load};
-use Verdict::{Accepted, ClientOnly, Refused, ServerOnly, Stricter, Weak};
+use Verdict::{Accepted, ClientOnly, Disputed, Refused, ServerOnly, Stricter, Weak};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -20,6 +20,8 @@ enum Verdict {
     Weak(&'static str),
     /// Java accepts it, and zkctl never; docs/reference/files.md lists these.
     Stricter(&'static str),
+    /// The same, except that some updates of Java 17 refuse it, too.
+    Disputed(&'static str),
 }
 
 /// The issuers that several rows use. `good` is the other side of every handshake.
@@ -123,7 +125,7 @@ const CHAINS: &[(&str, &str, Verdict)] = &[
     ("SUBJECT='/CN=a CA' ca y fenced; ca x y subjectAltName=DNS:example.org", "root", FENCED_OUT),
     ("SUBJECT=/O=example/CN=x issue x department", "root", Accepted),
     ("SUBJECT=/O=Other/CN=x issue x department", "root", FENCED_OUT),
-    ("ca y root 'nameConstraints=excluded;IP:0.0.0.0/0.0.0.0'; ca x y subjectAltName=IP:2001:db8::1", "root", FENCED_OUT),
+    ("ca y root 'nameConstraints=excluded;IP:0.0.0.0/0.0.0.0'; ca x y subjectAltName=IP:2001:db8::1", "root", Disputed("name constraints of its CA forbid")),
     ("ca y root 'nameConstraints=excluded;IP:10.0.0.0/255.0.0.0'; ca x y subjectAltName=IP:2001:db8::1", "root", Accepted),
     ("issue x fenced", "fenced", Accepted),
     ("ca x fenced subjectAltName=DNS:example.org", "fenced", Stricter("name constraints of its CA forbid")),
@@ -164,7 +166,8 @@ fn chains_get_the_verdicts_of_java() {
     let script = rows.clone().map(|(row, (make, trusted, _))| format!("{make}\n{}\n", keep(row, trusted)));
     let pki = Pki::make("chains", &format!("{ISSUERS}{}", script.collect::<String>()));
     let ask = |row| ["server", "client"].map(|side| format!("{side}\t{row}.pem\t{row}.trusted"));
-    let mut java = pki.ask_java((0..CHAINS.len()).flat_map(ask));
+    let mut java = pki.ask_java(["release".to_owned()].into_iter().chain((0..CHAINS.len()).flat_map(ask)));
+    let is_java_17 = java.next().unwrap() == "17";
     let mut wrong = Vec::new();
     for (row, (make, _, verdict)) in rows {
         for is_server in [true, false] {
@@ -173,10 +176,11 @@ fn chains_get_the_verdicts_of_java() {
                 (Accepted, _) | (ServerOnly(_), true) | (ClientOnly(_), false) => (None, None, true),
                 (Refused(why) | ServerOnly(why) | ClientOnly(why), _) => (Some(why), Some(why), false),
                 (Weak(why), _) => (Some(why), None, true),
-                (Stricter(why), _) => (Some(why), Some(why), true),
+                (Stricter(why) | Disputed(why), _) => (Some(why), Some(why), true),
             };
             let answer = java.next().unwrap();
-            if (answer == "yes") != by_java {
+            let may_differ = is_java_17 && matches!(verdict, Disputed(_));
+            if (answer == "yes") != by_java && !may_differ {
                 wrong.push(format!("{make}: Java says {answer}"));
             }
             for (version, allows_weak) in
