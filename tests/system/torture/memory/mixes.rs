@@ -92,6 +92,12 @@ fn a_mix_of_loads_fits_into_the_smallest_of_unequal_servers() {
 }
 
 #[test]
+#[ignore = "is a long search: make gate-slow"]
+fn freed_pages_are_filled_again_under_an_rlimit() {
+    mix(507_771_523, 3, 1000);
+}
+
+#[test]
 #[ignore = "puts load on real servers: make gate-slow"]
 fn large_writes_go_on_beside_stalled_senders() {
     for fronts in [0, 2] {
