@@ -47,7 +47,8 @@ abstract class Application {
 
     /** Starts a JVM with the driver's flags and class path, and its output in NAME.log. */
     Process java(String name, String... arguments) throws Exception {
-        List<String> command = new ArrayList<>(List.of("java", "-cp", System.getProperty("java.class.path")));
+        String program = System.getProperty("java.home") + "/bin/java";
+        List<String> command = new ArrayList<>(List.of(program, "-cp", System.getProperty("java.class.path")));
         command.addAll(ManagementFactory.getRuntimeMXBean().getInputArguments());
         command.addAll(List.of(arguments));
         var log = ProcessBuilder.Redirect.appendTo(DIR.resolve(name + ".log").toFile());

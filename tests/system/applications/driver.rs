@@ -15,6 +15,14 @@ pub(super) struct Driver {
     dir: PathBuf,
 }
 
+/// HBase gets Debian's Java, because its Hadoop calls `Subject.getSubject`, which Java 25 refuses.
+fn java_tool(application: &str, tool: &str) -> Command {
+    match application {
+        "hbase" => Command::new(format!("/usr/lib/jvm/default-java/bin/{tool}")),
+        _ => Command::new(tool),
+    }
+}
+
 impl Driver {
     /// Compiles the application's class and starts the driver, with further flags for its JVM.
     pub(super) fn spawn(project: &Project, class: &str, flags: &[&str]) -> Driver {
@@ -22,12 +30,12 @@ impl Driver {
         let jars = paths::root().join("target/applications").join(&name);
         assert!(jars.exists(), "{} is missing: run tests/applications/install {name}", jars.display());
         let sources = paths::root().join("tests/applications");
-        let dir = project.path.join(name);
+        let dir = project.path.join(&name);
         let classes = dir.join("classes");
         fs::create_dir_all(&classes).unwrap();
         let class_path = format!("{}:{}/config:{}/*", classes.display(), sources.display(), jars.display());
 
-        let mut javac = Command::new("javac");
+        let mut javac = java_tool(&name, "javac");
         javac.args(["-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", "-proc:none", "-cp", &class_path]);
         javac.current_dir(&sources).args(["-sourcepath", ".", "-d"]).arg(&classes);
         javac.args(["Driver.java", &format!("{class}.java")]);
@@ -38,7 +46,7 @@ impl Driver {
         fs::write(dir.join("hosts"), format!("127.0.0.1 localhost {host_name}")).unwrap();
 
         let servers = project.ports.map(|port| format!("127.0.0.1:{port}")).join(",");
-        let mut java = Command::new("java");
+        let mut java = java_tool(&name, "java");
         java.arg(format!("@{}/config/jvm.options", sources.display())).args(flags);
         java.arg(format!("-Djava.io.tmpdir={}", dir.display()));
         java.arg(format!("-Djdk.net.hosts.file={}/hosts", dir.display()));
