@@ -6,6 +6,7 @@ use std::net::TcpListener;
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixListener};
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use harness::command::must;
 use harness::project::{INVENTORY, Project};
@@ -18,10 +19,12 @@ use crate::record::Record;
 /// zk1's client port in every record. Checksums in the stored files cover the ports, so they cannot be changed.
 const FIRST_PORT: u16 = 11811;
 
-/// Waits until no other run of this test uses the recorded ports.
-fn reserve_ports() -> UnixListener {
+/// Waits until no other test uses the recorded ports. Only the wait for another process has a deadline.
+fn reserve_ports() -> (UnixListener, MutexGuard<'static, ()>) {
+    static TURN: Mutex<()> = Mutex::new(());
+    let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
     let name = SocketAddr::from_abstract_name("zkctl-test-ports-of-records").unwrap();
-    wait::until("another run has released the ports", || UnixListener::bind_addr(&name).ok())
+    (wait::until("another run has released the ports", || UnixListener::bind_addr(&name).ok()), turn)
 }
 
 fn files_below(directory: &Path) -> Vec<PathBuf> {
