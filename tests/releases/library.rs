@@ -67,7 +67,7 @@ fn keep_copy(disk: &mut impl zkctl::storage::Disk) -> Result<(), zkctl::storage:
 
 #[test]
 fn every_record_is_compiled() {
-    for record in crate::record::Record::all() {
+    for record in crate::record::Record::having("library.rs") {
         let file = format!("\"{}/library.rs\"", record.commit);
         assert!(
             include_str!("library.rs").contains(&file),

@@ -5,7 +5,7 @@ use std::{env, fs, thread};
 
 use crate::breaks::BEHAVIOUR;
 
-const RELEASES: &[&str] = &["29a6d4f", "81ba01f", "5e5bc183", "ea156115", "d0432f88", "4620135a"];
+const RELEASES: &[&str] = &["29a6d4f", "81ba01f", "5e5bc183", "ea156115", "d0432f88", "4620135a", "60397008"];
 
 /// The record of one release.
 pub(crate) struct Record {
