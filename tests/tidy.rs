@@ -423,6 +423,7 @@ const LOG_READS_ALLOWED: &[(&str, &str)] = &[
     ("system/operate/hosts/other_users/apache.rs", "[ ! -e"),
     ("system/operate/hosts/other_users/links.rs", "zkctl.log"),
     ("system/operate/hosts/other_users/links.rs", "logs -n 1"),
+    ("system/operate/layouts.rs", "&layout.logs"),
     ("system/operate/service_user.rs", "zk1/run"),
     ("system/rigs/ssh_hosts.rs", "let (config, log)"),
     ("system/security/sasl.rs", "--log-dir"),

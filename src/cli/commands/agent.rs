@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use super::prelude::*;
 use super::shell::zkcli;
 use zkctl_ops::base::durable::{self, Access};
-use zkctl_ops::hosts::agent::{self, DropIn, JvmFlags, ScriptCall, ScriptOutput};
+use zkctl_ops::hosts::agent::{self, DropIn, ForwardedCall, JvmFlags, ScriptCall, ScriptOutput};
 use zkctl_ops::planner::render::SCRIPTS;
 use zkctl_proto::text::{Kind, Text, raw_byte};
 
@@ -48,6 +48,23 @@ pub(super) enum Host {
     },
     /// A command of zkServer.sh
     DropIn(ZkServer),
+    /// A call of Apache's zkServer.sh on a node that was migrated
+    Forward {
+        /// The zoo.cfg with which Apache ZooKeeper ran on the node
+        #[arg(long)]
+        zoo_cfg: PathBuf,
+        /// The node's directory
+        #[arg(long)]
+        node: String,
+        /// ZOOCFGDIR
+        #[arg(long)]
+        config_dir: String,
+        /// ZOOCFG
+        #[arg(long)]
+        config_name: String,
+        /// The arguments of zkServer.sh
+        arguments: Vec<String>,
+    },
     /// Convert a shell file to a form that bash can read. Prints nothing if no conversion is needed
     ShellText {
         /// zookeeper-env.sh or java.env
@@ -116,16 +133,25 @@ impl Run for Host {
             }
             Host::Scripts { directory } => scripts(&directory),
             Host::Cli { config, arguments } => zkcli::run(&config, &arguments),
-            Host::DropIn(script) => match script.run() {
-                Ok(ScriptOutput { stdout, stderr, code }) => {
-                    out(&stdout);
-                    err(&stderr);
-                    code
-                }
-                Err(why) => reject(&why),
-            },
+            Host::DropIn(script) => print(script.run()),
+            Host::Forward { zoo_cfg, node, config_dir, config_name, arguments } => {
+                let call = ForwardedCall { zoo_cfg, node_dir: node, config_dir, config_name, arguments };
+                print(block_on(call.run()).map_err(|error| error.to_string()))
+            }
             Host::ShellText { file } => shell_text(&file),
         }
+    }
+}
+
+/// Prints the output of a script, and returns its exit code.
+fn print(output: Result<ScriptOutput, String>) -> u8 {
+    match output {
+        Ok(ScriptOutput { stdout, stderr, code }) => {
+            out(&stdout);
+            err(&stderr);
+            code
+        }
+        Err(why) => reject(&why),
     }
 }
 

@@ -15,6 +15,11 @@ pub(crate) fn names_in(dir: impl AsRef<Path>) -> io::Result<Vec<String>> {
     fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
 }
 
+/// Whether both paths exist, and lead to the same file or directory.
+pub(crate) fn is_same_file(one: impl AsRef<Path>, other: impl AsRef<Path>) -> bool {
+    matches!((fs::canonicalize(one), fs::canonicalize(other)), (Ok(one), Ok(other)) if one == other)
+}
+
 /// The lines of a script's output, each split into its first word and the rest.
 pub(crate) fn keyed_lines(output: &str) -> impl Iterator<Item = (&str, &str)> {
     output.lines().map(|line| line.split_once(' ').unwrap_or((line, "")))

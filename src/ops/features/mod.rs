@@ -37,8 +37,9 @@ pub use lifecycle::destroy::destroy;
 pub use lifecycle::upgrade::{rollback, upgrade};
 pub use members::relocate::{move_ensemble, move_ensemble_with};
 pub use members::{MemberChange, NewMember, Ports, change_members, change_members_with};
+pub use migrate::finish::finish_migration;
+pub use migrate::migrate;
 pub use migrate::session_key::random_digits;
-pub use migrate::{finish_migration, migrate};
 
 pub use crate::planner::control::Verb;
 pub use crate::runner::job::{Context, NOT_BEGUN, NodeReply, Outcome, confirm};

@@ -163,6 +163,31 @@ pub fn forget_apache(file: &str, text: &str, base: &Path) -> Result<String, Edit
     (reread(file, &edited, base)? == wanted).then_some(edited).ok_or_else(refuse)
 }
 
+/// Gives these nodes the default directory for their text logs, below their own.
+pub(crate) fn reset_logs(file: &str, text: &str, base: &Path, names: &[&str]) -> Result<String, EditError> {
+    let by_hand = format!("remove `logs` below `paths` for {}", names.join(", "));
+    let refuse = || EditError::Unplaced { file: file.into(), by_hand: by_hand.clone() };
+    let (mut wanted, _) = parse(file, text, base).map_err(|_| refuse())?;
+    let mut edited = text.to_owned();
+    if wanted.nodes.iter().all(|node| names.contains(&node.name.as_str())) {
+        edited = remove_key(&edited, &path(&["paths"], None), "logs").ok_or_else(refuse)?;
+    }
+    for (index, node) in
+        wanted.nodes.iter_mut().enumerate().filter(|(_, node)| names.contains(&node.name.as_str()))
+    {
+        node.paths.logs = format!("{}/logs", node.paths.dir);
+        let at = [path(&["nodes"], Some(index)), path(&["paths"], None)].concat();
+        edited = remove_key(&edited, &at, "logs").ok_or_else(refuse)?;
+        if reread(file, &edited, base)?.nodes[index].paths.logs != node.paths.logs {
+            let value = quoted(&node.paths.logs);
+            edited = place_in(&edited, &at, &[], "logs", &value)
+                .or_else(|| place(&edited, index, "paths", &format!("{{ logs: {value} }}")))
+                .ok_or_else(refuse)?;
+        }
+    }
+    (reread(file, &edited, base)? == wanted).then_some(edited).ok_or_else(refuse)
+}
+
 /// Moves a node to another host, where a new server takes over its id. The address follows the host unless one is given, and
 /// ports that are not given stay.
 pub fn set_host(

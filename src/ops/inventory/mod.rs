@@ -49,11 +49,10 @@ pub(crate) use destination::Destination;
 pub(crate) use draft::quoted;
 pub use draft::{Draft, DraftOptions, Login, refuse_host, refuse_name, refuse_path, refuse_user};
 pub(crate) use earlier::Rereading;
-pub(crate) use edit::set_joined;
-pub(crate) use edit::set_node_config;
 pub use edit::{
     EditError, NewNode, add_node, forget_apache, remove_node, set_config, set_engine, set_host, set_role,
 };
+pub(crate) use edit::{reset_logs, set_joined, set_node_config};
 pub use ensemble::{
     Apache, ApacheStart, Become, Connection, Ensemble, HostKeys, Manager, Node, Paths, Scope, Service, Ssh,
     may_clash, one_address,

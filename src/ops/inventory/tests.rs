@@ -457,6 +457,22 @@ fn nodes_of_apache_are_read_and_exchanged_in_place() {
     }
 }
 
+#[test]
+fn only_the_named_nodes_get_the_default_directory_for_their_logs() {
+    let text = "cluster: c\npaths: { base: /b, logs: /opt/zk/logs }\nnodes:\n- { name: a, id: 1, host: h1 }\n\
+                - { name: b, id: 2, host: h2, paths: { logs: /opt/other/logs } }\n- { name: c, id: 3, host: h3 }\n";
+    let logs = |names: &[&str]| {
+        let text = reset_logs("inv.yaml", text, Path::new("/"), names).unwrap();
+        let nodes = parse("inv.yaml", &text, Path::new("/")).unwrap().0.nodes;
+        (
+            nodes.iter().map(|node| node.paths.logs.as_str()).collect::<Vec<_>>().join(" "),
+            text.contains("logs"),
+        )
+    };
+    assert_eq!(logs(&["a", "b"]), ("/b/a/logs /b/b/logs /opt/zk/logs".into(), true));
+    assert_eq!(logs(&["a", "b", "c"]), ("/b/a/logs /b/b/logs /b/c/logs".into(), false));
+}
+
 /// What `zkctl migrate --finish` writes.
 #[test]
 fn an_inventory_forgets_apache() {

@@ -15,6 +15,7 @@ use super::jaas_file;
 use crate::base::template::environment;
 use crate::engine::JVM_OPTIONS;
 use crate::hosts::agent::protocol::NodeSpec;
+use crate::hosts::agent::unit_word;
 use crate::hosts::facts::Facts;
 use crate::inventory::jvm_settings;
 use crate::inventory::kerberos::{JAAS_FILE, OF_JAAS};
@@ -335,6 +336,9 @@ fn unit(ensemble: &Ensemble, node: &Node) -> BTreeMap<&'static str, String> {
     let escaped = arguments.iter().map(|word| word.replace('$', "$$"));
     let command: Vec<String> = program.iter().cloned().chain(escaped).map(|word| unit_word(&word)).collect();
     let directories = [&paths.dir, &paths.data, &paths.txlog, &paths.logs];
+    // With `-`, a missing directory does not fail the command that creates it. systemd ignores a path below another one anyway.
+    let is_nested = Path::new(&paths.logs).starts_with(&paths.dir);
+    let logs = if is_nested { paths.logs.clone() } else { format!("-{}", paths.logs) };
     let wanted_by = match node.service.scope {
         Scope::System => "multi-user.target",
         Scope::User => "default.target",
@@ -343,6 +347,10 @@ fn unit(ensemble: &Ensemble, node: &Node) -> BTreeMap<&'static str, String> {
         ("exec_start", command.join(" ")),
         ("dir", paths.dir.replace('%', "%%")),
         ("writable", directories.map(|path| unit_word(path)).join(" ")),
+        (
+            "read_write_paths",
+            [&paths.dir, &paths.data, &paths.txlog, &logs].map(|path| unit_word(path)).join(" "),
+        ),
         ("wanted_by", wanted_by.to_owned()),
     ]);
     if node.needs_java() {
@@ -356,17 +364,6 @@ fn unit(ensemble: &Ensemble, node: &Node) -> BTreeMap<&'static str, String> {
         out.extend(node.service.user.clone().map(|user| ("user", user)));
     }
     out
-}
-
-/// Quotes a word for a unit file, and escapes specifiers.
-fn unit_word(word: &str) -> String {
-    let plain =
-        word.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '/' | '-' | '_' | '.' | '=' | '@'));
-    if plain {
-        return word.to_owned();
-    }
-    let escaped = word.replace('\\', "\\\\").replace('"', "\\\"").replace('%', "%%");
-    format!("\"{escaped}\"")
 }
 
 /// Checks that the server accepts the rendered zoo.cfg, and that it matches the inventory.

@@ -11,7 +11,7 @@ use crate::engine::release_numbers;
 use crate::hosts::facts::NodeView;
 use crate::hosts::facts::launcher::{Launcher, Query, ask};
 use crate::hosts::transport::Target;
-use crate::inventory::{Scope, quoted};
+use crate::inventory::{Scope, StartMethod, quoted};
 use crate::planner::{Plan, Step};
 use crate::runner::job::{Job, in_order};
 
@@ -84,6 +84,7 @@ impl<'a> Handling<'a> {
             dir: node.paths.dir.clone(),
             jobs: is_adopted && !node.is_foreign() && (self.takes_over() || (self.stops && !self.starts)),
             user: node.service.user.clone(),
+            zoo_cfg: node.paths.zoo_cfg.clone().filter(|_| self.takes_over()),
         })
     }
 
@@ -181,6 +182,31 @@ impl<'a> Handling<'a> {
         }
     }
 
+    /// What becomes of the commands with which Apache ZooKeeper has been stopped and started.
+    fn old_commands(&self, found: &Launcher) -> Finding {
+        let replacements = advice!(
+            "`{}`, `{}` and `{}`",
+            zkctl!("stop", "NODE"),
+            zkctl!("start", "NODE"),
+            zkctl!("restart", "NODE")
+        );
+        let forwarded = match self.view.node.service.start_method() {
+            Some(StartMethod::Unit(unit)) if self.view.under_systemd() => unit,
+            Some(StartMethod::Script(script)) if found.can_forward => script,
+            _ => {
+                let what = "the commands that stop and start Apache ZooKeeper will not act on zkctl's server";
+                return Finding::warning(what, advice!("replace them with {}", replacements));
+            }
+        };
+        Finding::warning(
+            format!(
+                "until `zkctl migrate --finish`, {forwarded} stops, starts and restarts zkctl's server, so uninstalling Apache \
+                 ZooKeeper may stop that server too"
+            ),
+            advice!("from then on, and in the place of any other command, use {}", replacements),
+        )
+    }
+
     /// A command that has failed at a dependant must neither succeed nor go on to the next host when it is repeated.
     fn judge_failed(&self, found: &Launcher, plan: &Plan, verdict: &mut Verdict) {
         if found.failed.is_empty() || !self.view.is_running() {
@@ -229,6 +255,9 @@ impl<'a> Handling<'a> {
             } else {
                 verdict.warn([warning(what, fix)]);
             }
+        }
+        if self.takes_over() {
+            verdict.warn([self.old_commands(found).on(name)]);
         }
         if self.takes_over() && !self.view.node.has_apache() {
             let what = "zkctl cannot roll back, even if zkctl's server fails to start: the inventory \

@@ -55,6 +55,7 @@ const SCRIPTS: &[(&str, Script)] = &[
     (include_str!("../features/certificates/addresses.sh"), Script::FindsNothing),
     (include_str!("../features/check/kerberos.sh"), Script::FindsNothing),
     (include_str!("../features/check/readable_secrets.sh"), Script::FindsNothing),
+    (include_str!("../features/migrate/installations.sh"), Script::FindsNothing),
     (include_str!("../hosts/facts/launcher.sh"), Script::FindsNothing),
     (include_str!("../hosts/facts/named_files.sh"), Script::FindsNothing),
     (include_str!("../hosts/facts/other_users.sh"), Script::FindsNothing),

@@ -14,6 +14,7 @@ mod bad_days;
 mod default_ports;
 mod evidence;
 mod hosts;
+mod layouts;
 mod lifecycle;
 mod membership;
 mod migrations;

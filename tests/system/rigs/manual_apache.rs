@@ -9,6 +9,7 @@ const ENV: &str = r#"
 ZOOKEEPER_PREFIX="${ZOOBINDIR}/.."
 [ "$1" != --config ] || { ZOOCFGDIR=$2; shift 2; }
 ZOOCFGDIR=${ZOOCFGDIR:-$ZOOBINDIR/../conf}
+[ ! -f "$ZOOCFGDIR/zookeeper-env.sh" ] || . "$ZOOCFGDIR/zookeeper-env.sh"
 ZOOCFG=$ZOOCFGDIR/${ZOOCFG:-zoo.cfg}
 [ ! -f "$ZOOCFGDIR/java.env" ] || . "$ZOOCFGDIR/java.env"
 ZOO_LOG_DIR=${ZOO_LOG_DIR:-$ZOOKEEPER_PREFIX/logs}

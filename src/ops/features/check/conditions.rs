@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use super::host::{no_systemd, unwritable};
 use super::kerberos_script::KerberosReport;
 use super::{Findings, Severity};
-use crate::hosts::agent::{is_server_file, socket_address};
+use crate::hosts::agent::{PathRole, socket_address};
 use crate::hosts::facts::NodeView;
 use crate::hosts::facts::named_files::named;
 use crate::inventory::{Node, Scope};
@@ -169,11 +169,14 @@ impl Conditions {
                 format!("give the user access, for example with `chmod o+x {value}`, or change `paths`"),
             );
         }
-        for (role, path, needed) in [
-            ("data", &paths.data, "version-2"),
-            ("txlog", &paths.txlog, "version-2"),
-            ("logs", &paths.logs, "zkctl.log"),
-        ] {
+        let directories = [
+            ("data", PathRole::Data, &paths.data, "version-2"),
+            ("txlog", PathRole::TxnLogs, &paths.txlog, "version-2"),
+            ("logs", PathRole::TextLogs, &paths.logs, "zkctl.log"),
+        ];
+        for (role, _, path, needed) in directories {
+            let is_server_file =
+                |name: &str| directories.iter().any(|(_, role, own, _)| *own == path && role.has(name));
             let entries = || {
                 self.all(node, "holds").filter(|entry| entry.role == role).map(|entry| entry.value.as_str())
             };

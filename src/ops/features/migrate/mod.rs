@@ -1,7 +1,7 @@
-//! `migrate`: switches nodes between Apache ZooKeeper and zkctl's server on the same data, in a rolling restart. After
-//! `--finish`, Apache ZooKeeper can be removed from the hosts.
+//! `migrate`: switches nodes between Apache ZooKeeper and zkctl's server on the same data, in a rolling restart.
 
 pub(crate) mod carry;
+pub(super) mod finish;
 pub(crate) mod observed;
 pub(super) mod session_key;
 
@@ -11,7 +11,6 @@ use self::carry::Carried;
 use self::session_key::KeyRollout;
 use super::deploy::secret_file::{SecretFile, reference};
 use super::deploy::{ConvergeOptions, Deployment, converge};
-use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::engine::JVM_OPTIONS;
 use crate::features::check::other_engine;
@@ -19,12 +18,9 @@ use crate::hosts::agent::protocol::ProcessFacts;
 use crate::hosts::facts::NodeView;
 use crate::inventory::edited::edited;
 use crate::inventory::jvm_settings;
-use crate::inventory::{Engine, Inventory, Node, StartMethod, forget_apache, secrets, set_engine};
+use crate::inventory::{Engine, Inventory, Node, StartMethod, secrets, set_engine};
 use crate::planner::refusals;
 use crate::runner::job::{Context, Job, Outcome, chosen, renderer};
-
-/// The data directory of Debian's package.
-const DEBIAN: &str = "/var/lib/zookeeper";
 
 /// Switches these nodes, or all, to `engine`.
 pub async fn migrate(
@@ -236,49 +232,4 @@ fn refuse(nodes: &[Node], engine: Engine) -> Result<(), Failure> {
                apache-zookeeper-VERSION-bin.tar.gz }`. If Apache ZooKeeper is already installed, set `unit`, `script` or \
                `start` in `service`, and also set `paths: { zoo_cfg: ... }`";
     Err(Failure::new(exit::PREFLIGHT, what).next(fix).state("nothing was changed"))
-}
-
-/// Finishes a migration to zkctl: the servers stop using Apache ZooKeeper's files, and session passwords are derived from the
-/// cluster's key.
-pub async fn finish_migration(
-    context: &Context,
-    options: &ConvergeOptions,
-    names: &[String],
-) -> Result<Outcome, Failure> {
-    if let Some(name) = names.first() {
-        let what = format!("--finish is for the whole cluster, not for {name} alone");
-        return Err(Failure::new(exit::USAGE, what));
-    }
-    let (path, inventory) = context.inventory()?;
-    context.warn(&inventory.warnings);
-    let nodes = &inventory.ensemble.nodes;
-    if let Some(node) = nodes.iter().find(|node| node.engine == Engine::Apache) {
-        let failure =
-            Failure::new(exit::USAGE, format!("{} is still configured to run Apache ZooKeeper", node.name));
-        return Err(failure
-            .advise(advice!("`{}` comes first", zkctl!("migrate", "--to", "zkctl")))
-            .state("nothing was changed"));
-    }
-    let is_debian = |node: &Node| node.paths.data.starts_with(DEBIAN) || node.paths.txlog.starts_with(DEBIAN);
-    let purge = if nodes.iter().any(is_debian) {
-        format!(". Do not purge Debian's package: purging deletes {DEBIAN}, which contains the data")
-    } else {
-        String::new()
-    };
-    let forgotten = edited(&path, &inventory.text, forget_apache)?;
-    let key_rollout = KeyRollout { context, options, path: &path, current: &inventory };
-    context.note(
-        "the settings that start Apache's servers are removed from the inventory, and new sessions get passwords derived from \
-         a key. Every server restarts twice",
-    );
-    let outcome = key_rollout.enable(forgotten).await?;
-    if key_rollout.is_complete(&outcome) {
-        context.note(format!("Apache ZooKeeper can be removed from the hosts{purge}"));
-        if let Some(unit) = nodes.iter().find_map(Node::apache_unit) {
-            context.note(format!(
-                "if other units require {unit}, make them require zkctl's unit before you remove {unit}"
-            ));
-        }
-    }
-    Ok(outcome)
 }

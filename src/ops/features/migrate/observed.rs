@@ -16,7 +16,7 @@ use crate::inventory::jvm_settings::{DEFAULT_FROM_3_10, WHITELIST};
 use crate::inventory::kerberos::JAAS;
 use crate::inventory::{Ensemble, Node, normal};
 use crate::runner::job::Job;
-use zkctl_proto::config::{escaped, names_members};
+use zkctl_proto::config::{ServerConfig, escaped, names_members};
 
 /// The settings for the `moving` nodes of `ensemble`. One that all nodes need is carried once.
 pub(crate) async fn settings(
@@ -105,10 +105,15 @@ fn of_paths(node: &Node, directory: &str) -> Vec<Setting> {
 async fn of_jaas(job: &Job<'_>, node: &Node, directory: &str) -> Option<Setting> {
     let file = absolute(directory, node.config.get(JAAS).filter(|_| node.principal().is_none())?.trim());
     let bytes = HostFiles::new(&job.fleet, Target::of(&job.ensemble, node)).read(&file).await.ok()?.ok()?;
+    let config = settings_of(node)?;
+    has_relative_paths(&file, &bytes, &config).then(|| ("user.dir".into(), directory.into()))
+}
+
+/// The node's `config`, as a server reads it. It has no members, and placeholders for the directory and the port.
+pub(super) fn settings_of(node: &Node) -> Option<ServerConfig> {
     let lines = node.config.iter().filter(|(key, _)| !names_members(key));
     let lines: String = lines.map(|(key, value)| format!("{}={}\n", escaped(key), escaped(value))).collect();
-    let config = configuration(Some(&format!("{lines}dataDir=/\nclientPort=1\nstandaloneEnabled=true\n")))?;
-    has_relative_paths(&file, &bytes, &config).then(|| ("user.dir".into(), directory.into()))
+    configuration(Some(&format!("{lines}dataDir=/\nclientPort=1\nstandaloneEnabled=true\n")))
 }
 
 #[cfg(test)]

@@ -1,10 +1,11 @@
-//! Creates, updates and removes a node's directories, files and links. Every operation is idempotent.
+//! Creates and updates a node's directories, files and links. Every operation is idempotent.
 
 use std::fs;
 use std::io;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
+use super::destroy::remove_own_tree;
 use super::earlier_wording::missing_user;
 use super::probe::{is_protected_release, is_whole, linked, own_uploads};
 use super::protocol::{ApplyRequest, FileSpec, NodeSpec};
@@ -12,8 +13,7 @@ use super::{accounts, apache, launcher, marks, owner, read_config, selinux, unit
 use crate::base::durable::{self, Access};
 use crate::base::finding::Finding;
 use crate::base::pinned::{self, Name};
-use crate::base::support::names_in;
-use crate::base::trust::{self, is_administrator};
+use crate::base::trust;
 use crate::base::walk::Entry;
 use crate::engine::ARCHIVE;
 use crate::inventory::kerberos::JAAS_FILE;
@@ -156,7 +156,7 @@ pub(super) fn note(node: &NodeSpec, cluster_file: String) -> Done<Vec<String>> {
 }
 
 /// Sets aside the member list that the server has stored, so that the one in zoo.cfg applies.
-fn forget_members(node: &NodeSpec) -> Done<Option<String>> {
+pub(super) fn forget_members(node: &NodeSpec) -> Done<Option<String>> {
     let path = format!("{}/version-2/{MEMBERS}", node.data);
     let cluster_files = [node.cluster_file(), retired(&node.cluster_file())];
     if !Path::new(&path).exists() || marks::has_foreign_mark(node, &cluster_files) {
@@ -198,6 +198,17 @@ fn is_older(path: &str, time: &str) -> bool {
     let time = time.and_then(|time| jiff::tz::TimeZone::UTC.to_timestamp(time));
     let written = fs::metadata(path).map(|file| file.mtime());
     matches!((written, time), (Ok(written), Ok(time)) if written + 3600 < time.as_second())
+}
+
+/// Creates the directory of the text logs again, if it has been removed since the deploy. An error is left to the server, which
+/// reports a log that it cannot open.
+pub(super) fn restore_log_directory(node: &NodeSpec) {
+    if !Path::new(&node.logs).exists()
+        && let Ok(owner) = account_of(node)
+    {
+        set_umask();
+        let _ = directory(&node.logs, 0o755, 0o700, owner, &mut Vec::new());
+    }
 }
 
 /// Creates a directory with `mode`. An existing one gets only the `needed` bits, so that an operator can keep it stricter.
@@ -359,7 +370,7 @@ fn prune(node: &NodeSpec, in_use: &str) {
     old.sort();
     let surplus = (old.len() + 1 + usize::from(before.file_name().is_some())).saturating_sub(RELEASES_KEPT);
     for (_, path) in old.into_iter().take(surplus) {
-        let _ = pinned::remove(path);
+        let _ = remove_own_tree(&path);
     }
 }
 
@@ -392,55 +403,6 @@ pub(super) fn retire(node: &NodeSpec) -> Done<Vec<String>> {
     changed.extend(forget_members(node)?);
     remove(Path::new(&node.state_file()))?;
     Ok(changed)
-}
-
-/// Removes what `apply` created and, with `data`, the database. Other files in the node's directory stay.
-pub(super) fn destroy(node: &NodeSpec, data: bool) -> Done<Vec<String>> {
-    let mut changed = Vec::new();
-    units::remove_all(node, &mut changed)?;
-    launcher::release(node, &mut changed)?;
-    selinux::unregister(node);
-    for name in ["bin", "previous", "releases", "run", ".zkctl.lock"] {
-        let path = format!("{}/{name}", node.dir);
-        if remove(Path::new(&path))? {
-            changed.push(format!("removed {path}"));
-        }
-    }
-    changed.extend(forget_members(node)?);
-    let conf = format!("{}/conf", node.dir);
-    if remove(Path::new(&format!("{conf}/tls")))? {
-        changed.push(format!("removed {conf}/tls"));
-    }
-    let mut dirs = vec![conf, node.logs.clone()];
-    if data {
-        dirs.extend([node.data.clone(), node.txlog.clone()]);
-    }
-    // The logs of a foreign Apache ZooKeeper are not zkctl's to remove.
-    let with_apache_logs = node.zoo_cfg.is_none();
-    for dir in dirs {
-        let left = owner::remove_files(Path::new(&dir), with_apache_logs)?;
-        match left {
-            0 => changed.push(format!("removed {dir}")),
-            _ => changed.push(format!("removed zkctl's files in {dir}; {left} other files were kept")),
-        }
-    }
-    pinned::remove_if_empty(&node.dir);
-    remove_uploads(Path::new(&node.dir).parent().unwrap_or(Path::new("/")));
-    Ok(changed)
-}
-
-/// Removes the uploads and the audit log of a base that holds nothing else, and their twin in a private directory.
-fn remove_uploads(base: &Path) {
-    if names_in(base).unwrap_or_default().iter().any(|name| name != ".zkctl") {
-        return;
-    }
-    let has_other_owner = |dir: &PathBuf| {
-        let owner = |path: &Path| fs::symlink_metadata(path).map(|meta| meta.uid()).ok();
-        owner(dir).is_some_and(|uid| !is_administrator(uid) && Some(uid) != owner(base))
-    };
-    for dir in trust::places(&base.join(".zkctl")).filter(|dir| !has_other_owner(dir)) {
-        let _ = pinned::remove(dir);
-    }
 }
 
 /// Removes a file or a directory tree. Returns whether it existed.

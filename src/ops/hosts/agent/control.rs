@@ -19,7 +19,7 @@ use super::process::Identity;
 use super::protocol::{Answer, AwaitRequest, Awaited, NodeSpec, Started};
 use super::service_command::ServiceCommand;
 use super::state::{self, Unit};
-use super::{Mntr, accounts, dependants, launcher, owner, process, read_config, selinux, units};
+use super::{Mntr, accounts, apply, dependants, launcher, owner, process, read_config, selinux, units};
 use crate::base::pinned::{self, Name};
 use crate::base::trust::is_administrator;
 
@@ -81,6 +81,7 @@ async fn start_locked(
     }
     prepare()?;
     launcher::install_stand_in(node)?;
+    launcher::follow_stand_in(node)?;
     if let Some(taken) = process::taken_ports(node, None).into_iter().next() {
         let by = taken.by.map(|by| format!(" by {by}")).unwrap_or_default();
         return Err(format!(
@@ -92,6 +93,7 @@ async fn start_locked(
     engine.driver.check_database(&layout)?;
     engine.driver.before_start(&layout)?;
     super::removed_server::restore_line(node)?;
+    apply::restore_log_directory(node);
     // The server must be able to write files that an earlier one created as root since the last deploy.
     owner::settle(node)?;
     selinux::label(node);

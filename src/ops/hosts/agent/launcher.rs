@@ -2,6 +2,8 @@
 //!
 //! While the node runs zkctl's server, that unit is disabled, and a drop-in makes it a stand-in. Disabling is not enough, since
 //! systemd starts a disabled unit for any other that requires it. Masking would keep those from starting.
+//!
+//! Until the migration is finished, zkctl's unit is a part of the stand-in, and so stops and restarts with it.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,11 +11,12 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use super::apply::{Done, at, remove, write};
+use super::control::under_systemd;
 use super::probe::{file_of_unit, unit_file};
 use super::protocol::NodeSpec;
 use super::service_command::ServiceCommand;
 use super::state::Unit;
-use super::{accounts, apache, dependants, units};
+use super::{accounts, apache, dependants, env_hook, units};
 
 /// Settings of the unit that could start, signal or wait for Apache ZooKeeper, or that fail once it is removed. `User` stays: systemd
 /// would give the unit's `StateDirectory` to root.
@@ -79,8 +82,18 @@ pub(super) fn stop_unit(node: &NodeSpec, unit: &Unit) -> Done<()> {
 /// not affected. Call it before the node file is written.
 pub(super) fn settle(node: &NodeSpec, changed: &mut Vec<String>) -> Done<()> {
     let deployed = accounts::deployed(node);
-    let was_foreign = deployed.is_none_or(|deployed| deployed.is_foreign());
+    let was_foreign = deployed.as_ref().is_none_or(NodeSpec::is_foreign);
     let is_wanted = node.engine.profile().may_be_foreign;
+    if node.is_foreign() {
+        env_hook::remove(node, changed)?;
+    } else if let Some(adopted) =
+        [Some(node), deployed.as_ref()].into_iter().flatten().find(|it| it.zoo_cfg.is_some())
+    {
+        env_hook::install(adopted, changed)?;
+    }
+    if is_wanted || apache::unit(node).is_none() {
+        leave_stand_in(node, changed)?;
+    }
     if was_foreign != is_wanted
         && let Some(commands) = node.commands()
     {
@@ -112,7 +125,38 @@ pub(super) fn settle(node: &NodeSpec, changed: &mut Vec<String>) -> Done<()> {
         changed.extend(
             install_stand_in(node)?.then(|| format!("{} no longer starts Apache ZooKeeper", unit.name)),
         );
+        follow_stand_in(node)?;
         dependants::resume(node);
+    }
+    Ok(())
+}
+
+/// Lets the node's unit stop and restart with the stand-in, if there is one. `install_stand_in` comes first, because it stops the
+/// old unit.
+pub(super) fn follow_stand_in(node: &NodeSpec) -> Done<()> {
+    let is_stand_in =
+        |unit: &Unit| fs::read_to_string(drop_in(unit)).is_ok_and(|text| text == stand_in(node));
+    let Some(unit) = apache::unit(node).filter(is_stand_in) else { return Ok(()) };
+    let own = unit_file(node);
+    if node.is_foreign() || !under_systemd(node) || !Path::new(&own).exists() {
+        return Ok(());
+    }
+    let text = format!(
+        "# Written by zkctl. `zkctl migrate --finish` removes this file.\n[Unit]\nPartOf={}\n",
+        unit.name
+    );
+    if write(&units::part_of_drop_in(&own), text, 0o644, None)? {
+        units::systemctl(unit.of_user, &["daemon-reload"])?;
+    }
+    Ok(())
+}
+
+/// Undoes `follow_stand_in`.
+fn leave_stand_in(node: &NodeSpec, changed: &mut Vec<String>) -> Done<()> {
+    let path = units::part_of_drop_in(&unit_file(node));
+    if remove(Path::new(&path))? {
+        changed.push(format!("removed {path}"));
+        units::systemctl(node.user_unit, &["daemon-reload"])?;
     }
     Ok(())
 }
@@ -172,6 +216,7 @@ fn remove_stand_in(node: &NodeSpec, unit: &Unit, changed: &mut Vec<String>) -> D
 
 /// Keeps the host from starting Apache ZooKeeper at boot, for a node that is removed. A stand-in stays for its dependants.
 pub(super) fn release(node: &NodeSpec, changed: &mut Vec<String>) -> Done<()> {
+    env_hook::remove(node, changed)?;
     if node.is_foreign()
         && let Some(line) = node.commands().and_then(|commands| commands.disable)
     {

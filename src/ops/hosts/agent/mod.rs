@@ -12,8 +12,10 @@ mod client_port;
 mod config_file;
 mod control;
 mod dependants;
+mod destroy;
 mod drop_in;
 pub mod earlier_wording;
+mod env_hook;
 mod extra_facts;
 mod extra_facts_wire;
 mod java;
@@ -29,6 +31,7 @@ mod ps;
 mod reconfig;
 mod relay;
 mod removed_server;
+mod roles;
 pub(crate) mod saved_flags;
 mod selinux;
 mod server_login;
@@ -56,7 +59,7 @@ pub use client_port::ask;
 pub use config_file::{read_config, read_draft};
 pub(crate) use control::{FULL_DISK, FULL_DISKS, NO_SESSIONS};
 pub(crate) use dependants::list_name as dependants_list;
-pub use drop_in::{DropIn, client_address_of, drop_in};
+pub use drop_in::{DropIn, ForwardedCall, client_address_of, drop_in};
 #[doc(hidden)]
 pub use drop_in::{
     JvmFlags, ScriptCall, ScriptOutput, data_directories, script_settings, secure_client_address_of,
@@ -67,19 +70,19 @@ pub use java::{FIND_JAVA, Java};
 pub use logs::time_of;
 pub use marks::foreign_database;
 pub use mntr::Mntr;
-pub(crate) use owner::is_server_file;
 pub(crate) use probe::has_systemd;
 pub use probe::{free_at, probe, process_facts, srvr_answer};
 pub(crate) use process::socket_address;
 pub use protocol::{Request, Response};
 pub use removed_server::read_dynamic;
+pub(crate) use roles::PathRole;
 pub(crate) use siblings::Sibling;
 pub use srvr::{Mode, Srvr};
 pub use state::{State, Unit, note_members, write_state};
 pub(crate) use state::{settings_sha256, sha256};
 pub(crate) use storage_facts::{Directory, DirectoryUser, Owner, Storage};
 pub(crate) use stranger::Stranger;
-pub(crate) use units::{FUNCTIONS as UNIT_FUNCTIONS, working_directory};
+pub(crate) use units::{FUNCTIONS as UNIT_FUNCTIONS, unit_word, working_directory};
 pub(crate) use unreadable_files::{NodeFile, UnreadableFiles, unreadable_files};
 pub(crate) use vitals::{ask_vitals, is_apache};
 
@@ -100,7 +103,7 @@ pub async fn answer(request: Request) -> Response {
         Request::Retire(node) => {
             control::stop(&node).await.and_then(|_| apply::retire(&node).map(Response::Applied))
         }
-        Request::Destroy { node, data } => apply::destroy(&node, data).map(Response::Applied),
+        Request::Destroy { node, data } => destroy::destroy(&node, data).map(Response::Applied),
         Request::Order { node, order } => admin_commands::give(&node, &order).await.map(Response::Ordered),
         Request::Reconfigure { node, members } => {
             admin_commands::reconfigure(&node, members).await.map(Response::Ordered)

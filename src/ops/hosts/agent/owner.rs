@@ -4,89 +4,16 @@
 use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command};
 
 use super::accounts::is_behind_strangers_link;
-use super::apply::{Account, Done, account_of, at, remove};
+use super::apply::{Account, Done, account_of, at};
 use super::protocol::NodeSpec;
-use crate::base::durable::TEMPORARY;
+use super::roles::PathRole;
 use crate::base::pinned;
-use crate::base::support::names_in;
+use crate::base::support::{is_same_file, names_in};
 use crate::base::walk::Entry;
-use crate::inventory::Apache;
-use zkctl_proto::format::files::OWNER;
-
-/// Whether a server or `restore` keeps a file of this name in `dataDir`, `dataLogDir` or `logs`.
-pub(crate) fn is_server_file(name: &str) -> bool {
-    let is_of_restore = name.starts_with("version-2.before-restore-") || name == "zkctl.restore";
-    is_of_restore
-        || matches!(
-            name,
-            "myid" | "initialize" | "version-2" | "console.log" | "myid.part" | "initialize.part"
-        )
-        || name.ends_with(TEMPORARY)
-        || name.starts_with("zkctl.log")
-        || name.starts_with("zookeeper_server.pid")
-}
-
-/// Whether `deploy` writes a file of this name into `conf`.
-fn is_configuration(name: &str) -> bool {
-    name.starts_with("zoo.cfg") || name.starts_with("zkctl-") || Apache::FILES.contains(&name)
-}
-
-/// Whether this is a log of Apache ZooKeeper or of its tools.
-fn is_apache_log(name: &str) -> bool {
-    name.starts_with("zookeeper") && (name.contains(".log") || name.ends_with(".out"))
-}
-
-/// Removes the files of the server and of `deploy`, then the directory if it is empty: `paths.data` may be shared with other
-/// software. With `with_apache_logs`, Apache ZooKeeper's logs are removed too. Returns how many entries remain.
-pub(super) fn remove_files(dir: &Path, with_apache_logs: bool) -> Done<usize> {
-    let mut left = 0;
-    for (name, path) in entries(dir)? {
-        if name == "version-2" && is_elsewhere(&path, dir) {
-            // The link or mount point is the operator's, and a new database belongs on that disk too.
-            remove_database(&path)?;
-            left += 1;
-        } else if is_server_file(&name)
-            || is_configuration(&name)
-            || (with_apache_logs && is_apache_log(&name))
-        {
-            remove(&path)?;
-        } else {
-            left += 1;
-        }
-    }
-    pinned::remove_if_empty(dir);
-    Ok(left)
-}
-
-/// Whether an entry of `parent` is a link to a directory, or has another file system mounted on it.
-fn is_elsewhere(path: &Path, parent: &Path) -> bool {
-    let device = |path: &Path| fs::metadata(path).map(|meta| meta.dev()).ok();
-    path.is_dir() && (path.is_symlink() || device(path) != device(parent))
-}
-
-/// Removes the files of a database, and of those that `restore` has set aside, from a directory that may hold others.
-fn remove_database(dir: &Path) -> Done<()> {
-    for (name, path) in entries(dir)? {
-        let starts = [
-            "log.",
-            "snapshot.",
-            "zkctl.",
-            OWNER,
-            "version-2.before-restore-",
-            "acceptedEpoch",
-            "currentEpoch",
-            "updatingEpoch",
-        ];
-        if starts.iter().any(|start| name.starts_with(start)) || name.ends_with(TEMPORARY) {
-            remove(&path)?;
-        }
-    }
-    Ok(())
-}
 
 /// Changes the owner of a node's directories and server files to `service.user`, if one is named and the agent is root. Returns
 /// how many entries changed.
@@ -120,6 +47,10 @@ fn open_directory(node: &NodeSpec, path: &str) -> Done<Option<Entry>> {
 /// holds other files: it may be `/var/log`. A directory behind a link keeps its owner.
 fn chown_directory(node: &NodeSpec, path: &Path, dir: &Entry, account: Account) -> Done<usize> {
     let names = at(&path.display().to_string(), "reading", names_in(dir.path()))?;
+    let roles =
+        [(PathRole::Data, &node.data), (PathRole::TxnLogs, &node.txlog), (PathRole::TextLogs, &node.logs)];
+    let roles = Vec::from_iter(roles.into_iter().filter(|(_, own)| is_same_file(own, path)));
+    let is_server_file = |name: &str| roles.iter().any(|(role, _)| role.has(name));
     let has_other_files = names.iter().any(|name| !is_server_file(name) && name != "lost+found");
     let inside = path.starts_with(&node.dir) && path != Path::new(&node.dir);
     let mut given = 0;
@@ -131,16 +62,6 @@ fn chown_directory(node: &NodeSpec, path: &Path, dir: &Entry, account: Account) 
         given += chown_tree(&entry, account)?;
     }
     Ok(given)
-}
-
-/// The names and paths in a directory; none if there is no such directory.
-fn entries(dir: &Path) -> Done<Vec<(String, PathBuf)>> {
-    let shown = dir.display().to_string();
-    if !dir.is_dir() {
-        return Ok(Vec::new());
-    }
-    let all = at(&shown, "reading", fs::read_dir(dir))?;
-    Ok(all.flatten().map(|entry| (entry.file_name().to_string_lossy().into_owned(), entry.path())).collect())
 }
 
 /// Changes the owner of a file or a directory tree. Links are not followed.
@@ -220,24 +141,4 @@ pub(super) fn open_up(path: &str, mode: u32) -> Done<bool> {
         pinned::open(path).and_then(|dir| fs::set_permissions(dir.path(), wanted)),
     )?;
     Ok(true)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_database_on_another_disk_is_removed_and_its_link_stays() {
-        let place = crate::base::scratch::dir("linked-database");
-        for dir in ["data", "disk/version-2.before-restore-1"] {
-            fs::create_dir_all(place.join(dir)).unwrap();
-        }
-        for file in ["data/myid", "disk/log.1", "disk/currentEpoch", "disk/notes.txt"] {
-            fs::write(place.join(file), "").unwrap();
-        }
-        std::os::unix::fs::symlink("../disk", place.join("data/version-2")).unwrap();
-        assert_eq!(remove_files(&place.join("data"), true), Ok(1));
-        assert_eq!(names_in(place.join("data")).unwrap(), ["version-2"]);
-        assert_eq!(names_in(place.join("disk")).unwrap(), ["notes.txt"]);
-    }
 }

@@ -14,7 +14,7 @@ use crate::inventory::{
 
 /// The version of these types. An agent of an earlier one is still asked, but it ignores fields that it does not know, so plans
 /// replace it before their first change. Raise it with each release that adds a field to a request, or carries one out in a safer way.
-pub const SCHEMA: u32 = 8;
+pub const SCHEMA: u32 = 9;
 
 /// What a host needs to know about one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,11 +5,13 @@ use std::path::Path;
 use std::process::{Command, Output};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use super::apply::{Done, at, remove, write};
+use super::apply::{Account, Done, account_of, at, remove, write};
 use super::probe::{file_of_unit, unit_file};
 use super::protocol::NodeSpec;
 use super::state::{self, Unit};
 use super::{accounts, selinux};
+use crate::base::durable;
+use crate::base::trust::is_protected;
 
 /// Shell functions about what a unit runs, and what depends on it.
 pub(crate) const FUNCTIONS: &str = include_str!("units.sh");
@@ -138,6 +140,17 @@ fn directory_of_unit(node: &NodeSpec) -> Option<String> {
     (cluster_id(&NodeSpec { dir: dir.clone(), ..node.clone() })? == cluster_id(node)?).then_some(dir)
 }
 
+/// Quotes a word for a unit file, and escapes specifiers.
+pub(crate) fn unit_word(word: &str) -> String {
+    let plain =
+        word.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '/' | '-' | '_' | '.' | '=' | '@'));
+    if plain {
+        return word.to_owned();
+    }
+    let escaped = word.replace('\\', "\\\\").replace('"', "\\\"").replace('%', "%%");
+    format!("\"{escaped}\"")
+}
+
 /// The directory in which a unit of zkctl runs its server.
 pub(crate) fn working_directory(unit: &str) -> Option<String> {
     Some(unit.lines().find_map(|line| line.strip_prefix("WorkingDirectory="))?.replace("%%", "%"))
@@ -201,8 +214,12 @@ fn install(node: &NodeSpec, content: &str, changed: &mut Vec<String>) -> Done<()
 /// The first systemd that knows `ReadWritePaths=` and `ProtectSystem=strict`.
 const STRICT_SINCE: u32 = 232;
 
-fn drop_in(unit_file: &str) -> String {
+fn old_systemd_drop_in(unit_file: &str) -> String {
     format!("{unit_file}.d/zkctl-old-systemd.conf")
+}
+
+fn logs_drop_in(unit_file: &str) -> String {
+    format!("{unit_file}.d/zkctl-logs.conf")
 }
 
 /// The drop-in with the services that the unit of a replaced Apache ZooKeeper started.
@@ -210,22 +227,42 @@ pub(super) fn wants_drop_in(unit_file: &str) -> String {
     format!("{unit_file}.d/zkctl-wants.conf")
 }
 
-/// Writes or removes the drop-in that an old systemd needs beside the unit. Returns whether it changed.
+/// The drop-in by which the unit stops and restarts with the unit of a replaced Apache ZooKeeper.
+pub(super) fn part_of_drop_in(unit_file: &str) -> String {
+    format!("{unit_file}.d/zkctl-part-of.conf")
+}
+
+/// Writes the drop-in with the settings that depend on the host. Returns whether it changed.
 fn adapt(node: &NodeSpec, unit_file: &str, unit: &str) -> Done<bool> {
-    // A user's unit has none of these settings.
+    // A user's unit may write anywhere, so it needs none of these settings.
     if node.user_unit {
         return Ok(false);
     }
     let said = call(false, &["--version"]).map(|output| output.stdout).unwrap_or_default();
     let version =
         String::from_utf8_lossy(&said).split_whitespace().nth(1).and_then(|word| word.parse::<u32>().ok());
-    let is_old = version.is_some_and(|version| version < STRICT_SINCE);
-    let path = drop_in(unit_file);
-    if is_old {
-        write(&path, for_old_systemd(unit, selinux::is_enabled()), 0o644, None)
-    } else {
-        remove(Path::new(&path))
-    }
+    let (for_old, for_logs) = (old_systemd_drop_in(unit_file), logs_drop_in(unit_file));
+    let (wanted, text, unwanted) = match version {
+        Some(..STRICT_SINCE) => (for_old, for_old_systemd(unit, selinux::is_enabled()), for_logs),
+        _ => (for_logs, making_log_directory(node)?, for_old),
+    };
+    Ok(write(&wanted, text, 0o644, None)? | remove(Path::new(&unwanted))?)
+}
+
+/// The server may write only below `ReadWritePaths=`, so a command outside the sandbox creates a missing log directory. It runs
+/// as root only if no other user can redirect the path.
+fn making_log_directory(node: &NodeSpec) -> Done<String> {
+    let is_roots = is_protected(durable::directory(Path::new(&node.logs)));
+    let create = match account_of(node).map_err(|finding| finding.to_string())? {
+        None => "mkdir -p".to_owned(),
+        Some(Account { uid, gid }) if is_roots => format!("install -d -o {uid} -g {gid}"),
+        Some(Account { uid, gid }) => format!("setpriv --reuid {uid} --regid {gid} --clear-groups mkdir -p"),
+    };
+    let logs = unit_word(&node.logs.replace('$', "$$"));
+    Ok(format!(
+        "# Written by zkctl: creates the log directory if it is missing.\n[Service]\n\
+         ExecStartPre=-+/bin/sh -c 'test -e \"$$0\" || {create} \"$$0\"' {logs}\n"
+    ))
 }
 
 /// systemd 219 ignores the settings that it does not know, and obeys `ProtectHome=`. Without their older names, /usr and /etc
@@ -273,10 +310,11 @@ fn retire(dir: &str, old: &Unit) -> Done<bool> {
     }
     systemctl(old.of_user, &["disable", &old.name])?;
     at(&path, "removing", fs::remove_file(&path))?;
-    if remove(Path::new(&drop_in(&path)))? | remove(Path::new(&wants_drop_in(&path)))? {
-        // This fails if the operator has drop-ins there too.
-        let _ = fs::remove_dir(format!("{path}.d"));
+    for drop_in in [old_systemd_drop_in, logs_drop_in, wants_drop_in, part_of_drop_in] {
+        remove(Path::new(&drop_in(&path)))?;
     }
+    // This fails if the operator has drop-ins there too.
+    let _ = fs::remove_dir(format!("{path}.d"));
     systemctl(old.of_user, &["daemon-reload"])?;
     Ok(true)
 }

@@ -20,6 +20,8 @@ dependants() (
     # systemctl quotes a name that has a backslash.
     for other in $(property "$1" RequiredBy,RequisiteOf,BoundBy,ConsistsOf,PropagatesStopTo | sed 's/"//g; s/\\\\/\\/g'); do
       case $seen in *" $other "*) continue ;; esac
+      # zkctl's unit is a part of the stand-in only for others' commands. zkctl undoes that before it stops the stand-in.
+      case $other in zkctl-*) is_stand_in "$1" && continue ;; esac
       seen="$seen$other "
       set -- "$@" "$other"
       case $(property "$other" ActiveState) in active | activating | reloading) printf '%s\n' "$other" ;; esac

@@ -27,6 +27,8 @@ pub(crate) struct Query {
     pub(crate) jobs: bool,
     /// The inventory's `service.user`, whose jobs count beside those of the administrators and of the process's user.
     pub(crate) user: Option<String>,
+    /// The zoo.cfg of an Apache ZooKeeper that is about to be replaced.
+    pub(crate) zoo_cfg: Option<String>,
 }
 
 #[derive(Debug, Default)]
@@ -39,6 +41,8 @@ pub(crate) struct Launcher {
     pub(crate) script: Option<String>,
     /// The release that the query's script would run, and empty if it has no jars. `None` for a script that is not Apache's.
     pub(crate) script_release: Option<String>,
+    /// Whether the agent can make the query's script act on zkctl's server.
+    pub(crate) can_forward: bool,
     /// Active units that systemd stops with those of the query.
     pub(crate) dependants: Vec<String>,
     /// Units that an earlier command has restarted with the server, and that have failed.
@@ -81,6 +85,7 @@ pub(crate) async fn ask(fleet: &Fleet, target: &Target, query: Query) -> Result<
         query.user.unwrap_or_default(),
         query.dir,
         if query.jobs { "jobs" } else { "" }.into(),
+        query.zoo_cfg.unwrap_or_default(),
     ];
     let scripts = [UNIT_FUNCTIONS, include_str!("watchdogs.sh"), include_str!("launcher.sh")];
     let command = Command::host_scripts(&scripts, values);
@@ -94,6 +99,7 @@ pub(crate) async fn ask(fleet: &Fleet, target: &Target, query: Query) -> Result<
                 let words = decoded(&value).unwrap_or_default();
                 out.script = script_of(&Vec::from_iter(words.split('\0').map(str::to_owned)));
             }
+            "can_forward" => out.can_forward = true,
             "release" => out.script_release = Some(value),
             "dependant" if !out.dependants.contains(&value) => out.dependants.push(value),
             "failed" => out.failed.push(value),

@@ -2,7 +2,7 @@
 # `$1` the unit of the Apache ZooKeeper that zkctl did not install, `$2` the id of its process, `$3` units that are to be stopped,
 # `$4` `--user` if they are a user's, `$5` `before` or `after` a migration, to look for other launchers, `$6` the zkServer.sh
 # that would start it, `$7` the name of the lists in agent/dependants.rs, `$8` the service user, `$9` the node's directory,
-# `$10` `jobs` to look for watchdogs. Each may be empty.
+# `$10` `jobs` to look for watchdogs, `$11` the zoo.cfg of a server that is about to be replaced. Each may be empty.
 export LC_ALL=C
 use_manager "$4"
 [ -z "$1" ] || ownership "$1" "$2"
@@ -78,6 +78,13 @@ if [ -n "$2" ] && [ -f "$6" ] && settings=$(cat "${6%/*}/zkEnv.sh" "$home/libexe
   done | sed -n 's/^zookeeper-\([0-9].*\)[.]jar$/\1/p' | head -n 1)
   # Other settings than Apache's may take the jars from anywhere.
   case $release$settings in [0-9]* | *ZOOBINDIR*) echo "release $release" ;; esac
+fi
+
+# These are the conditions of agent/env_hook.rs.
+if [ -n "${11}" ] && [ "${6##*/}" = zkServer.sh ] && grep -qs 'zookeeper-env[.]sh' "${6%/*}/zkEnv.sh" "$home/libexec/zkEnv.sh"; then
+  conf=$home/conf
+  [ -d "$conf" ] || conf=${11%/*}
+  [ -w "$conf" ] && could_be_protected "$9/bin/zkctl" && echo can_forward
 fi
 
 if [ -n "${10}" ]; then

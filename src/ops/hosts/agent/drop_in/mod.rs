@@ -6,6 +6,7 @@
 mod call;
 mod client_kerberos;
 mod flags;
+mod forwarded;
 mod launch;
 mod pid_file;
 mod status;
@@ -23,6 +24,7 @@ use target::{Target, absolute, canonical};
 
 pub use call::{ScriptCall, ScriptOutput};
 pub use flags::{JvmFlags, script_settings};
+pub use forwarded::ForwardedCall;
 pub use target::{client_address_of, data_directories, secure_client_address_of};
 
 const STARTING: &str = "Starting zookeeper ... ";

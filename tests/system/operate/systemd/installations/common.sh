@@ -22,6 +22,7 @@ archive() {
     put "$1/conf/log4j.properties"
   put "$1/bin/zkEnv.sh" <<END
 ZOOCFGDIR=\${ZOOCFGDIR:-\$ZOOBINDIR/../conf}
+[ ! -f \$ZOOCFGDIR/zookeeper-env.sh ] || . \$ZOOCFGDIR/zookeeper-env.sh
 ZOOCFG=\$ZOOCFGDIR/zoo.cfg ZOO_LOG_DIR=\${ZOO_LOG_DIR:-\$ZOOBINDIR/../logs} JAVA=java
 [ ! -f \$ZOOCFGDIR/java.env ] || . \$ZOOCFGDIR/java.env
 for jar in "\$ZOOBINDIR"/../lib/*.jar; do CLASSPATH=\$jar:\$CLASSPATH; done

@@ -2,6 +2,7 @@
 //! every command. The script of each says which of its launchers are imitations; the servers are Apache's.
 
 mod obstacles;
+mod old_installation;
 
 use std::collections::BTreeSet;
 
