@@ -21,7 +21,7 @@ const PLACES: [&str; 17] = [
     "a/sub",
     "a/zookeeper.logs",
     "b",
-    "b/zkctl.log.d",
+    "b/zookeeper.out",
     "to-a",
     "to-kept",
     "apache",
