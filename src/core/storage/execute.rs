@@ -95,7 +95,7 @@ fn execute_op(
         DiskOp::Rename { dir, from, to } => disk.rename(dir, &from, &to)?,
         DiskOp::Remove(file) => disk.remove(&file)?,
         DiskOp::Replace { file, bytes } => match known_segments::mark_in(&file, &bytes) {
-            Some(mark) => known_segments::write(disk, mark)?,
+            Some(mark) => known_segments::write(disk, &mark)?,
             None => disk::replace(disk, &file, &bytes)?,
         },
         DiskOp::DeleteAfter { after, rest } => {

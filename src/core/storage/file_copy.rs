@@ -1,8 +1,8 @@
 //! Recognizes a database that was put back from a copy of its files, as tar, rsync and cp make one.
 //!
-//! A log that reaches its durable mark is complete, whichever files hold it. A log that ends before the mark is corrupt if it is
-//! still in the files that the mark knows (`known_segments`). In other files it is a copy: a valid history that lacks the server's
-//! last writes, and whose small files may be of another moment than its log.
+//! A database with a durable mark is complete only on `Evidence` that it reaches the mark. Without such evidence it is corrupt if its
+//! log is still in the files that the mark knows (`known_segments`). In other files it is a copy: a valid history that lacks the
+//! server's last writes, and whose small files may be of another moment than its log.
 //!
 //! A copy is recorded as the only reason in `zkctl.untrusted`, before any other file changes. So earlier releases do not vote with it,
 //! and corruption that is found later makes it an ordinary untrusted database. `zab::election::copies` says when a copy votes.
@@ -14,6 +14,7 @@ use super::known_segments::KnownSegments;
 use super::log_reader::{End, LogReader, SECTOR};
 use super::names::{self, SnapshotName};
 use super::received;
+use super::recovery_error::RecoveryError;
 use zkctl_proto::format::txn_log;
 use zkctl_proto::time::rfc3339;
 use zkctl_proto::zxid::Zxid;
@@ -55,19 +56,83 @@ pub fn is_only_short(disk: &mut dyn Disk, name: &str) -> Result<bool, DiskError>
     Ok(unfinished_end(disk, newest)?.is_some_and(|end| !end.record_follows))
 }
 
-/// If the database is a copy, records that, and removes what describes a later state than its log. The durable mark goes last, so
-/// that the next start repeats this after a crash.
+/// Compares the database with its durable mark. If the database is a copy, records that, and removes what describes a later state
+/// than its log. The mark goes last, so that the next start repeats this after a crash.
+///
+/// # Errors
+/// `Missing` if a log that goes beyond the marked segment is neither complete nor a copy. The replay checks a log that does not.
 pub(super) fn recognize(disk: &mut dyn Disk) -> Result<(), DiskError> {
     if has_other_reasons(disk)? {
         return Ok(());
     }
     let logs = names::all(&disk.list(Dir::Log)?, "log");
-    let Some(&newest) = logs.last() else { return Ok(()) };
-    if !is_behind_mark_in_other_file(disk, &logs, newest)? {
+    let (Some(known), Some(&newest)) = (KnownSegments::read(disk)?, logs.last()) else { return Ok(()) };
+    let DurableMark { segment: marked, offset, .. } = known.mark;
+    let holder = logs.iter().rfind(|first| **first <= marked);
+    let is_in_other_files = holder.is_none_or(|holder| known.is_other_file(disk, *holder));
+    // The usual start, which need not read the newest segment twice.
+    if newest <= marked && !is_in_other_files {
         return Ok(());
     }
-    let Some(end) = unfinished_end(disk, newest)? else { return Ok(()) };
-    record(disk, newest, &end)
+    match find_evidence(disk, &known, &logs, newest)? {
+        Some(Evidence::MarkedRecord | Evidence::ContinuedByZkctl) => Ok(()),
+        Some(Evidence::ContinuedByApache) => remove_marks(disk, &[names::DURABLE]),
+        None => match unfinished_end(disk, newest)? {
+            Some(end) if is_in_other_files => record(disk, newest, &end),
+            _ if newest <= marked => Ok(()),
+            _ => Err(RecoveryError::Missing { file: names::log_name(marked), offset }.into()),
+        },
+    }
+}
+
+/// What shows that a database reaches its durable mark.
+enum Evidence {
+    /// The log has the marked record at the marked place.
+    MarkedRecord,
+    /// The log goes on in later segments, and a purge may have deleted the marked one.
+    ContinuedByZkctl,
+    /// The same, but an Apache server may also have truncated the marked segment, so the mark is void.
+    ContinuedByApache,
+}
+
+/// A segment whose name is later than the marked one proves nothing by itself: another server may have begun it before the marked
+/// txn (`a_short_backup_whose_logs_begin_after_the_marked_segment_is_a_copy`).
+fn find_evidence(
+    disk: &mut dyn Disk,
+    known: &KnownSegments,
+    logs: &[Zxid],
+    newest: Zxid,
+) -> Result<Option<Evidence>, DiskError> {
+    if newest > known.mark.segment {
+        let begun = read_small(disk, &FileRef::log(names::BEGUN))?;
+        if begun.is_some_and(|begun| begun == names::log_name(newest).as_bytes()) {
+            return Ok(Some(Evidence::ContinuedByZkctl));
+        }
+        if LogReader::open(disk, segment(newest))?.is_own() {
+            // After a crash, `zkctl.segment` may name a segment that does not exist yet. What a purge deletes is in a snapshot.
+            if known.last.is_some() && newest_snapshot(disk)? >= known.last {
+                return Ok(Some(Evidence::ContinuedByZkctl));
+            }
+        } else if Some(last_txn(disk, newest)?) >= known.last {
+            return Ok(Some(Evidence::ContinuedByApache));
+        }
+    }
+    let has_record = logs.contains(&known.mark.segment) && has_marked_record(disk, known.mark)?;
+    Ok(has_record.then_some(Evidence::MarkedRecord))
+}
+
+fn newest_snapshot(disk: &mut dyn Disk) -> Result<Option<Zxid>, DiskError> {
+    Ok(SnapshotName::all(&disk.list(Dir::Data)?).pop().map(|name| name.zxid))
+}
+
+/// The last txn of a database whose newest segment begins at `newest`.
+fn last_txn(disk: &mut dyn Disk, newest: Zxid) -> Result<Zxid, DiskError> {
+    let mut last = newest_snapshot(disk)?.unwrap_or_default().max(newest);
+    let mut reader = LogReader::open(disk, segment(newest))?;
+    while let Some(record) = reader.next_span(disk)? {
+        last = last.max(record.zxid);
+    }
+    Ok(last)
 }
 
 /// Like `recognize`, for a server that has logged nothing since a leader sent it a snapshot, and so has no durable mark. Its database
@@ -79,16 +144,12 @@ pub(super) fn recognize_before_received(disk: &mut dyn Disk) -> Result<bool, Dis
     if has_other_reasons(disk)? || disk.len(&FileRef::log(names::DURABLE))?.is_some() {
         return Ok(false);
     }
-    let snapshot = SnapshotName::all(&disk.list(Dir::Data)?).pop();
     let newest = names::all(&disk.list(Dir::Log)?, "log").pop();
-    let (Some(received), Some(snapshot), Some(newest)) = (received::read(disk)?, snapshot, newest) else {
+    let (Some(received), Some(_), Some(newest)) = (received::read(disk)?, newest_snapshot(disk)?, newest)
+    else {
         return Ok(false);
     };
-    let mut last = snapshot.zxid.max(newest);
-    let mut reader = LogReader::open(disk, segment(newest))?;
-    while let Some(record) = reader.next_span(disk)? {
-        last = last.max(record.zxid);
-    }
+    let last = last_txn(disk, newest)?;
     let Some(end) = unfinished_end(disk, newest)?.filter(|_| last < received) else { return Ok(false) };
     record(disk, newest, &end)?;
     Ok(true)
@@ -105,11 +166,15 @@ fn record(disk: &mut dyn Disk, newest: Zxid, end: &End) -> Result<(), DiskError>
         cut_segment(disk, &segment(newest), end.offset)?;
     }
     // A leader may have sent a snapshot that the copy lacks. The replay of a copy finds the gap in its log, if there is one.
-    let snapshot = SnapshotName::all(&disk.list(Dir::Data)?).pop().map(|name| name.zxid);
-    if received::read(disk)? > snapshot {
+    if received::read(disk)? > newest_snapshot(disk)? {
         received::remove(disk)?;
     }
-    for name in [names::BEGUN, names::DURABLE] {
+    remove_marks(disk, &[names::BEGUN, names::DURABLE])
+}
+
+/// Removes files of the log directory durably, in this order.
+fn remove_marks(disk: &mut dyn Disk, marks: &[&str]) -> Result<(), DiskError> {
+    for &name in marks {
         disk.remove(&FileRef::log(name))?;
         disk.sync_dir(Dir::Log)?;
     }
@@ -118,21 +183,6 @@ fn record(disk: &mut dyn Disk, newest: Zxid, end: &End) -> Result<(), DiskError>
 
 fn segment(first: Zxid) -> FileRef {
     FileRef::log(names::log_name(first))
-}
-
-/// Whether the log lacks the marked record, and the segment that should hold the record is not a file that the mark knows.
-fn is_behind_mark_in_other_file(disk: &mut dyn Disk, logs: &[Zxid], newest: Zxid) -> Result<bool, DiskError> {
-    let Some(known) = KnownSegments::read(disk)? else { return Ok(false) };
-    let mark = known.mark;
-    let Some(&holder) = logs.iter().rfind(|first| **first <= mark.segment) else { return Ok(false) };
-    if !known.is_other_file(disk, holder) {
-        return Ok(false);
-    }
-    // An Apache server has continued the log, and may have truncated it before.
-    if newest > mark.segment && !LogReader::open(disk, segment(newest))?.is_own() {
-        return Ok(false);
-    }
-    Ok(holder != mark.segment || !has_marked_record(disk, mark)?)
 }
 
 fn has_marked_record(disk: &mut dyn Disk, mark: DurableMark) -> Result<bool, DiskError> {

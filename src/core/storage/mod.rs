@@ -60,6 +60,7 @@ pub use snapshot_file::SnapshotSink;
 
 use crate::zab::{DiskSpace, Proposal, Ticket};
 use disk_space::{DiskSpaceGauge, FileSizes};
+use known_segments::KnownSegments;
 use needed_files::Listing;
 use segment::{EXTENSION_MAX, LogEnd, Spare};
 use small_files::{SmallFiles, epoch_file};
@@ -155,6 +156,8 @@ struct LogInFlight {
     bytes: u64,
     /// How far the log is durable when the batch is done.
     mark: Option<DurableMark>,
+    /// The zxid of the txn at `mark`.
+    last: Zxid,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -186,6 +189,8 @@ pub struct Storage {
     truncating: bool,
     next_log_id: u64,
     durable: Option<DurableMark>,
+    /// The zxid of the txn at `durable`.
+    durable_last: Zxid,
     /// The durable mark that was last queued for writing, or found at the start.
     written_mark: Option<DurableMark>,
     next_mark: Millis,
@@ -265,6 +270,7 @@ impl Storage {
             truncating: false,
             next_log_id: 1,
             durable: segment.map(|s| s.mark()),
+            durable_last: last,
             written_mark: mark,
             next_mark: Millis(0),
             bulk_queue: VecDeque::new(),
@@ -417,6 +423,7 @@ impl Storage {
             ticket: last,
             bytes: bytes as u64,
             mark: self.log.segment.map(|s| s.mark()),
+            last: self.log.last,
         });
         out.push(Batch { lane: Lane::Log, id, ops });
     }
@@ -522,7 +529,8 @@ impl Storage {
         };
         let mark = mutant!(mark, MarkAheadOfDisk => self.log.segment.map_or(mark, |s| s.mark()));
         self.written_mark = Some(mark);
-        let op = DiskOp::Replace { file: FileRef::log(names::DURABLE), bytes: mark.encode().into() };
+        let bytes = KnownSegments::new(mark, Some(self.durable_last)).encode().into();
+        let op = DiskOp::Replace { file: FileRef::log(names::DURABLE), bytes };
         self.bulk_queue.push_back((BulkWork::Mark, vec![op]));
     }
 
@@ -637,11 +645,12 @@ impl Storage {
                 let Some(batch) = self.log_in_flight.take() else { return };
                 self.truncating = false;
                 assert_eq!(batch.id, done.id, "log batches complete in order");
-                self.durable = batch.mark;
+                (self.durable, self.durable_last) = (batch.mark, batch.last);
                 if let Some(Found::Database(recovered)) = found {
                     self.log.segment = recovered.segment;
                     self.log.last = recovered.zab.last;
                     self.durable = recovered.segment.map(|s| s.mark());
+                    self.durable_last = recovered.zab.last;
                     self.written_mark = recovered.mark;
                     self.since_snapshot = recovered.replayed;
                     self.purge_waits = recovered.has_damaged_snapshots;

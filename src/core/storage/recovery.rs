@@ -463,8 +463,7 @@ struct LogMarks {
 }
 
 impl LogMarks {
-    /// Reads the marks of a log whose newest segment begins at `newest`. Deletes the durable mark if it is outdated, so
-    /// that it is never applied to a later log.
+    /// Reads the marks of a log whose newest segment begins at `newest`.
     ///
     /// # Errors
     /// `Missing` if the log ends before the segment in the durable mark.
@@ -479,17 +478,7 @@ impl LogMarks {
         if let Some(DurableMark { segment, offset, .. }) = missing {
             return Err(RecoveryError::Missing { file: names::log_name(segment), offset }.into());
         }
-        let name = newest.map(names::log_name);
-        let is_foreign = name.is_some_and(|name| begun.as_deref() != Some(name.as_bytes()));
-        // If an Apache server began the newest segment, it may also have truncated the marked one. In an untrusted
-        // database the mark stays valid: the newest segments were set aside, and the one before them has no torn tail.
-        let is_outdated =
-            durable.is_some_and(|m| is_foreign && Some(m.segment) != newest && trust != DatabaseState::Lost);
-        if is_outdated {
-            disk.remove(&file)?;
-            disk.sync_dir(Dir::Log)?;
-        }
-        Ok(LogMarks { durable: durable.filter(|_| !is_outdated), begun, running: false })
+        Ok(LogMarks { durable, begun, running: false })
     }
 }
 

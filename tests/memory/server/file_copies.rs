@@ -7,7 +7,7 @@ use harness::memory::settings::ELECTION;
 use zkctl_core::server::{PeerPort, Server, ServerParts, start_from_copy};
 use zkctl_core::storage::{self, Dir, Disk, DiskError, DurableMark, FileRef, Recovered, read_all};
 use zkctl_core::zab::DatabaseState;
-use zkctl_proto::format::txn_log;
+use zkctl_proto::format::{snapshot, txn_log};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::prng::Prng;
 use zkctl_proto::wire::vote::{Hello, Notification, PeerState};
@@ -114,9 +114,7 @@ fn a_flipped_bit_in_another_file_is_corruption() {
 #[test]
 fn the_mark_of_an_earlier_release_knows_no_file_until_the_first_start() {
     let (mut disk, log, ends) = stopped();
-    let file = FileRef::log("zkctl.durable");
-    let mark = DurableMark::decode(&read(&mut disk, &file)).unwrap();
-    replace(&mut disk, &file, &mark.encode());
+    make_mark_old(&mut disk);
     let mut unstarted = disk.clone();
     replace(&mut unstarted, &FileRef::log(LOG), &log[..ends[9]]);
     assert_corrupt(&mut unstarted);
@@ -447,4 +445,119 @@ fn a_backup_from_before_a_received_snapshot_is_a_copy_whenever_the_power_fails()
             return;
         }
     }
+}
+
+/// The zxid of the last txn that `written` has logged.
+const MARKED: Zxid = Zxid(0x1_0000_0029);
+
+/// The bytes of a snapshot of the whole database.
+fn snapshot_of(disk: &mut SimDisk) -> Vec<u8> {
+    let Recovered { mut tree, sessions, .. } = recover(disk).unwrap();
+    let mut file = Vec::new();
+    let mut writer = snapshot::Writer::begin(&mut file);
+    let body = file.len();
+    let cursor = tree.open_cursor(sessions.iter());
+    while !tree.read_cursor(cursor, 1 << 20, &mut file) {}
+    writer.cover(&file[body..]);
+    writer.finish(&mut file, tree.last_zxid(), tree.digest());
+    file
+}
+
+/// Replaces the log and the snapshots by those of a server that took a snapshot after 10 txns, and has logged up to the txn `last`.
+/// `header` is what that server writes into the header of a segment.
+fn put_partial_backup_back(disk: &mut SimDisk, header: i64, last: usize) {
+    let log = read(disk, &FileRef::log(LOG));
+    let ends = record_ends(&log);
+    let mut other = disk.clone();
+    remove_all(&mut other, &["zkctl.durable"]);
+    overwrite(&mut other, &FileRef::log(LOG), &log[..ends[9]]);
+    let mut segment = Vec::new();
+    txn_log::write_header(&mut segment, header);
+    segment.extend(&log[ends[9]..ends[last - 1]]);
+    remove_all(disk, &["log.", "snapshot."]);
+    replace(disk, &FileRef::data("snapshot.10000000a"), &snapshot_of(&mut other));
+    replace(disk, &FileRef::log("log.10000000b"), &segment);
+}
+
+const OF_ZKCTL: i64 = 0x1_0000_000a;
+const OF_APACHE: i64 = 0;
+
+/// Leaves of the mark what releases up to 0.5.0 wrote.
+fn make_mark_old(disk: &mut SimDisk) {
+    let file = FileRef::log("zkctl.durable");
+    let mark = DurableMark::decode(&read(disk, &file)).unwrap();
+    replace(disk, &file, &mark.encode());
+}
+
+#[track_caller]
+fn assert_complete(disk: &mut SimDisk) {
+    let found = recover(disk).unwrap();
+    assert_eq!((found.zab.trust, found.zab.last), (DatabaseState::Trusted, MARKED), "{:?}", found.notes);
+}
+
+#[test]
+fn a_short_backup_whose_logs_begin_after_the_marked_segment_is_a_copy() {
+    let (disk, ..) = stopped();
+    for (header, has_old_mark) in [(OF_ZKCTL, false), (OF_APACHE, false), (OF_ZKCTL, true)] {
+        let mut disk = disk.clone();
+        if has_old_mark {
+            make_mark_old(&mut disk);
+        }
+        put_partial_backup_back(&mut disk, header, 20);
+        assert_copy(&mut disk, 20);
+    }
+}
+
+#[test]
+fn a_short_backup_whose_newest_log_is_empty_is_not_trusted() {
+    let (mut disk, ..) = stopped();
+    put_partial_backup_back(&mut disk, OF_ZKCTL, 20);
+    replace(&mut disk, &FileRef::log("log.100000015"), b"");
+    assert_corrupt(&mut disk);
+}
+
+#[test]
+fn a_partial_backup_does_not_elect_a_lagging_follower() {
+    let mut cluster = written();
+    let log = read(cluster.disk(3), &FileRef::log(LOG));
+    overwrite(cluster.disk(3), &FileRef::log(LOG), &log[..record_ends(&log)[29]]);
+    remove_all(cluster.disk(3), &["zkctl.durable"]);
+    put_partial_backup_back(cluster.disk(2), OF_ZKCTL, 20);
+    assert_copy(&mut cluster.disk(2).clone(), 20);
+    (1..=3).for_each(|sid| cluster.kill(sid));
+    cluster.start_again(2, from_copy);
+    cluster.start_again(3, Server::new);
+    cluster.pass(30_000);
+    assert_eq!(leaders(&cluster, &[2, 3]), [None; 2]);
+    cluster.start_again(1, Server::new);
+    cluster.pass(3000);
+    assert!((1..=3).all(|sid| cluster.server(sid).tree().find("/39").is_some()));
+}
+
+#[test]
+fn a_log_that_was_continued_and_purged_after_the_mark_is_complete() {
+    let (disk, ..) = stopped();
+    for has_old_mark in [false, true] {
+        let mut disk = disk.clone();
+        if has_old_mark {
+            make_mark_old(&mut disk);
+        }
+        let mut by_apache = disk.clone();
+        put_partial_backup_back(&mut by_apache, OF_APACHE, 41);
+        assert_complete(&mut by_apache);
+        put_partial_backup_back(&mut disk, OF_ZKCTL, 41);
+        replace(&mut disk, &FileRef::log("zkctl.segment"), b"log.10000000b");
+        assert_complete(&mut disk);
+    }
+}
+
+/// The server names a new segment in `zkctl.segment` before that segment exists.
+#[test]
+fn a_snapshot_of_the_marked_txn_replaces_a_purged_segment_after_a_crash() {
+    let (mut disk, ..) = stopped();
+    let snapshot = snapshot_of(&mut disk);
+    put_partial_backup_back(&mut disk, OF_ZKCTL, 41);
+    replace(&mut disk, &FileRef::data("snapshot.100000029"), &snapshot);
+    replace(&mut disk, &FileRef::log("zkctl.segment"), b"log.10000002a");
+    assert_complete(&mut disk);
 }

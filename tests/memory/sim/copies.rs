@@ -1,4 +1,5 @@
-//! The directories of running servers are copied, and later put back on one, two or all voters, among the usual faults.
+//! The directories of running servers are copied, and later put back on one, two or all voters, among the usual faults. A voter may
+//! get only a part of a backup, or the backup of another server.
 //!
 //! While the voters with copies are no quorum, every invariant holds. Otherwise committed writes may be gone, and `KeptWrites` judges
 //! the leaders. `SIM_COPY_SEEDS=FROM..TO` asks for other seeds.
@@ -12,13 +13,16 @@ use crate::{report, run_with, until};
 use harness::memory::disk::SimDisk;
 use std::collections::BTreeMap;
 use std::thread;
-use zkctl_core::storage::{self, Dir, Disk, FileRef};
+use zkctl_core::storage::{self, Dir, Disk, DurableMark, FileRef, LogReader, SnapshotName};
 use zkctl_core::zab::DatabaseState;
 use zkctl_proto::prng::Prng;
 use zkctl_proto::zxid::Zxid;
 
 const WHOLE: &str = "copy of whole directories";
 const LOGS_AND_SNAPSHOTS: &str = "copy of logs and snapshots";
+const NEWEST_SNAPSHOT: &str = "copy of the newest snapshot and its logs";
+const OF_ANOTHER_SERVER: &str = "copy from another server";
+const AFTER_MARKED_SEGMENT: &str = "copy whose logs begin after the marked segment";
 const ON_MINORITY: &str = "copies on a minority";
 const ON_QUORUM: &str = "copies on a quorum";
 const ON_ALL: &str = "copies on all voters";
@@ -34,6 +38,15 @@ fn options(seed: u64, options: &mut Options) {
     // These options cost time, and have no bearing on files or elections.
     (options.big, options.deep_session, options.holders, options.fronts) = (false, false, false, 0);
     (options.tree_limit, options.slice) = (None, options.slice.max(1000));
+    if has_partial_backups(seed) {
+        (options.long_segments, options.snap_count) = (true, options.snap_count.min(20));
+        (options.log_bytes, options.prealloc) = (None, if options.prealloc > 0 { 64 << 10 } else { 0 });
+    }
+}
+
+/// In these seeds each voter gets the backup of any server, cut down to what its newest snapshot needs.
+fn has_partial_backups(seed: u64) -> bool {
+    seed % 3 != 1
 }
 
 fn steps(world: &mut World, count: u64) -> Check {
@@ -44,7 +57,7 @@ fn steps(world: &mut World, count: u64) -> Check {
     Ok(())
 }
 
-fn drive(world: &mut World) -> Check {
+fn drive(world: &mut World, seed: u64) -> Check {
     let mut prng = world.prng.split();
     steps(world, prng.between(500, 1500))?;
     let copies = copy_directories(world, &mut prng)?;
@@ -53,7 +66,7 @@ fn drive(world: &mut World) -> Check {
     while world.now < restore_at {
         steps(world, 1)?;
     }
-    put_back(world, &copies, &mut prng)?;
+    put_back(world, &copies, has_partial_backups(seed), &mut prng)?;
     if !world.nodes.values().any(|node| node.damaged) {
         return Ok(());
     }
@@ -82,7 +95,7 @@ fn copy_directories(world: &mut World, prng: &mut Prng) -> Result<BTreeMap<u64, 
 }
 
 /// Stops one, two or all voters, and puts copies back on them. One more voter may lose its disk.
-fn put_back(world: &mut World, copies: &BTreeMap<u64, Files>, prng: &mut Prng) -> Check {
+fn put_back(world: &mut World, copies: &BTreeMap<u64, Files>, are_partial: bool, prng: &mut Prng) -> Check {
     let voters = world.options.voters;
     // A copy rightly waits for a voter whose database is incomplete.
     if !world.nodes.values().all(|node| node.remembers()) {
@@ -94,13 +107,20 @@ fn put_back(world: &mut World, copies: &BTreeMap<u64, Files>, prng: &mut Prng) -
         world.stop(sid, false);
         world.empty(sid);
         // The same backup is often put on all servers.
-        let source = if prng.chance(1, 4) { first + 1 } else { sid };
-        let kinds = if source == sid { &[WHOLE, LOGS_AND_SNAPSHOTS][..] } else { &[LOGS_AND_SNAPSHOTS] };
+        let mut source = if prng.chance(1, 4) { first + 1 } else { sid };
+        let mut kinds = if source == sid { &[WHOLE, LOGS_AND_SNAPSHOTS][..] } else { &[LOGS_AND_SNAPSHOTS] };
+        if are_partial {
+            source = prng.below(voters) + 1;
+            kinds = &[NEWEST_SNAPSHOT, LOGS_AND_SNAPSHOTS];
+        }
         if restored * 2 > voters && prng.chance(1, 4) {
             world.nodes.get_mut(&sid).unwrap().disk.wipe();
             lose_memory(world, sid, "wiped directory");
             restored += 1;
         } else if kinds.iter().any(|kind| try_copy(world, sid, &copies[&source], kind)) {
+            if source != sid {
+                world.count(OF_ANOTHER_SERVER);
+            }
             restored += 1;
         }
     }
@@ -118,18 +138,26 @@ fn put_back(world: &mut World, copies: &BTreeMap<u64, Files>, prng: &mut Prng) -
     Ok(())
 }
 
-/// Puts a copy back on a stopped server, if the server will recognize it. A copy whose log reaches its mark votes as with Apache
-/// ZooKeeper, and one with a gap in its log is corrupt.
+/// Puts a copy back on a stopped server, if the server recognizes it or ought to. A copy whose log reaches its mark votes as with
+/// Apache ZooKeeper, and one with a gap in its log is corrupt.
 fn try_copy(world: &mut World, sid: u64, copy: &Files, kind: &'static str) -> bool {
     let mut disk = world.nodes[&sid].disk.clone();
     disk.kill();
+    // A copy of whole directories brings its own mark.
+    let marked = marked_txn(&mut disk).filter(|_| kind != WHOLE);
+    let copy = if kind == NEWEST_SNAPSHOT { &newest_snapshot_and_its_logs(copy) } else { copy };
     let is_wanted =
         |file: &FileRef| kind == WHOLE || file.name.starts_with("log.") || file.name.starts_with("snapshot.");
     replace_files(&mut disk, copy, is_wanted);
     let mut tried = disk.clone();
-    let recovered = storage::recover(&mut tried, &world.recovery(sid));
-    if recovered.is_err() || !storage::is_copy(&mut tried).unwrap() {
-        let is_trusted = recovered.is_ok_and(|found| found.zab.trust == DatabaseState::Trusted);
+    let Ok(recovered) = storage::recover(&mut tried, &world.recovery(sid)) else {
+        world.count("unused copy that looks corrupt");
+        return false;
+    };
+    let is_trusted = recovered.zab.trust == DatabaseState::Trusted;
+    let is_short = marked.is_some_and(|(_, zxid)| recovered.zab.last < zxid);
+    let is_used = if is_trusted { is_short } else { storage::is_copy(&mut tried).unwrap() };
+    if !is_used {
         world.count(if is_trusted {
             "unused copy that looks complete"
         } else {
@@ -137,9 +165,42 @@ fn try_copy(world: &mut World, sid: u64, copy: &Files, kind: &'static str) -> bo
         });
         return false;
     }
+    if marked.is_some_and(|(mark, _)| segments(copy).all(|first| first > mark.segment)) {
+        world.count(AFTER_MARKED_SEGMENT);
+    }
     world.nodes.get_mut(&sid).unwrap().disk = disk;
     lose_memory(world, sid, kind);
     true
+}
+
+/// The durable mark, and the zxid that the log has at the marked place.
+fn marked_txn(disk: &mut SimDisk) -> Option<(DurableMark, Zxid)> {
+    let mark = DurableMark::decode(&storage::read_all(disk, &FileRef::log("zkctl.durable")).ok()??)?;
+    let mut reader = LogReader::open(disk, FileRef::log(storage::log_name(mark.segment))).ok()?;
+    loop {
+        let record = reader.next(disk).ok()??;
+        if reader.offset() == mark.offset {
+            return Some((mark, record.zxid));
+        }
+    }
+}
+
+fn segments(copy: &Files) -> impl Iterator<Item = Zxid> {
+    copy.keys().filter_map(|file| storage::parse_name(&file.name, "log"))
+}
+
+fn newest_snapshot_and_its_logs(copy: &Files) -> Files {
+    let names: Vec<String> = copy.keys().map(|file| file.name.clone()).collect();
+    let Some(snapshot) = SnapshotName::all(&names).pop() else { return copy.clone() };
+    let oldest_needed = segments(copy).filter(|first| first.0 <= snapshot.zxid.0 + 1).max();
+    let is_needed = |file: &FileRef| match storage::parse_name(&file.name, "log") {
+        Some(first) => Some(first) >= oldest_needed,
+        None => file.name == snapshot.to_string(),
+    };
+    copy.iter()
+        .filter(|(file, _)| is_needed(file))
+        .map(|(file, bytes)| (file.clone(), bytes.clone()))
+        .collect()
 }
 
 fn replace_files(disk: &mut SimDisk, copy: &Files, is_wanted: impl Fn(&FileRef) -> bool) {
@@ -173,7 +234,7 @@ fn search(seeds: impl Iterator<Item = u64> + Send) -> BTreeMap<&'static str, u64
     let run = || {
         let (mut counts, mut failed, mut story) = (BTreeMap::new(), Vec::new(), None);
         for seed in seeds {
-            match run_with(World::changed(seed, |drawn| options(seed, drawn)), drive) {
+            match run_with(World::changed(seed, |drawn| options(seed, drawn)), |world| drive(world, seed)) {
                 Ok(world) => world.faults.iter().for_each(|(kind, n)| *counts.entry(*kind).or_default() += n),
                 Err((error, world)) => {
                     eprintln!("seed {seed} fails: {}", error.lines().next().unwrap_or_default());
@@ -201,7 +262,8 @@ fn a_copy_loses_no_write_that_a_voter_still_has() {
     let (from, to) = range.split_once("..").expect("SIM_COPY_SEEDS=FROM..TO names the seeds");
     let (from, to): (u64, u64) = (from.parse().unwrap(), to.parse().unwrap());
     let counts = search(from..to);
-    let kinds = [WHOLE, LOGS_AND_SNAPSHOTS, ON_MINORITY, ON_QUORUM, ON_ALL];
+    let kinds =
+        [WHOLE, LOGS_AND_SNAPSHOTS, NEWEST_SNAPSHOT, OF_ANOTHER_SERVER, ON_MINORITY, ON_QUORUM, ON_ALL];
     let counts = kinds.map(|kind| (kind, counts.get(kind).copied().unwrap_or(0)));
     assert!(counts.iter().all(|(_, count)| *count >= (to - from) / 20), "the run is void: {counts:?}");
 }
@@ -210,4 +272,11 @@ fn a_copy_loses_no_write_that_a_voter_still_has() {
 #[test]
 fn copies_keep_a_write_that_they_committed_in_a_forgotten_epoch() {
     assert_eq!(search(1690..1691).get(ON_QUORUM), Some(&1));
+}
+
+/// A voter got another server's newest snapshot and its logs, which all began after the marked segment. It started as a trusted voter
+/// without txns that it had acknowledged.
+#[test]
+fn a_partial_backup_of_another_server_does_not_count_as_complete() {
+    assert!(search(42..43).contains_key(AFTER_MARKED_SEGMENT));
 }

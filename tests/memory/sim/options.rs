@@ -95,6 +95,8 @@ pub(crate) struct Options {
     /// How many fronts each server has.
     pub(crate) fronts: u64,
     pub(crate) snap_count: u64,
+    /// The servers with odd ids ignore `snap_count`, so one of their log segments spans many of the others'.
+    pub(crate) long_segments: bool,
     pub(crate) prealloc: u64,
     /// How far behind a learner may be to get a DIFF from the log on disk.
     pub(crate) snapshot_size_factor: Option<f64>,
@@ -233,6 +235,7 @@ impl Options {
             ) as u32,
             limits: (one_of(prng, &[10, 10, 40]), one_of(prng, &[5, 5, 20])),
             snap_count: one_of(prng, &[4, 20, 100]),
+            long_segments: false,
             prealloc: one_of(prng, &[0, 1 << 10, 16 << 10]),
             snapshot_size_factor: [None, Some(0.0), Some(0.0), Some(-1.0)][log_diffs.below(4) as usize],
             compression: [None, None, Some(Compression::Gzip), Some(Compression::Snappy)]

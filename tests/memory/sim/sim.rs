@@ -62,7 +62,7 @@ fn run_in(world: World) -> Result<World, (String, Box<World>)> {
 
 fn run_with(
     mut world: World,
-    drive: fn(&mut World) -> Result<(), String>,
+    drive: impl FnOnce(&mut World) -> Result<(), String>,
 ) -> Result<World, (String, Box<World>)> {
     // An assertion of the product's own ends a server, and is a violation like any other.
     let driven = panic::catch_unwind(AssertUnwindSafe(|| drive(&mut world)));

@@ -525,7 +525,8 @@ impl World {
             expiry: ExpirySettings { never_used_ms: NEVER_USED_MS, ..base.expiry },
             began_wall_ms: 1_000_000 + self.now as i64,
             storage: StorageOptions {
-                snap_count: Some(self.options.snap_count),
+                snap_count: (!self.options.long_segments || sid.is_multiple_of(2))
+                    .then_some(self.options.snap_count),
                 log_bytes: self.options.log_bytes,
                 prealloc_bytes: self.options.prealloc,
                 compression: self.options.compression,
