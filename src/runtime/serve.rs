@@ -200,5 +200,6 @@ fn run(
     audit.iter().for_each(AuditLog::started);
     threads::run(disk(), disk(), warning_after, &waker, make).map_err(fail)??;
     member_files.finish();
+    container::write_last_snapshot(&config, &dirs, seed);
     Ok(())
 }

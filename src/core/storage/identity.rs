@@ -65,7 +65,7 @@ fn read_both(disk: &mut dyn Disk) -> Result<(IdFile, IdFile), DiskError> {
 /// without one: by an Apache server, or because its files were copied by hand.
 pub(super) fn check(disk: &mut dyn Disk, options: &RecoveryOptions) -> Result<(), DiskError> {
     let what = match read_both(disk)? {
-        (IdFile::Whole(data), IdFile::Whole(log)) if data.number != log.number => LogDirectory::Another,
+        _ if has_log_of_another_database(disk)? => LogDirectory::Another,
         (IdFile::Whole(data), IdFile::Whole(log)) if log.generation < data.generation => LogDirectory::Older,
         (IdFile::Whole(_), IdFile::Missing) if awaits_log(disk)? => return Ok(()),
         (IdFile::Whole(_) | IdFile::Damaged, IdFile::Missing) if !log_reaches_snapshot(disk)? => {
@@ -77,6 +77,14 @@ pub(super) fn check(disk: &mut dyn Disk, options: &RecoveryOptions) -> Result<()
         _ => return Ok(()),
     };
     Err(RecoveryError::LogDirectory(what).into())
+}
+
+/// Whether the log directory has the id of another database than the data directory.
+///
+/// # Errors
+/// IO errors.
+pub fn has_log_of_another_database(disk: &mut dyn Disk) -> Result<bool, DiskError> {
+    Ok(matches!(read_both(disk)?, (IdFile::Whole(data), IdFile::Whole(log)) if data.number != log.number))
 }
 
 /// Whether one of the directories has an id file. Then a zkctl server has used this database before.

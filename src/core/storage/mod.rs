@@ -47,6 +47,7 @@ pub use disk_space::{DiskSpaceMarks, Space, Spaces};
 pub use durable_mark::DurableMark;
 pub use execute::{BatchDone, Found, execute};
 pub use file_copy::{accept_copy, is_copy, is_only_short};
+pub use identity::has_log_of_another_database;
 pub use log_part::{LogPart, LogPosition};
 pub use log_reader::{End, LogReader, Record};
 pub use names::{SnapshotName, TEMPORARY, log_name, parse as parse_name};

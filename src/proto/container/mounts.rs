@@ -2,6 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+/// The log directories for which the image declares volumes.
+const DECLARED_LOG_DIRS: [&str; 2] = ["/datalog", "/var/lib/zookeeper/log"];
+
 /// What a directory is stored on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Storage {
@@ -56,6 +59,17 @@ impl Mounts {
         above
             .max_by_key(|(point, _)| point.as_os_str().len())
             .map_or(Storage::Container, |(_, storage)| *storage)
+    }
+
+    /// Whether the user has given `dataDir` a volume, and has left `dataLogDir` where the image has it, without one. The next
+    /// container would then find the snapshots and no log.
+    pub fn lacks_log_volume(&self, data: &Path, log: &Path) -> bool {
+        let is_users = |dir: &Path| {
+            matches!(self.storage_of(&dir.join("version-2")), Storage::Named | Storage::Temporary)
+        };
+        DECLARED_LOG_DIRS.iter().any(|declared| log == Path::new(declared))
+            && is_users(data)
+            && !is_users(log)
     }
 
     /// Whether something is mounted at exactly this path.

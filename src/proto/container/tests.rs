@@ -241,6 +241,25 @@ fn data_outside_a_named_volume_gets_a_warning() {
 }
 
 #[test]
+fn only_a_log_directory_that_the_user_has_not_chosen_lacks_a_volume() {
+    let lacks = |named: &[&str], data: &str, log: &str| {
+        mounts(named).lacks_log_volume(Path::new(data), Path::new(log))
+    };
+    assert!(lacks(&["/data"], "/data", "/datalog"));
+    assert!(lacks(&["/data/version-2"], "/data", "/datalog"));
+    assert!(lacks(&["/var/lib/zookeeper/data"], "/var/lib/zookeeper/data", "/var/lib/zookeeper/log"));
+    for (named, log) in [
+        (&[][..], "/datalog"),
+        (&["/data", "/datalog"], "/datalog"),
+        (&["/data", "/datalog/version-2"], "/datalog"),
+        (&["/data"], "/data"),
+        (&["/data"], "/elsewhere"),
+    ] {
+        assert!(!lacks(named, "/data", log), "{named:?} {log}");
+    }
+}
+
+#[test]
 fn only_a_declared_volume_inside_a_named_one_hides_data() {
     let refusal = |named: &[&str], dir: &str| mounts(named).refusal_if_hidden("dataDir", Path::new(dir));
     let hidden = refusal(&["/var", "/var/lib/zookeeper"], "/var/lib/zookeeper/data/1").unwrap();

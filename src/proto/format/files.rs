@@ -21,6 +21,8 @@ pub const OWNER: &str = "zkctl-owner";
 pub const TRUNCATED: &str = "zkctl.truncated.";
 /// Prefix of a directory with proposals that were never committed. In the data directory.
 pub const TAIL: &str = "zkctl.tail.";
+/// The directory that holds the log of a container without a volume for `dataLogDir`. In the data directory.
+pub const INNER_LOG: &str = "zkctl.txlog";
 
 /// Content of `myid` while `zkctl restore` replaces databases. Servers then refuse to start, and print it.
 pub const RESTORING: &str = "an unfinished zkctl restore";

@@ -85,7 +85,11 @@ pub fn unreadable_files(
 
 /// Whether a `dataDir` or `dataLogDir` holds a file whose name begins like this.
 pub(super) fn holds(dir: &Path, prefix: &str) -> bool {
-    let mut entries = fs::read_dir(dir.join("version-2")).into_iter().flatten().flatten();
+    has_file(&dir.join("version-2"), prefix)
+}
+
+pub(super) fn has_file(dir: &Path, prefix: &str) -> bool {
+    let mut entries = fs::read_dir(dir).into_iter().flatten().flatten();
     entries.any(|entry| entry.file_name().to_string_lossy().starts_with(prefix))
 }
 

@@ -2,10 +2,13 @@
 
 mod config_dir;
 mod files;
+mod inner_log;
+mod last_snapshot;
 mod prepare;
 
 pub use files::unreadable_files;
-pub use prepare::{ROOT_ACL_PENDING, Start, configure, prepare};
+pub(crate) use last_snapshot::write_last_snapshot;
+pub use prepare::{ROOT_ACL_PENDING, Start, configure, prepare, prepare_log};
 
 use std::fs::{self, DirBuilder, File};
 use std::io;

@@ -1,4 +1,5 @@
-//! The first half of a container's start, which may run as root: chooses the dialect, and writes zoo.cfg and `myid`.
+//! A container's start. Its first half may run as root: it chooses the dialect, and writes zoo.cfg and `myid`. The server's user then
+//! prepares the log directory.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,6 +12,8 @@ use zkctl_proto::container::{
 
 use super::config_dir;
 use super::files::{OnDisk, Owner, create_dir, has_database, holds, is_provisional, mark_provisional};
+use super::inner_log::LogPlaces;
+use crate::failure::ServeFailure;
 use crate::logging::{Severity, log_line};
 
 /// A file in `dataDir`, and a link to it in the run directory, with the users to whom the root of a new database has yet to be
@@ -31,10 +34,14 @@ fn warn(text: &str) {
     log_line(Severity::Warn, text);
 }
 
+fn mounts() -> Mounts {
+    Mounts::parse(&text_of(fs::read("/proc/self/mountinfo").unwrap_or_default()))
+}
+
 fn choice(given: Option<&Path>) -> Result<(Choice, Mounts), String> {
     let lossy = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
     let variables = Variables::new(std::env::vars_os().map(|(name, value)| (lossy(name), lossy(value))));
-    let mounts = Mounts::parse(&text_of(fs::read("/proc/self/mountinfo").unwrap_or_default()));
+    let mounts = mounts();
     Ok((decide(&variables, &mounts, &OnDisk, given)?, mounts))
 }
 
@@ -131,7 +138,6 @@ pub fn prepare(run_dir: &Path, given: Option<&Path>) -> Result<Start, String> {
         super::link(&data.join(ROOT_ACL_PENDING), &run_dir.join(ROOT_ACL_PENDING))
             .map_err(|e| format!("cannot write {}: {e}", run_dir.display()))?;
         let _ = create_dir(&log);
-        check_storage(&data, &log, &mounts);
         [&data, &log].iter().for_each(|dir| owner.take_directory(dir));
     }
     if let Err(why) = config_dir::hand_over(&start.zoo_cfg, owner, &mounts) {
@@ -285,13 +291,24 @@ fn refuse_hidden(data: &Path, log: &Path, mounts: &Mounts) -> Result<(), String>
     if refusals.is_empty() { Ok(()) } else { Err(refusals.join(". ")) }
 }
 
-/// Warns of data that will not outlive the container, and of a log that has not.
-fn check_storage(data: &Path, log: &Path, mounts: &Mounts) {
-    let of_log = mounts.warning("dataLogDir", log).filter(|_| log != data);
-    mounts.warning("dataDir", data).iter().chain(&of_log).for_each(|warning| warn(warning));
-    if !holds(data, "snapshot.") || has_log(log) {
-        return;
+/// Puts the transaction log on the data volume if it has no volume of its own. Then warns of data that will not outlive the container,
+/// and of a log that has not. Must run as the server's user, who can create links in these directories.
+///
+/// # Errors
+/// Another server uses the database, or the log cannot be moved to where the server looks for it.
+pub fn prepare_log(zoo_cfg: &Path) -> Result<(), ServeFailure> {
+    let Some((data, log)) = directories(zoo_cfg) else { return Ok(()) };
+    let (mounts, places) = (mounts(), LogPlaces::new(&data, &log));
+    places.arrange(mounts.lacks_log_volume(&data, &log))?;
+    let of_log = mounts.warning("dataLogDir", &log).filter(|_| log != data && !places.is_linked());
+    mounts.warning("dataDir", &data).iter().chain(&of_log).for_each(|warning| warn(warning));
+    if holds(&data, "snapshot.") && !has_log(&log) {
+        go_on_without_log(&data, &log, &mounts);
     }
+    Ok(())
+}
+
+fn go_on_without_log(data: &Path, log: &Path, mounts: &Mounts) {
     warn(&format!(
         "{} holds a snapshot, but {} holds no transaction log: any write after that snapshot is missing. \
          If the log is on another volume, stop the server and mount that volume",

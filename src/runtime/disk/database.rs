@@ -208,7 +208,7 @@ impl Database {
     }
 }
 
-fn write_snapshot(
+pub(crate) fn write_snapshot(
     tree: &mut Tree,
     sessions: impl ExactSizeIterator<Item = (SessionId, i32)>,
     out: &mut impl Write,

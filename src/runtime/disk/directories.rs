@@ -12,6 +12,9 @@ use zkctl_proto::config::ServerConfig;
 
 type Result<T> = std::result::Result<T, ServeFailure>;
 
+/// The file that a running server has locked, in both directories.
+pub(crate) const LOCK: &str = "zkctl.lock";
+
 fn refuse<T>(message: String) -> Result<T> {
     Err(ServeFailure::new(exit_code::DATA_DIR, message))
 }
@@ -108,7 +111,7 @@ pub(crate) fn lock(dirs: &Directories) -> Result<Vec<File>> {
     let real = |dir: &Path| fs::canonicalize(dir).unwrap_or_else(|_| dir.to_owned());
     let (mut locks, mut warning) = (Vec::new(), None);
     for dir in [real(&dirs.data), real(&dirs.log)].into_iter().take(if is_one(dirs) { 1 } else { 2 }) {
-        let path = dir.join("zkctl.lock");
+        let path = dir.join(LOCK);
         let file = open_lock(&dir, &path).or_else(|e| {
             refuse(format!(
                 "cannot write {}: {e}; check the owner and the mode of the directory",

@@ -164,7 +164,7 @@ pub fn raise_file_limit() {
     }
 }
 
-fn recovery_options(config: &ServerConfig, seed: u64) -> RecoveryOptions {
+pub(super) fn recovery_options(config: &ServerConfig, seed: u64) -> RecoveryOptions {
     RecoveryOptions {
         seed,
         extended_types: ExtendedTypes::new(config.extended_types, config.emulate_353_ttl),

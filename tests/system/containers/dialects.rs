@@ -20,10 +20,10 @@ use std::path::PathBuf;
 use std::process::{Child, Stdio};
 
 /// Znodes that Apache ZooKeeper writes.
-const ZNODES: usize = 150;
+pub(super) const ZNODES: usize = 150;
 
-struct Image {
-    name: &'static str,
+pub(super) struct Image {
+    pub(super) name: &'static str,
     uid: u32,
     /// The mount point of the data volume, and `dataDir` in that volume.
     data: (&'static str, &'static str),
@@ -34,7 +34,7 @@ struct Image {
     check: &'static str,
 }
 
-const OFFICIAL: Image = Image {
+pub(super) const OFFICIAL: Image = Image {
     name: "official",
     uid: 1000,
     data: ("/data", ""),
@@ -47,7 +47,7 @@ const OFFICIAL: Image = Image {
     check: "zkServer.sh status",
 };
 
-const CONFLUENT: Image = Image {
+pub(super) const CONFLUENT: Image = Image {
     name: "confluent",
     uid: 1000,
     data: ("/var/lib/zookeeper/data", ""),
@@ -67,7 +67,7 @@ const BITNAMI: Image = Image {
     check: "/opt/bitnami/scripts/zookeeper/healthcheck.sh && /opt/bitnami/zookeeper/bin/zkServer.sh status",
 };
 
-struct Apache(Child);
+pub(super) struct Apache(Child);
 
 impl Drop for Apache {
     fn drop(&mut self) {
@@ -77,23 +77,21 @@ impl Drop for Apache {
 }
 
 /// Creates a volume. Returns its directory.
-fn volume(podman: &Podman, name: &str) -> PathBuf {
+pub(super) fn volume(podman: &Podman, name: &str) -> PathBuf {
     podman.run(&["volume", "create", name]).expect(0);
     podman.dir.join(format!("var/lib/containers/storage/volumes/{name}/_data"))
 }
 
-/// Lets so many Apache servers write to the volumes `zk_dataN` and `zk_logN`.
-fn write_with_apache(podman: &Podman, image: &Image, count: usize) {
+/// Starts an Apache server on each pair of `dataDir` and `dataLogDir`, and connects a client to each.
+pub(super) fn run_apache(podman: &Podman, dirs: &[(PathBuf, PathBuf)]) -> (Vec<Apache>, Vec<Client>) {
+    let count = dirs.len();
     let members =
         (1..=count).filter(|_| count > 1).map(|id| format!("server.{id}=127.0.0.1:288{id}:388{id}\n"));
     let common = members.collect::<String>()
         + "tickTime=2000\ninitLimit=10\nsyncLimit=5\nsnapCount=100\npreAllocSize=64\n";
-    let (mut servers, mut volumes) = (Vec::new(), Vec::new());
-    for id in 1..=count {
-        let [data_volume, log_volume] = ["data", "log"].map(|kind| volume(podman, &format!("zk_{kind}{id}")));
-        let data = data_volume.join(image.data.1);
-        let log = if image.log.is_some() { &log_volume } else { &data };
-        fs::create_dir_all(&data).unwrap();
+    let mut servers = Vec::new();
+    for (id, (data, log)) in (1..).zip(dirs) {
+        fs::create_dir_all(data).unwrap();
         fs::write(data.join("myid"), format!("{id}\n")).unwrap();
         let file = podman.dir.join(format!("zoo{id}.cfg"));
         let own = format!("clientPort=1218{id}\ndataDir={}\ndataLogDir={}\n", data.display(), log.display());
@@ -101,10 +99,21 @@ fn write_with_apache(podman: &Podman, image: &Image, count: usize) {
         servers.push(Apache(
             Engine::Apache39.command(&file).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap(),
         ));
+    }
+    let clients = (1..=count).map(|id| Client::of(format!("127.0.0.1:1218{id}").parse().unwrap())).collect();
+    (servers, clients)
+}
+
+/// Lets so many Apache servers write to the volumes `zk_dataN` and `zk_logN`.
+pub(super) fn write_with_apache(podman: &Podman, image: &Image, count: usize) {
+    let (mut dirs, mut volumes) = (Vec::new(), Vec::new());
+    for id in 1..=count {
+        let [data_volume, log_volume] = ["data", "log"].map(|kind| volume(podman, &format!("zk_{kind}{id}")));
+        let data = data_volume.join(image.data.1);
+        dirs.push((data.clone(), if image.log.is_some() { log_volume.clone() } else { data }));
         volumes.extend([data_volume, log_volume]);
     }
-    let mut clients: Vec<Client> =
-        (1..=count).map(|id| Client::of(format!("127.0.0.1:1218{id}").parse().unwrap())).collect();
+    let (servers, mut clients) = run_apache(podman, &dirs);
     (0..ZNODES).for_each(|n| clients[0].create(&format!("/apache{n}"), b"kept"));
     clients.into_iter().for_each(Client::close);
     drop(servers);
@@ -114,7 +123,7 @@ fn write_with_apache(podman: &Podman, image: &Image, count: usize) {
 }
 
 /// Brings up a compose file with so many servers. `change` edits each service.
-fn up(podman: &Podman, image: &Image, count: usize, change: impl Fn(&mut Value)) {
+pub(super) fn up(podman: &Podman, image: &Image, count: usize, change: impl Fn(&mut Value)) {
     let mut file = json!({});
     for id in 1..=count {
         let variables = image.alone.iter().chain(image.member.iter().filter(|_| count > 1));
@@ -142,7 +151,7 @@ fn up(podman: &Podman, image: &Image, count: usize, change: impl Fn(&mut Value))
 }
 
 /// Removes all containers with their anonymous volumes, and the named ones too unless they are to be kept.
-fn down(podman: &Podman, keeps_named: bool) {
+pub(super) fn down(podman: &Podman, keeps_named: bool) {
     podman.remove_all();
     if !keeps_named {
         podman.run(&["volume", "rm", "--all"]).expect(0);
@@ -157,7 +166,7 @@ fn addresses(podman: &Podman, servers: &[&str]) -> Vec<SocketAddr> {
     servers.iter().map(|server| podman.address(server)).collect()
 }
 
-fn znodes_of_apache(podman: &Podman, server: &str) -> usize {
+pub(super) fn znodes_of_apache(podman: &Podman, server: &str) -> usize {
     let tree = trees::dump(&mut Client::of(podman.address(server)));
     (0..ZNODES).filter(|n| data_of(&tree, &format!("/apache{n}")) == Some(b"kept")).count()
 }
@@ -194,37 +203,6 @@ fn each_dialect_serves_the_volumes_of_apache_alone_and_as_an_ensemble() {
             let tree = trees::dump(&mut Client::of(podman.address(server)));
             written.iter().for_each(|written| written.check(&tree));
         }
-        down(&podman, false);
-    }
-}
-
-#[test]
-#[ignore = "takes minutes: make platform-containers"]
-fn with_only_data_named_the_anonymous_log_carries_over_and_its_loss_is_reported() {
-    let podman = Podman::start("only-data");
-    let declared = podman.run(&["image", "inspect", "--format", "{{.Config.Volumes}}", "zkctl"]);
-    declared.says("/datalog:").says("/var/lib/zookeeper/log:");
-    for count in [1, 3] {
-        write_with_apache(&podman, &OFFICIAL, count);
-        // Docker Compose mounts the anonymous volume of the old container by its name. podman-compose does not, so the test does.
-        let anonymous = |id: usize| id.to_string().repeat(64);
-        for id in 1..=count {
-            let to = volume(&podman, &anonymous(id));
-            let from = to.join(format!("../../zk_log{id}/_data/version-2"));
-            fs::rename(from, to.join("version-2")).unwrap();
-        }
-        up(&podman, &OFFICIAL, count, |service| {
-            let id = service["volumes"][1].as_str().unwrap()[3..4].parse().unwrap();
-            service["volumes"][1] =
-                format!("/var/lib/containers/storage/volumes/{}/_data:/datalog", anonymous(id)).into();
-        });
-        assert_eq!(znodes_of_apache(&podman, "zk1"), ZNODES);
-        podman.log("zk1").wait_for("dataLogDir /datalog is on an anonymous volume");
-
-        down(&podman, true);
-        up(&podman, &OFFICIAL, count, |service| drop(service["volumes"].as_array_mut().unwrap().pop()));
-        assert!(znodes_of_apache(&podman, "zk1") > 0, "the snapshot is served");
-        podman.log("zk1").wait_for("/datalog holds no transaction log");
         down(&podman, false);
     }
 }

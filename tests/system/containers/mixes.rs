@@ -20,7 +20,7 @@ fn ended(podman: &Podman, options: &str, command: &[&str], code: i32) -> Finishe
 }
 
 /// Starts the container `zk` in place of any other, and returns its log once it serves.
-fn serve(podman: &Podman, options: &str, command: &[&str]) -> String {
+pub(super) fn serve(podman: &Podman, options: &str, command: &[&str]) -> String {
     podman.remove_all();
     podman.detach("zk", &format!("{options} localhost/zkctl"), command);
     podman.wait_ready(&["zk"]);
@@ -128,7 +128,7 @@ fn a_custom_command_finds_the_files_and_variables_of_its_image() {
 }
 
 /// Unpacks the volumes that the image of the release 5e5bc183 wrote, and returns the options that mount them.
-fn recorded_volumes(podman: &Podman, dialect: &str, points: &[&str]) -> String {
+pub(super) fn recorded_volumes(podman: &Podman, dialect: &str, points: &[&str]) -> String {
     let archive = root().join(format!("tests/releases/5e5bc183/image/{dialect}.tar.gz"));
     let dir = podman.dir.to_str().unwrap();
     must("tar", &["-xzf", archive.to_str().unwrap(), "-C", dir]);
@@ -136,7 +136,7 @@ fn recorded_volumes(podman: &Podman, dialect: &str, points: &[&str]) -> String {
 }
 
 #[track_caller]
-fn assert_recorded_znodes(podman: &Podman, dialect: &str) {
+pub(super) fn assert_recorded_znodes(podman: &Podman, dialect: &str) {
     let text =
         fs::read_to_string(root().join(format!("tests/releases/5e5bc183/image/{dialect}.txt"))).unwrap();
     let rows: Vec<Vec<&str>> =

@@ -1,11 +1,12 @@
-//! The image under real podman, built from the binary under test. `building`, `dialects`, `manifests` and `mixes` hold the long tests of
-//! `make platform-containers`.
+//! The image under real podman, built from the binary under test. `building`, `dialects`, `manifests`, `mixes` and `only_data_volume`
+//! hold the long tests of `make platform-containers`.
 
 mod building;
 mod dialects;
 mod group_volumes;
 mod manifests;
 mod mixes;
+mod only_data_volume;
 mod pid_1;
 
 use crate::rigs::podman::{self, Podman};

@@ -16,7 +16,7 @@ use zkctl_client::{Client, Options, ServerList};
 use zkctl_ops::hosts::agent::{self, JvmFlags};
 use zkctl_proto::config::Properties;
 use zkctl_proto::container::{Dialect, SCRIPTS, run_dir};
-use zkctl_runtime::container::{Start, configure, prepare, unreadable_files};
+use zkctl_runtime::container::{Start, configure, prepare, prepare_log, unreadable_files};
 use zkctl_runtime::{ServeOptions, Severity, enable_ready_lines, exit_code, log_line};
 
 const NO_IMAGE: &str = "ZKCTL_RUN_DIR is not set; outside the zkctl image, use `zkctl serve`";
@@ -158,6 +158,10 @@ fn serve(config: PathBuf) -> Result<u8, String> {
     let properties = Properties::parse("", &text).unwrap_or_default();
     let defines = flags.server_settings(&properties);
     unreadable_files(&config, &properties, &defines).iter().for_each(|why| log_line(Severity::Warn, why));
+    if let Err(failure) = prepare_log(&config) {
+        log_line(Severity::Error, &failure.message);
+        return Ok(failure.code);
+    }
     root_acl::restrict_in_background(&config, flags);
     enable_ready_lines();
     Ok(serve_unrecorded(&ServeOptions { config: Some(config), defines, ..ServeOptions::default() }))

@@ -23,7 +23,7 @@ use crate::inventory::Node;
 use crate::runner::event::Event;
 use crate::runner::job::{Context, Job};
 use zkctl_proto::format::contents::Contents;
-use zkctl_proto::format::files::{SnapshotName, parse};
+use zkctl_proto::format::files::{INNER_LOG, SnapshotName, parse};
 use zkctl_proto::time::rfc3339;
 use zkctl_proto::wire::txn::TxnHeader;
 use zkctl_proto::zxid::Zxid;
@@ -160,8 +160,8 @@ impl<'a> History<'a> {
         Ok(History { taken: Some(manifest.taken), ..History::new(files, stage) })
     }
 
-    /// `log_dir` is `dataLogDir`. Without it, logs are looked for in `data`, then in the directory that zkctl and the
-    /// common images have beside it. The logs of a database that was set aside have its name in that directory.
+    /// `log_dir` is `dataLogDir`. Without it, logs are looked for in `data`, then where the zkctl image keeps them inside it, then in
+    /// the directory that zkctl and the common images have beside it. The logs of a database that was set aside have its name in that directory.
     pub fn of_directory(data: &Path, log_dir: Option<&Path>) -> Result<History<'static>, String> {
         let listed = |dir: &Path| {
             let none = if dir == data { "it is not a dataDir" } else { "--log-dir is not a dataLogDir" };
@@ -182,7 +182,8 @@ impl<'a> History<'a> {
         let above =
             above.and_then(|dir| Some(dir.parent()?.parent()?.to_owned())).unwrap_or_else(|| data.join(up));
         let beside = ["txlog", "datalog"].map(|dir| above.join(dir).join(name));
-        let beside = beside.into_iter().find(|dir| !history.has_logs() && dir.is_dir());
+        let inside = database_dir(data).and_then(|dir| database_dir(&dir.join(INNER_LOG)));
+        let beside = inside.into_iter().chain(beside).find(|dir| !history.has_logs() && dir.is_dir());
         let named = log_dir.map(|dir| {
             if aside.is_some() && dir.join(name).is_dir() { dir.join(name) } else { dir.to_owned() }
         });
