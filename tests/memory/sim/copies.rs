@@ -265,7 +265,10 @@ fn a_copy_loses_no_write_that_a_voter_still_has() {
     let kinds =
         [WHOLE, LOGS_AND_SNAPSHOTS, NEWEST_SNAPSHOT, OF_ANOTHER_SERVER, ON_MINORITY, ON_QUORUM, ON_ALL];
     let counts = kinds.map(|kind| (kind, counts.get(kind).copied().unwrap_or(0)));
-    assert!(counts.iter().all(|(_, count)| *count >= (to - from) / 20), "the run is void: {counts:?}");
+    let seeds_that_draw =
+        |kind: &str| (from..to).filter(|seed| kind != WHOLE || !has_partial_backups(*seed)).count();
+    let is_frequent = |(kind, count): &(&str, u64)| *count >= seeds_that_draw(kind) as u64 / 20;
+    assert!(counts.iter().all(is_frequent), "the run is void: {counts:?}");
 }
 
 /// The only intact voter had entered an epoch that was never established, and the copies truncated a committed txn for it.
