@@ -65,7 +65,7 @@ pub struct Prepare {
 
 #[derive(Debug, Default)]
 struct QuotaCheck {
-    /// `enforceQuota`.
+    /// `enforceQuota`: whether hard limits count. Soft limits always do.
     is_on: bool,
     /// The last limit that a write would have exceeded, until it is reported.
     exceeded: Option<ExceededLimit>,
@@ -366,10 +366,11 @@ impl Job<'_> {
     }
 
     fn check_quota(&mut self, path: &str, znodes: i64, bytes: i64) -> Checked {
-        if !self.quotas.is_on {
-            return Ok(());
-        }
-        let Some(exceeded) = self.tree.exceeded_limit(path, znodes, bytes) else { return Ok(()) };
+        let exceeded = match self.quotas.is_on {
+            true => self.tree.exceeded_limit(path, znodes, bytes),
+            false => self.tree.exceeded_soft_limit(path, znodes, bytes),
+        };
+        let Some(exceeded) = exceeded else { return Ok(()) };
         let is_hard = exceeded.limit.is_hard();
         self.quotas.exceeded = Some(exceeded);
         if is_hard { Err(ErrorCode::QUOTAEXCEEDED) } else { Ok(()) }

@@ -148,26 +148,31 @@ impl Tree {
         self.data_bytes = self.data_bytes - len_before + text.len() as u64;
     }
 
-    /// The limit that a change at `path` would exceed. As in Apache ZooKeeper, only the nearest quota counts, changes that
-    /// are proposed and not yet applied do not, and a hard limit replaces the other one.
+    /// The limit that a change at `path` would exceed; a hard one before a soft one. As in Apache ZooKeeper, only the nearest quota
+    /// counts, and changes that are proposed and not yet applied do not.
     pub fn exceeded_limit(&self, path: &str, znodes: i64, bytes: i64) -> Option<ExceededLimit> {
+        let all = [Limit::ZnodesHard, Limit::BytesHard, Limit::Znodes, Limit::Bytes];
+        self.first_exceeded(&all, path, znodes, bytes)
+    }
+
+    /// Like `exceeded_limit`, for a server that does not enforce hard limits.
+    pub(crate) fn exceeded_soft_limit(&self, path: &str, znodes: i64, bytes: i64) -> Option<ExceededLimit> {
+        self.first_exceeded(&[Limit::Znodes, Limit::Bytes], path, znodes, bytes)
+    }
+
+    fn first_exceeded(&self, kinds: &[Limit], path: &str, znodes: i64, bytes: i64) -> Option<ExceededLimit> {
         if self.usages.is_empty() {
             return None;
         }
         let (above, limits) = self.nearest_limits(path)?;
         let usage = self.usages.get(above).filter(|shown| shown.slot.is_some())?.usage;
-        let exceeded = |change: i64, usage: i64, hard: Limit, soft: Limit| {
-            let limit = if limits.get(hard) > -1 { hard } else { soft };
-            let (max, usage) = (limits.get(limit), usage + change);
+        kinds.iter().find_map(|&limit| {
+            let (change, before) =
+                if limit.counts_znodes() { (znodes, usage.znodes) } else { (bytes, usage.bytes) };
+            let (max, usage) = (limits.get(limit), before + change);
             let exceeds = change != 0 && max > -1 && usage > max;
             exceeds.then(|| ExceededLimit { path: above.to_owned(), limit, max, usage })
-        };
-        let by_znodes = exceeded(znodes, usage.znodes, Limit::ZnodesHard, Limit::Znodes);
-        let by_bytes = exceeded(bytes, usage.bytes, Limit::BytesHard, Limit::Bytes);
-        match by_znodes {
-            Some(exceeded) if exceeded.limit.is_hard() || by_bytes.is_none() => Some(exceeded),
-            _ => by_bytes,
-        }
+        })
     }
 
     /// The lowest path at or above `path` that has limits. It is searched downwards, so that a deep path is walked once.

@@ -77,3 +77,28 @@ fn usage_is_counted_and_limits_are_kept_as_by_apache() {
     let refused = ours.0.iter().filter(|(err, _)| *err == ErrorCode::QUOTAEXCEEDED).count();
     assert_eq!((refused, ours.1[1].as_str()), (3, "count=3,bytes=17"), "{ours:?}");
 }
+
+/// Whether a server logs a write that exceeds a soft quota.
+fn logs_a_soft_quota(engine: Engine, lines: &str) -> bool {
+    let mut server = Server::new(fresh_dir("soft-quota"), free_port(), &format!("{COMMON}{lines}"));
+    server.engine = engine;
+    server.start();
+    server.wait_serving();
+    let mut client = Client::of(server.address());
+    client.create("/jobs", b"");
+    client.create("/zookeeper/quota/jobs", b"");
+    client.create("/zookeeper/quota/jobs/zookeeper_limits", b"count=1,bytes=-1");
+    client.create("/zookeeper/quota/jobs/zookeeper_stats", b"count=0,bytes=0");
+    client.create("/jobs/a", b"");
+    client.close();
+    server.stop();
+    let log = server.complete_log();
+    log.contains("Quota exceeded: /jobs") || log.contains("quota of /jobs")
+}
+
+#[test]
+fn only_apache_needs_enforce_quota_to_log_a_soft_quota() {
+    assert!(logs_a_soft_quota(Apache39, "enforceQuota=true\n"));
+    assert!(!logs_a_soft_quota(Apache39, ""));
+    assert!(logs_a_soft_quota(Zkctl, ""));
+}
