@@ -10,7 +10,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::batch;
-use super::connection::{Handshake, Identity, Refusal, RefusalCause, framed, handshake};
+use super::connection::{Handshake, Identity, Refusal, RefusalCause, framed, handshake, read_frame};
+use super::ensemble_check::{EnsembleCheck, MEMBERS_ZNODE, ReachedServer};
 use super::error::ClientError;
 use super::port::mismatch;
 use super::sasl::{Sasl, SaslError};
@@ -25,7 +26,7 @@ use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::frame;
 use zkctl_proto::wire::opcode::{OpCode, xid};
 use zkctl_proto::wire::reply::{EventKind, ReplyHeader, WatcherEvent};
-use zkctl_proto::wire::request::{AuthPacket, RequestHeader};
+use zkctl_proto::wire::request::{AuthPacket, RequestHeader, WatchedRequest};
 
 /// Length of the queue of requests; senders wait when it is full.
 pub(super) const QUEUE: usize = 1024;
@@ -37,6 +38,9 @@ const BATCH_READ_BYTES: usize = 256 << 10;
 
 /// The pause after the client could get no Kerberos ticket.
 const TICKET_RETRY: Duration = Duration::from_secs(1);
+
+/// How long a server of another ensemble may take to close the session, and the pause before that server is tried again.
+const STRANGER_PAUSE: Duration = Duration::from_secs(1);
 
 /// What a client reports without being asked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,7 +81,7 @@ pub enum Event {
 pub enum Link {
     /// The client is trying one server after the other. The text tells why the last attempt failed.
     Connecting(String),
-    /// Every server has rejected this client's TLS mode, or SASL authentication has failed.
+    /// Every server has rejected this client's TLS mode, SASL authentication has failed, or only a server of another ensemble answers.
     Refused(String),
     /// Requests can be sent.
     Connected {
@@ -127,6 +131,21 @@ async fn send(
 enum End {
     Lost,
     Closed,
+    /// The server belongs to another ensemble. The text says so to the user.
+    Stranger(String),
+}
+
+/// How far the `EnsembleCheck` of a connection has come.
+#[derive(Default, PartialEq, Eq)]
+enum CheckState {
+    /// The member list is asked for with the first request, because a server may demand authentication before any request.
+    Due,
+    /// The request for the member list is in flight with this xid, ahead of all other requests.
+    Asked(i32),
+    /// No further answer is handled until this member list is judged.
+    Answered(Vec<u8>),
+    #[default]
+    Passed,
 }
 
 struct InFlight {
@@ -143,6 +162,7 @@ struct InFlight {
 struct Waiting {
     requests: VecDeque<InFlight>,
     identities: VecDeque<(Vec<u8>, Option<oneshot::Sender<Answer>>)>,
+    check: CheckState,
 }
 
 pub(super) struct Driver {
@@ -170,6 +190,11 @@ pub(super) struct Driver {
     mismatch: Option<(&'static str, usize)>,
     /// Whether the last server closed the connection instead of opening a session, though the TLS mode fits.
     pub(super) refuses_sessions: bool,
+    pub(super) check: Option<EnsembleCheck>,
+    /// A write that waits until a server has passed the check.
+    held: Option<Request>,
+    /// The first server that has failed the check since one has passed it, and the reason.
+    stranger: Option<((String, u16), String)>,
 }
 
 impl Driver {
@@ -195,6 +220,9 @@ impl Driver {
             watches,
             mismatch: None,
             refuses_sessions: false,
+            check: None,
+            held: None,
+            stranger: None,
         }
     }
 
@@ -213,6 +241,13 @@ impl Driver {
             let server = &self.servers[self.next % self.servers.len()].clone();
             let server_name = name(server);
             let round = self.next / self.servers.len();
+            // Every other server has been tried since this one failed the check.
+            if let Some((_, why)) = self.stranger.take_if(|(stranger, _)| stranger == server) {
+                self.link.send_replace(Link::Refused(why.clone()));
+                self.fail_held(ClientError::Refused(why));
+                sleep(STRANGER_PAUSE).await;
+                continue;
+            }
             self.next = self.next.wrapping_add(1);
             match handshake(server, &self.identity, &self.options, round).await {
                 Ok(Handshake::Attached(mut stream, response)) => {
@@ -260,6 +295,17 @@ impl Driver {
         }
     }
 
+    fn fail_held(&mut self, error: ClientError) {
+        if let Some(request) = self.held.take() {
+            let _ = request.answer.send(Err(error));
+        }
+    }
+
+    /// The server that `attach` has tried last.
+    fn server(&self) -> (String, u16) {
+        self.servers[self.next.wrapping_sub(1) % self.servers.len()].clone()
+    }
+
     /// Authenticates a new connection by SASL, if that is configured. Returns false if another attempt may succeed. Otherwise it fails,
     /// or never returns if the client reports events: each attempt with a wrong password or key brings a lockout nearer.
     async fn authenticate(
@@ -290,7 +336,8 @@ impl Driver {
             _ if self.events.is_none() => return Err(ClientError::Refused(why)),
             (_, None | Some(Cause::WrongKey)) => {
                 self.report(Event::AuthFailed { scheme: "sasl".into() });
-                self.link.send_replace(Link::Refused(why));
+                self.link.send_replace(Link::Refused(why.clone()));
+                self.fail_held(ClientError::Refused(why));
                 return std::future::pending().await;
             }
             // The user may run kinit meanwhile.
@@ -354,10 +401,20 @@ impl Driver {
                 (End::Lost, Some(server)) => Link::Connecting(format!("{server}: the connection was lost")),
                 (End::Lost, None) => Link::Connecting(String::new()),
                 (End::Closed, _) => Link::Closed,
+                (End::Stranger(why), _) => Link::Connecting(why.clone()),
             });
+            if let End::Stranger(why) = &end {
+                waiting.fail_requests(&ClientError::Refused(why.clone()));
+            }
             waiting.fail();
-            if matches!(end, End::Closed) {
-                return;
+            match end {
+                End::Closed => return,
+                End::Lost => self.fail_held(ClientError::ConnectionLoss),
+                End::Stranger(why) => {
+                    // The session was the other ensemble's.
+                    self.identity = Identity { last_zxid: self.identity.last_zxid, ..Identity::default() };
+                    self.stranger = self.stranger.take().or(Some((self.server(), why)));
+                }
             }
             if let Some(server) = lost {
                 self.report(Event::Disconnected { server });
@@ -405,11 +462,9 @@ impl Driver {
                         return End::Lost;
                     }
                 }
-                request = queue.recv(), if unsent.is_empty() => match request {
+                request = queue.recv(), if unsent.is_empty() && self.held.is_none() => match request {
                     None => return End::Closed,
-                    // The caller no longer waits for the answer. It does not expect a write to be executed after that.
-                    Some(request) if request.answer.is_closed() => {}
-                    Some(request) => unsent.extend_from_slice(&self.encode(request, waiting)),
+                    Some(request) => self.submit(request, waiting, &mut unsent),
                 },
                 read = reader.read_buf(&mut received) => {
                     lost_at = Instant::now() + silence_max;
@@ -422,7 +477,68 @@ impl Driver {
                 }
                 () = sleep_until(lost_at) => return End::Lost,
             }
+            if let CheckState::Answered(members) = &mut waiting.check {
+                if let Err(why) = self.judge(std::mem::take(members)).await {
+                    let xid = self.next_xid(1);
+                    unsent.extend_from_slice(&packet(xid, OpCode::CloseSession, &[]));
+                    let close = async {
+                        writer.write_all(&unsent).await?;
+                        writer.flush().await?;
+                        let mut answers = AsyncReadExt::chain(&received[..], reader);
+                        while !read_frame(&mut answers).await?.starts_with(&xid.to_be_bytes()) {}
+                        Ok::<_, std::io::Error>(())
+                    };
+                    let _ = timeout(STRANGER_PAUSE, close).await;
+                    return End::Stranger(why);
+                }
+                (waiting.check, self.stranger) = (CheckState::Passed, None);
+                lost_at = Instant::now() + silence_max;
+                if let Some(request) = self.held.take() {
+                    self.submit(request, waiting, &mut unsent);
+                }
+                if let Some(end) = self.on_received(&mut received, waiting) {
+                    return end;
+                }
+            }
         }
+    }
+
+    async fn judge(&self, members: Vec<u8>) -> Result<(), String> {
+        let Some(check) = &self.check else { return Ok(()) };
+        check.run(ReachedServer { address: self.server(), members, tls: self.options.tls.clone() }).await
+    }
+
+    /// Asks for the member list, unless this connection has done so or needs no check.
+    fn begin_check(&mut self, waiting: &mut Waiting, unsent: &mut BytesMut) {
+        if waiting.check == CheckState::Due {
+            let (xid, mut body) = (self.next_xid(1), Vec::new());
+            WatchedRequest { path: MEMBERS_ZNODE, watch: false }.encode(&mut body);
+            unsent.extend_from_slice(&packet(xid, OpCode::GetData, &body));
+            waiting.check = CheckState::Asked(xid);
+        }
+    }
+
+    /// Adds a request to the bytes to send, or holds it back if it is a write and the server has not passed the check yet.
+    fn submit(&mut self, request: Request, waiting: &mut Waiting, unsent: &mut BytesMut) {
+        // The caller no longer waits for the answer. It does not expect a write to be executed after that.
+        if request.answer.is_closed() {
+            return;
+        }
+        let op = request.operation.op;
+        if !matches!(op, OpCode::Auth | OpCode::CloseSession) {
+            self.begin_check(waiting, unsent);
+            if op.is_write() && waiting.check != CheckState::Passed {
+                self.held = Some(request);
+                return;
+            }
+        }
+        unsent.extend_from_slice(&self.encode(request, waiting));
+    }
+
+    /// Reserves so many xids, and returns the first.
+    fn next_xid(&mut self, count: i32) -> i32 {
+        self.xid = self.xid.checked_add(count).unwrap_or(count);
+        self.xid - count + 1
     }
 
     /// What a new server is sent first: the client's identities and watches.
@@ -432,7 +548,15 @@ impl Driver {
             bytes.extend_from_slice(&packet(xid::AUTH, OpCode::Auth, body));
             waiting.identities.push_back((body.clone(), None));
         }
-        for (op, body) in self.watches.lock().replay(self.identity.last_zxid) {
+        if self.check.is_some() {
+            waiting.check = CheckState::Due;
+        }
+        if self.held.is_some() {
+            self.begin_check(waiting, &mut bytes);
+        }
+        let watches = self.watches.lock().replay(self.identity.last_zxid);
+        for (op, body) in watches {
+            self.begin_check(waiting, &mut bytes);
             bytes.extend_from_slice(&packet(xid::SET_WATCHES, op, &body));
         }
         bytes
@@ -446,9 +570,7 @@ impl Driver {
             waiting.identities.push_back((body, Some(answer)));
             return bytes;
         }
-        let count = batch.unwrap_or(1);
-        self.xid = self.xid.checked_add(count).unwrap_or(count);
-        let xid = self.xid - count + 1;
+        let xid = self.next_xid(batch.unwrap_or(1));
         let answers = batch.map(|_| (self.xid, Vec::new()));
         waiting.requests.push_back(InFlight { xid, op, effect, batch: answers, answer });
         if batch.is_none() {
@@ -461,7 +583,7 @@ impl Driver {
     /// Handles all whole frames in `received`, and removes them. A frame may be far longer than `jute.maxbuffer`: the names
     /// of a znode's children can take many megabytes.
     fn on_received(&mut self, received: &mut BytesMut, waiting: &mut Waiting) -> Option<End> {
-        loop {
+        while !matches!(waiting.check, CheckState::Answered(_)) {
             match frame::next(received, limits::RECORD_BYTES_MAX) {
                 Ok((payload, length)) => {
                     if let Some(end) = self.on_frame(payload, waiting) {
@@ -473,6 +595,7 @@ impl Driver {
                 Err(_) => return Some(End::Lost),
             }
         }
+        None
     }
 
     /// Handles a frame from the server. Returns an `End` if the connection is to be given up.
@@ -484,6 +607,17 @@ impl Driver {
             xid::NOTIFICATION => return self.on_event(&mut reader, header.zxid),
             xid::AUTH => return self.on_auth_answer(header.err, waiting),
             _ => {}
+        }
+        if waiting.check == CheckState::Asked(header.xid) {
+            // The server closes the session after this error, and the caller needs to know why.
+            if header.err == ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH {
+                self.fail_held(ClientError::Server(header.err));
+                waiting.fail_requests(&ClientError::Server(header.err));
+                return Some(End::Lost);
+            }
+            let members = reader.buffer().ok().flatten().filter(|_| header.err.is_ok());
+            waiting.check = CheckState::Answered(members.unwrap_or_default().to_vec());
+            return None;
         }
         if header.zxid > 0 {
             self.identity.last_zxid = header.zxid;
@@ -547,6 +681,12 @@ impl Driver {
 }
 
 impl Waiting {
+    fn fail_requests(&mut self, error: &ClientError) {
+        for request in self.requests.drain(..) {
+            let _ = request.answer.send(Err(error.clone()));
+        }
+    }
+
     /// Answers all requests after the connection was lost. Closing the session counts as done.
     fn fail(self) {
         for lost in self.requests {

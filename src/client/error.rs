@@ -21,7 +21,7 @@ pub enum ClientError {
         /// Why the last attempt failed.
         last: String,
     },
-    /// No server accepts this client's TLS mode, or SASL authentication has failed.
+    /// No server accepts this client's TLS mode, SASL authentication has failed, or only a server of another ensemble answers.
     #[error("{0}")]
     Refused(String),
     #[error("the client is closed")]

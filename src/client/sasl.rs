@@ -11,6 +11,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::task::spawn_blocking;
 
 use super::connection::{framed, read_frame};
+use super::ensemble_check::EnsembleCheck;
 use super::stream::Stream;
 use zkctl_gssapi::{Cause, ClientExchange, Initiator};
 use zkctl_proto::jute::{self, Reader};
@@ -23,12 +24,14 @@ type Target = dyn Fn(&str) -> String + Send + Sync;
 
 const WRONG_PASSWORD: &str = "the server did not accept the username and password";
 
-/// All that a client presents on each of its connections.
+/// All that a client presents on each of its connections, and what it demands of the server.
 #[derive(Clone, Default)]
 pub struct Authentication {
     pub sasl: Option<Sasl>,
     /// `SCHEME:CREDENTIALS` for `addauth`.
     pub identities: Vec<String>,
+    /// `None` if any server that answers will do. The load generator does not run this check.
+    pub ensemble: Option<EnsembleCheck>,
 }
 
 impl fmt::Debug for Authentication {

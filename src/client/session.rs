@@ -101,6 +101,26 @@ async fn open_session(
     Ok(Client { requests, link, session, chroot: "".into(), watches, connection_wait: None })
 }
 
+/// Like `Client::open`. Each connection is authenticated, and its server is checked, before the first request.
+pub fn open_authenticated(
+    list: ServerList,
+    options: Options,
+    authentication: &Authentication,
+) -> (Client, Events) {
+    let (state, link) = watch::channel(Link::Connecting("no server was tried yet".into()));
+    let (report, events) = mpsc::unbounded_channel();
+    let watches = SharedWatches::default();
+    let connection_wait = Some(options.open);
+    let mut driver = Driver::new(list.servers, options, state, watches.clone());
+    (driver.events, driver.sasl) = (Some(report), authentication.sasl.clone());
+    driver.identities = authentication.auth_bodies().collect();
+    driver.check = authentication.ensemble.clone();
+    let (requests, queue) = mpsc::channel(QUEUE);
+    driver.spawn(None, queue);
+    let chroot = list.chroot.as_str().into();
+    (Client { requests, link, session: 0, chroot, watches, connection_wait }, events)
+}
+
 impl Client {
     /// Opens a session on the first server that grants one. This is a write, so it succeeds only if the ensemble has a
     /// quorum. When the connection is lost, calls in flight fail. The client ends with its session.
@@ -125,25 +145,7 @@ impl Client {
 
     /// Like `open`. With `sasl`, each connection is authenticated before its first request.
     pub fn open_as(list: ServerList, options: Options, sasl: Option<Sasl>) -> (Client, Events) {
-        Client::open_authenticated(list, options, &Authentication { sasl, identities: Vec::new() })
-    }
-
-    pub(super) fn open_authenticated(
-        list: ServerList,
-        options: Options,
-        authentication: &Authentication,
-    ) -> (Client, Events) {
-        let (state, link) = watch::channel(Link::Connecting("no server was tried yet".into()));
-        let (report, events) = mpsc::unbounded_channel();
-        let watches = SharedWatches::default();
-        let connection_wait = Some(options.open);
-        let mut driver = Driver::new(list.servers, options, state, watches.clone());
-        (driver.events, driver.sasl) = (Some(report), authentication.sasl.clone());
-        driver.identities = authentication.auth_bodies().collect();
-        let (requests, queue) = mpsc::channel(QUEUE);
-        driver.spawn(None, queue);
-        let chroot = list.chroot.as_str().into();
-        (Client { requests, link, session: 0, chroot, watches, connection_wait }, events)
+        open_authenticated(list, options, &Authentication { sasl, ..Authentication::default() })
     }
 
     /// Id of the session that `connect` has opened; 0 for a client from `open`.
@@ -191,13 +193,17 @@ impl Client {
 
     pub(super) async fn send_operation(&self, mut operation: Operation) -> Answer {
         let Some(wait) = self.connection_wait else { return self.send_once(operation).await };
-        let deadline = Instant::now() + wait;
+        let mut deadline = Instant::now() + wait;
         loop {
             self.connected(deadline.saturating_duration_since(Instant::now())).await?;
             let again = (!operation.op.is_write()).then(|| operation.clone());
             match (self.send_once(operation).await, again) {
                 (Err(ClientError::ConnectionLoss), Some(same)) if Instant::now() < deadline => {
                     operation = same
+                }
+                // The server was another ensemble's, which may have taken long to find out. `connected` fails if no other answers.
+                (Err(ClientError::Refused(_)), Some(same)) => {
+                    (operation, deadline) = (same, Instant::now() + wait)
                 }
                 (answer, _) => return answer,
             }

@@ -25,7 +25,7 @@ pub(super) struct Audit {
 
 impl Run for Audit {
     fn run(self, cli: Invocation) -> u8 {
-        cli.on(self.nodes.inventory()).operate(async |context, screen| {
+        cli.on(self.nodes.inventories()).operate(async |context, screen| {
             let (entries, silent) = features::audit(context, &self.nodes.names()).await?;
             let code = missing(&silent);
             let last = &entries[entries.len().saturating_sub(self.lines)..];

@@ -65,7 +65,7 @@ pub(super) struct Bench {
     #[arg(long, value_name = "PID", value_delimiter = ',')]
     server_pids: Vec<u32>,
     /// Measure a server that does nothing, to show the kernel's overhead
-    #[arg(long, conflicts_with_all = ["server", "user", "Kerberos"])]
+    #[arg(long, conflicts_with_all = ["servers", "server", "user", "Kerberos"])]
     null: bool,
     /// Compare servers with 0, 1, 2, 4 ... I/O threads (zkctl.fronts). The command starts them on this
     /// machine, with their data in TMPDIR, and uses
@@ -110,7 +110,11 @@ impl Bench {
         let mut options = self.options(login.tls.as_ref());
         // These exclude --server, and take precedence over ZKCTL_SERVER.
         let has_target = !self.servers.is_empty() || self.null || self.scaling;
-        if !has_target && let Some(list) = self.client.list(&cli.globals)? {
+        if has_target {
+            cli.refuse_inventory(
+                "the load goes to the servers that are named, or that --null or --scaling starts",
+            )?;
+        } else if let Some(list) = self.client.list(&cli.globals)? {
             if !list.chroot.is_empty() {
                 let failure = Failure::new(exit::USAGE, "`zkctl bench` does not support a chroot");
                 return Err(failure.next(format!("leave {} out of --server", list.chroot)));
@@ -205,6 +209,18 @@ fn addresses(ports: &ClientPorts) -> Vec<(String, String)> {
     forwarded.into_iter().map(|(address, host)| (address.to_string(), host)).collect()
 }
 
+/// The load goes to all of the inventory's client ports, so each must be the ensemble's.
+fn refuse_other_ensembles(ports: &ClientPorts, login: &Login) -> Result<(), Failure> {
+    let check = features::ensemble_check(ports);
+    let checked = block_on(async {
+        for server in ports.servers() {
+            features::refuse_other_ensemble(&check, server, login).await?;
+        }
+        Ok(())
+    });
+    checked.unwrap_or_else(|error| Err(Failure::new(exit::FAILED, error.to_string())))
+}
+
 fn with_host(server: &str) -> Option<(String, String)> {
     Some((server.to_owned(), server.parse::<ServerList>().ok()?.servers.pop()?.0))
 }
@@ -258,6 +274,14 @@ impl Run for Bench {
                         Ok(user) => sasl = user.map(|(_, sasl)| sasl),
                         Err(failure) => return cli.screen.fail(&failure),
                     }
+                    let login = Login {
+                        tls: tls.clone(),
+                        sasl: sasl.clone().map(|sasl| (None, sasl)),
+                        identities: identities.clone(),
+                    };
+                    if let Err(failure) = refuse_other_ensembles(&reached, &login) {
+                        return cli.screen.fail(&failure);
+                    }
                     hosts = addresses(ports.insert(reached));
                     options.servers = hosts.iter().map(|(address, _)| address.clone()).collect();
                     options.tls = tls.map(|tls| tls.config());
@@ -274,7 +298,7 @@ impl Run for Bench {
         {
             return fail(&format!("{}:{}: {why}", server.0, server.1), 1);
         }
-        match run_authenticated(&options, &Authentication { sasl, identities }, is_app) {
+        match run_authenticated(&options, &Authentication { sasl, identities, ensemble: None }, is_app) {
             Ok(report) if cli.screen.json => out(&format!("{}\n", report.to_json())),
             Ok(report) => out(&report.to_table()),
             Err(error @ BenchError::Option(_)) => return fail(&error.to_string(), 2),

@@ -1,6 +1,9 @@
 //! `zkctl check`: prints each finding with its fix.
 
+use serde_json::Value;
+
 use super::prelude::*;
+use super::several::{self, Summary, summarize};
 use zkctl_ops::features::check::{Checked, Finding, Severity, exit_code};
 
 /// Check hosts for problems that break a deploy or slow a server
@@ -9,6 +12,7 @@ use zkctl_ops::features::check::{Checked, Finding, Severity, exit_code};
 #[command(after_help = "\
 Examples
   zkctl check inventories/prod.yaml
+  zkctl check inventories/*.yaml
   zkctl check zk3
   zkctl check -o json | jq '.findings[].fix'
 
@@ -19,7 +23,9 @@ file on each host to measure disk latency.
 
 Exit code: 0 if nothing blocks a deploy (there may be warnings), 8 if a host has
 a problem that must be fixed, 4 if a host cannot be reached. You can also
-check the new hosts of a `zkctl move`, but not their links to the old hosts.")]
+check the new hosts of a `zkctl move`, but not their links to the old hosts.
+With several inventories, the command prints one row for each, and exits with
+the worst code.")]
 pub(super) struct Check {
     #[command(flatten)]
     nodes: Nodes,
@@ -27,19 +33,35 @@ pub(super) struct Check {
 
 impl Run for Check {
     fn run(self, cli: Invocation) -> u8 {
-        cli.on(self.nodes.inventory()).operate(async |context, screen| {
-    let checked = features::check::check(context, &self.nodes.names()).await?;
-    if screen.json {
-        let Checked { cluster, hosts, findings } = &checked;
-        print_json(&json!({
-            "schema": 1, "cluster": cluster, "hosts": hosts, "summary": summary(&checked), "findings": findings,
-        }));
-    } else {
-        out(&text(&checked, screen.colour_out));
+        let (mut cli, names) = (cli.on(self.nodes.inventories()), self.nodes.names());
+        let several = cli.take_several_inventories();
+        cli.operate(async |context, screen| {
+            if let Some(inventories) = several {
+                several::refuse_nodes(&names)?;
+                let (text, code) = summarize(context, screen, &inventories, check_all_nodes).await;
+                out(&text);
+                return Ok(code);
+            }
+            let checked = features::check::check(context, &names).await?;
+            if screen.json {
+                print_json(&to_json(&checked));
+            } else {
+                out(&text(&checked, screen.colour_out));
+            }
+            Ok(exit_code(&checked.findings))
+        })
     }
-    Ok(exit_code(&checked.findings))
-})
-    }
+}
+
+async fn check_all_nodes(context: &Context) -> Result<Summary, Failure> {
+    let checked = features::check::check(context, &[]).await?;
+    let (line, json, exit) = (summary(&checked), to_json(&checked), exit_code(&checked.findings));
+    Ok(Summary { cluster: checked.cluster, line, json, exit })
+}
+
+fn to_json(checked: &Checked) -> Value {
+    let Checked { cluster, hosts, findings } = checked;
+    json!({ "schema": 1, "cluster": cluster, "hosts": hosts, "summary": summary(checked), "findings": findings })
 }
 
 fn text(checked: &Checked, colour: bool) -> String {

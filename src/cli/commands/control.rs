@@ -105,10 +105,10 @@ struct Control {
 
 impl Control {
     fn run(self, cli: Invocation, verb: Verb, force: bool) -> u8 {
-        let (inventory, mut nodes) = self.nodes.split();
+        let (inventories, mut nodes) = self.nodes.split();
         nodes.extend_from_slice(&self.old.limit);
         let options = ControlOptions { nodes, force, dry_run: self.dry.dry_run };
         let work = async |context: &Context| features::control(context, verb, &options).await;
-        self.old.exit_code(cli.on(inventory).change(&self.dry, work))
+        self.old.exit_code(cli.on(inventories).change(&self.dry, work))
     }
 }

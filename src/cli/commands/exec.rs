@@ -31,7 +31,7 @@ pub(super) struct Exec {
 
 impl Run for Exec {
     fn run(self, cli: Invocation) -> u8 {
-        cli.on(self.nodes.inventory()).operate(async |context, screen| {
+        cli.on(self.nodes.inventories()).operate(async |context, screen| {
             let mut worst = 0;
             let told = |said: NodeReply<Output>| match said.result {
                 Ok(output) if screen.json => {

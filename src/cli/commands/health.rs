@@ -86,7 +86,12 @@ async fn ask_port((host, port): (String, u16), tls: Option<&Tls>, within: Durati
 }
 
 impl Run for Health {
-    fn run(self, _: Invocation) -> u8 {
+    fn run(self, cli: Invocation) -> u8 {
+        if let Err(failure) = cli.refuse_inventory("`health` probes one server") {
+            return cli
+                .screen
+                .print_error(&failure.next("name the server with --server, or run `zkctl status`"));
+        }
         // A container's probe is about its own server, whatever ZKCTL_SERVER says.
         let list = match self.client.server {
             None if run_dir().is_none() => servers_of_variable(),

@@ -32,6 +32,9 @@ pub(super) struct Lint {
 
 impl Run for Lint {
     fn run(self, cli: Invocation) -> u8 {
+        if let Err(failure) = cli.refuse_inventory("`lint` checks only the files that are its arguments") {
+            return cli.screen.fail(&failure);
+        }
         let (mut inputs, mut errors, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
         let mut drafts = Vec::new();
         for path in &self.files {

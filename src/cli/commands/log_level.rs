@@ -31,7 +31,7 @@ impl Run for LogLevel {
 
 /// Sends an admin command to running servers, and prints the answer of each.
 pub(super) fn send(cli: Invocation, nodes: &Nodes, order: &Order) -> u8 {
-    cli.on(nodes.inventory()).operate(async |context, screen| {
+    cli.on(nodes.inventories()).operate(async |context, screen| {
         let mut code = 0;
         let mut done = BTreeMap::new();
         let told = |said: NodeReply<String>| {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use clap::ValueEnum;
 use jiff::Timestamp;
-use jiff::tz::TimeZone;
 
 use super::data::session;
 use super::prelude::*;
@@ -21,14 +20,15 @@ Examples
   zkctl logs --level warn
   zkctl logs --session 0x100004a2b3c0001
 
-The logs include systemd's messages about a node's unit. Times are in UTC.")]
+The logs include systemd's messages about a node's unit. Times are printed in
+UTC.")]
 pub(super) struct Logs {
     #[command(flatten)]
     nodes: Nodes,
     /// Keep printing new lines
     #[arg(short, long)]
     follow: bool,
-    /// Show only lines since this time: 90s, 1h30m, 3d, seconds since 1970, or a time such as 2026-12-17T10:00 (UTC unless a
+    /// Show only lines since this time: 90s, 1h30m, 3d, seconds since 1970, or a time such as 2026-12-17T10:00 (local time unless a
     /// zone is given)
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
@@ -94,7 +94,7 @@ const LINES: usize = 50;
 
 impl Run for Logs {
     fn run(self, cli: Invocation) -> u8 {
-        cli.on(self.nodes.inventory()).operate(async |context, screen| {
+        cli.on(self.nodes.inventories()).operate(async |context, screen| {
             let since = self.since.as_deref().map(since).transpose()?;
             let lines = self.lines.unwrap_or(if since.is_some() || self.session.is_some() {
                 usize::MAX
@@ -129,24 +129,13 @@ impl Run for Logs {
 
 /// The time that `--since` means, in a form that sorts among the times in logs.
 fn since(text: &str) -> Result<String, Failure> {
-    let instant = time::instant(text, &TimeZone::UTC);
+    let instant = time::instant(text);
     let instant = instant.map_err(|why| Failure::new(exit::USAGE, format!("--since {text}: {why}")))?;
     time::announce("--since", instant);
     if instant > Timestamp::now() {
-        err(&format!("warning: --since {text} lies in the future{}\n", local_time_hint(text, instant)));
+        err(&format!("warning: --since {text} lies in the future\n"));
     }
     Ok(format!("{instant:.3}").trim_end_matches('Z').to_owned())
-}
-
-/// How to write `text` as local time, if `logs` has read it as UTC and local time is another instant.
-fn local_time_hint(text: &str, read: Timestamp) -> String {
-    let zone = TimeZone::system();
-    // A duration is never in the future, and a time with a zone is the same instant in both readings.
-    let Some(local) = time::instant(text, &zone).ok().filter(|local| *local != read) else {
-        return String::new();
-    };
-    let with_offset = local.display_with_offset(zone.to_offset(local));
-    format!(", because `logs` reads a time without a zone as UTC; for local time, write {with_offset}")
 }
 
 #[cfg(test)]

@@ -42,7 +42,7 @@ pub(super) struct Migrate {
 impl Run for Migrate {
     fn run(self, cli: Invocation) -> u8 {
         let nodes = self.nodes.names();
-        let mut cli = cli.on(self.nodes.inventory()).allowing(&self.converge.older);
+        let mut cli = cli.on(self.nodes.inventories()).allowing(&self.converge.older);
         cli.accepted_settings = self.accept_setting;
         cli.change(&self.converge.dry, async |context| {
             let options = self.converge.options(context, None).await?;

@@ -30,6 +30,7 @@ mod render;
 mod restore;
 mod schema;
 mod serve;
+mod several;
 mod shadow;
 mod shell;
 mod snapshot;

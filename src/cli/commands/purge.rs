@@ -33,7 +33,10 @@ pub(super) struct Purge {
 }
 
 impl Run for Purge {
-    fn run(self, _: Invocation) -> u8 {
+    fn run(self, cli: Invocation) -> u8 {
+        if let Err(failure) = cli.refuse_inventory("`purge` deletes files in directories of this machine") {
+            return cli.screen.print_error(&failure);
+        }
         let directories = match &self.config {
             None => self.directories.clone(),
             Some(config) => match data_directories(config) {

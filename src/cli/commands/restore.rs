@@ -1,7 +1,6 @@
 //! `zkctl restore`.
 
 use jiff::Timestamp;
-use jiff::tz::TimeZone;
 
 use super::prelude::*;
 use super::snapshot::{rebuild, until};
@@ -40,7 +39,7 @@ pub(super) struct Restore {
     /// Leave out what was written after this time, such as 2026-12-17T10:00:00Z; local time unless a zone
     /// is given. Also accepts seconds since
     /// 1970, or a duration before now such as 1h30m
-    #[arg(long, value_name = "TIME", value_parser = local_time)]
+    #[arg(long, value_name = "TIME", value_parser = time::instant)]
     to_time: Option<Timestamp>,
     /// Confirm with the cluster's name, to skip the prompt
     #[arg(long, value_name = "NAME")]
@@ -51,10 +50,6 @@ pub(super) struct Restore {
 
 pub(super) fn zxid(text: &str) -> Result<Zxid, String> {
     Zxid::parse(text).ok_or_else(|| "write the zxid in hexadecimal, such as 0x500000019".into())
-}
-
-pub(super) fn local_time(text: &str) -> Result<Timestamp, String> {
-    time::instant(text, &TimeZone::system())
 }
 
 /// The last millisecond of an instant's second: the whole of the given second is restored.
@@ -113,7 +108,7 @@ mod tests {
     #[test]
     fn the_whole_second_is_restored() {
         for text in ["1970-01-01T00:00:10Z", "1970-01-01T01:00:10.5+01:00", "@10"] {
-            assert_eq!(end_of_second(local_time(text).unwrap()).as_millisecond(), 10_999);
+            assert_eq!(end_of_second(time::instant(text).unwrap()).as_millisecond(), 10_999);
         }
     }
 }

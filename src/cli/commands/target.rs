@@ -2,10 +2,11 @@
 
 use super::container::own_server;
 use super::prelude::*;
+use zkctl_client::shell::HardQuotas;
 use zkctl_client::{Authentication, ServerList, Tls};
 use zkctl_ops::features::data::put_responsive_first;
 use zkctl_ops::features::direct::Login;
-use zkctl_ops::features::{ClientPorts, cluster_of};
+use zkctl_ops::features::{ClientPorts, cluster_of, ensemble_check, hard_quotas};
 
 pub(super) struct Target {
     /// What messages call it.
@@ -25,12 +26,14 @@ impl Target {
         named: Option<ServerList>,
     ) -> Result<Target, Failure> {
         let Login { tls, sasl, identities } = flags.login()?;
-        let mut authentication = Authentication { sasl: sasl.map(|(_, sasl)| sasl), identities };
+        let mut authentication =
+            Authentication { sasl: sasl.map(|(_, sasl)| sasl), identities, ensemble: None };
         let mut target = match named.or_else(|| own_server(cli, tls.is_some())?.parse().ok()) {
             Some(list) => Target { name: list.to_string(), list, tls, authentication, ports: None },
             None => {
                 let (ports, tls) = cli.servers(tls, |_| None)?;
                 authentication.sasl = flags.sasl.at(&ports, authentication.sasl)?.map(|(_, sasl)| sasl);
+                authentication.ensemble = Some(ensemble_check(&ports));
                 let list = ServerList { servers: ports.servers(), chroot: String::new() };
                 Target {
                     name: format!("cluster {}", cluster_of(&ports)),
@@ -47,11 +50,7 @@ impl Target {
         Ok(target)
     }
 
-    /// The flags that select this ensemble in any directory.
-    pub(super) fn selection(&self, cli: &Invocation) -> Vec<String> {
-        match self.ports {
-            Some(_) => cli.inventory_file().map(|file| vec!["-i".into(), file]).unwrap_or_default(),
-            None => vec!["--server".into(), self.name.clone()],
-        }
+    pub(super) fn hard_quotas(&self) -> HardQuotas {
+        self.ports.as_ref().map_or(HardQuotas::Unknown, hard_quotas)
     }
 }

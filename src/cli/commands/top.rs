@@ -79,8 +79,12 @@ fn delay(text: &str) -> Result<Duration, String> {
 
 impl Run for Top {
     fn run(self, cli: Invocation) -> u8 {
-        let (inventory, names) = self.nodes.split();
-        cli.on(inventory).operate(async |context, screen| {
+        let (inventories, names) = self.nodes.split();
+        let cli = cli.on(inventories);
+        cli.operate(async |context, screen| {
+            if self.run_dir.is_some() {
+                cli.refuse_inventory("--run-dir names the server")?;
+            }
             let Context { directory, argument, environment, .. } = context;
             let is_alone = || {
                 names.is_empty()

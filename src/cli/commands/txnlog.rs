@@ -6,7 +6,8 @@ use std::io::BufReader;
 use jiff::Timestamp;
 
 use super::prelude::*;
-use super::restore::{announced, local_time};
+use super::restore::announced;
+use crate::cli::invocation::time;
 use zkctl_ops::features::backup::history::{History, logs_of_ensemble};
 use zkctl_ops::features::data::znode_path;
 use zkctl_ops::features::files::kind::is_backup;
@@ -45,7 +46,7 @@ Examples
         #[arg(long, value_name = "PATH", value_parser = znode_path)]
         path: Option<String>,
         /// Show only txns since this time (local time unless a zone is given). A duration such as 2h means that long ago
-        #[arg(long, value_name = "TIME", value_parser = local_time)]
+        #[arg(long, value_name = "TIME", value_parser = time::instant)]
         since: Option<Timestamp>,
     },
     /// Find corruption
@@ -85,7 +86,10 @@ impl Run for TxnLog {
                     (announced("--since", *since), path.as_deref().map(SubtreeChanges::new));
                 let mut scan = Scan { shows_txns: true, since, changes, code: 0 };
                 if !files.is_empty() {
-                    return scan.files(files);
+                    return match cli.refuse_inventory("files are named") {
+                        Ok(()) => scan.files(files),
+                        Err(failure) => cli.screen.fail(&failure),
+                    };
                 }
                 cli.operate(async |context, _| {
                     scan.history(&logs_of_ensemble(context, since).await?, "", true);

@@ -30,7 +30,7 @@ pub(super) struct Upgrade {
 
 impl Run for Upgrade {
     fn run(self, cli: Invocation) -> u8 {
-        cli.on(self.nodes.inventory()).change(&self.dry, async |context| {
+        cli.on(self.nodes.inventories()).change(&self.dry, async |context| {
             features::upgrade(context, self.binary.as_deref(), &self.nodes.names(), self.dry.dry_run).await
         })
     }
@@ -52,7 +52,7 @@ pub(super) struct Rollback {
 
 impl Run for Rollback {
     fn run(self, cli: Invocation) -> u8 {
-        cli.on(self.nodes.inventory()).change(&self.dry, async |context| {
+        cli.on(self.nodes.inventories()).change(&self.dry, async |context| {
             features::rollback(context, &self.nodes.names(), self.dry.dry_run).await
         })
     }

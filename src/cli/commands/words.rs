@@ -35,7 +35,7 @@ const KEYED: [&str; 4] = ["srvr", "mntr", "conf", "envi"];
 
 impl Run for Words {
     fn run(self, cli: Invocation) -> u8 {
-        cli.on(self.nodes.inventory()).operate(async |context, screen| {
+        cli.on(self.nodes.inventories()).operate(async |context, screen| {
             let names = self.nodes.names();
             let said = match self.client.only_with_server(context, &names)? {
                 Some(direct) => direct.words(&self.word).await?,

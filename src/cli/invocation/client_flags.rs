@@ -80,11 +80,6 @@ impl ClientFlags {
         })
     }
 
-    /// Whether the servers are reached with more than their addresses.
-    pub(crate) fn has_credentials(&self) -> bool {
-        self.tls.is_given() || self.sasl.is_given() || self.auth.iter().any(|text| !text.is_empty())
-    }
-
     /// The servers of `--server` or `ZKCTL_SERVER`. `None` if the command is to use an inventory.
     pub(crate) fn list(&self, globals: &Globals) -> Result<Option<ServerList>, Failure> {
         self.unless_inventory(globals.inventory.is_some())

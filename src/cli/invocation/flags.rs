@@ -1,8 +1,9 @@
 //! Flags that several commands take.
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use clap::{Arg, Args, Command, ValueEnum};
+use clap::{Arg, ArgMatches, Args, Command, ValueEnum};
 
 use super::complete;
 use crate::cli::compat;
@@ -33,6 +34,21 @@ pub(crate) struct Globals {
     /// When to use colour
     #[arg(long, global = true, value_enum, default_value_t = Colour::Auto, value_name = "WHEN")]
     pub(super) color: Colour,
+}
+
+/// The values of `-i` in front of a command or subcommand. clap keeps only the last value of a global flag.
+pub(super) fn inventories_before_command(matches: &ArgMatches) -> Vec<PathBuf> {
+    let level =
+        Globals::augment_args(Command::new("zkctl")).no_binary_name(true).allow_external_subcommands(true);
+    let mut words: Vec<OsString> = std::env::args_os().skip(1).collect();
+    let mut found = Vec::new();
+    for _ in std::iter::successors(matches.subcommand(), |(_, own)| own.subcommand()) {
+        let Ok(parsed) = level.clone().try_get_matches_from(&words) else { break };
+        found.extend(parsed.get_one::<PathBuf>("inventory").cloned());
+        let rest = parsed.subcommand().and_then(|(_, rest)| rest.get_many::<OsString>(""));
+        words = rest.into_iter().flatten().cloned().collect();
+    }
+    found
 }
 
 /// Hides global flags that have no effect on a command. It still accepts them: scripts pass the same flags to all commands.
@@ -69,13 +85,21 @@ pub(super) enum Colour {
 #[derive(Args)]
 pub(crate) struct Nodes {
     /// Act only on these nodes. An argument that ends in .yaml selects the inventory instead
-    #[arg(value_name = "NODE", add = complete::nodes_or_inventory())]
+    #[arg(value_name = "NODE", value_parser = node_names, add = complete::nodes_or_inventory())]
     nodes: Vec<String>,
 }
 
+/// An empty variable must not select all nodes.
+fn node_names(text: &str) -> Result<String, &'static str> {
+    match text.split(',').all(str::is_empty) {
+        true => Err("it names no node; to act on all nodes, leave the argument out"),
+        false => Ok(text.to_owned()),
+    }
+}
+
 impl Nodes {
-    pub(crate) fn inventory(&self) -> Option<PathBuf> {
-        self.nodes.iter().find(|name| complete::is_yaml(name.as_ref())).map(PathBuf::from)
+    pub(crate) fn inventories(&self) -> Vec<PathBuf> {
+        self.nodes.iter().map(PathBuf::from).filter(|file| complete::is_yaml(file)).collect()
     }
 
     /// The names, which may be separated by commas. Empty for all nodes.
@@ -88,11 +112,11 @@ impl Nodes {
         names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
     }
 
-    /// The inventory and the names, for commands whose only argument may be an inventory with any file name.
-    pub(crate) fn split(&self) -> (Option<PathBuf>, Vec<String>) {
+    /// The inventories and the names, for commands whose only argument may be an inventory with any file name.
+    pub(crate) fn split(&self) -> (Vec<PathBuf>, Vec<String>) {
         match self.nodes.as_slice() {
-            [only] if compat::is_inventory(only) => (Some(only.into()), Vec::new()),
-            _ => (self.inventory(), self.names()),
+            [only] if compat::is_inventory(only) => (vec![only.into()], Vec::new()),
+            _ => (self.inventories(), self.names()),
         }
     }
 }

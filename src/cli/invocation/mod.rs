@@ -55,8 +55,8 @@ pub(crate) struct Invocation {
     allow_older: bool,
     names_inventory: bool,
     matches: ArgMatches,
-    /// The inventory that a positional argument names.
-    positional: Option<PathBuf>,
+    /// The inventories that the command line names, with -i or as arguments.
+    inventories: Vec<PathBuf>,
 }
 
 impl Invocation {
@@ -74,7 +74,8 @@ impl Invocation {
         };
         let (colour_out, colour_err) = (colour(can_redraw(std::io::stdout())), colour(terminal_err));
         let screen = Screen { json: globals.output == Format::Json, colour_out, colour_err, terminal_err };
-        Ok(Invocation {
+        let flagged = flags::inventories_before_command(matches).into_iter().chain(globals.inventory.clone());
+        let cli = Invocation {
             globals,
             screen,
             definition,
@@ -83,13 +84,31 @@ impl Invocation {
             allow_older: false,
             names_inventory: true,
             matches: matches.clone(),
-            positional: None,
-        })
+            inventories: Vec::new(),
+        };
+        Ok(cli.on(flagged))
     }
 
-    /// Acts on the inventory that a positional argument names, if one does.
-    pub(crate) fn on(self, positional: Option<PathBuf>) -> Invocation {
-        Invocation { positional, ..self }
+    /// Adds the inventories that positional arguments name. A command that acts on one inventory refuses several.
+    pub(crate) fn on(mut self, files: impl IntoIterator<Item = PathBuf>) -> Invocation {
+        for file in files {
+            if !self.inventories.contains(&file) {
+                self.inventories.push(file);
+            }
+        }
+        self
+    }
+
+    /// Takes the inventories away if there are several, for a command that goes through them itself.
+    pub(crate) fn take_several_inventories(&mut self) -> Option<Vec<PathBuf>> {
+        (self.inventories.len() > 1).then(|| std::mem::take(&mut self.inventories))
+    }
+
+    /// Fails if the command line names an inventory, which the command would ignore. `why` says what it acts on instead.
+    pub(crate) fn refuse_inventory(&self, why: &str) -> Result<(), Failure> {
+        let Some(file) = self.inventories.first() else { return Ok(()) };
+        let what = format!("the inventory {} would be ignored, because {why}", file.display());
+        Err(Failure::new(exit::USAGE, what).next("leave out -i"))
     }
 
     /// Accepts an inventory that is older than the ensemble, if the flag says so.
@@ -102,30 +121,22 @@ impl Invocation {
         Invocation { names_inventory: false, ..self }
     }
 
-    /// Warns if the argument `id` ends with a slash, as `/topics/$T` does when the variable is empty. `action` is what the command
-    /// does to the znode, such as "deletes". Returns whether it has warned.
-    pub(crate) fn warn_of_slash(&self, id: &str, action: &str) -> bool {
-        let Some(typed) = self.typed(id).filter(|typed| typed.ends_with('/')) else { return false };
-        let znode = typed.strip_suffix('/').filter(|rest| !rest.is_empty()).unwrap_or("/");
-        self.warn(&format!(
-            "{typed} ends with a slash, as if a variable were empty, so this command {action} {znode} itself"
-        ));
-        true
+    /// Fails if the argument `id`, which names a znode to change, ends with a slash, as `/topics/$T` does when the variable is empty.
+    /// The root has no other spelling than `/` or `zk://HOST/`.
+    pub(crate) fn refuse_slash(&self, id: &str) -> Result<(), Failure> {
+        let Some(znode) = self.typed(id).and_then(|typed| typed.strip_suffix('/')) else { return Ok(()) };
+        if !znode.trim_start_matches("zk://").contains('/') {
+            return Ok(());
+        }
+        Err(Failure::new(exit::USAGE, format!("{znode}/ ends with a slash, as if a variable were empty"))
+            .state("nothing was changed")
+            .next(format!("if you mean that znode itself, write {znode}")))
     }
 
     /// The text of one of the command's arguments, before it was parsed.
     fn typed(&self, id: &str) -> Option<&str> {
         let levels = std::iter::successors(Some(&self.matches), |it| Some(it.subcommand()?.1));
         levels.last()?.try_get_raw(id).ok()??.next()?.to_str()
-    }
-
-    /// The absolute path of the inventory, for a printed command that may be run in another directory.
-    pub(crate) fn inventory_file(&self) -> Option<String> {
-        let directory = std::env::current_dir().ok()?;
-        let argument = self.positional.as_deref().or(self.globals.inventory.as_deref());
-        let environment = std::env::var_os("ZKCTL_INVENTORY").map(PathBuf::from);
-        let (file, _) = locate(&directory, argument, environment.as_deref()).ok()?;
-        Some(directory.join(file).to_string_lossy().into_owned())
     }
 
     /// Prints a warning on stderr, also with `--quiet`.
@@ -180,14 +191,13 @@ impl Invocation {
     }
 
     pub(crate) fn context(&self, dry_run: bool) -> Result<Context, Failure> {
-        let Globals { inventory, yes, quiet, .. } = &self.globals;
+        let Globals { yes, quiet, .. } = &self.globals;
         let directory = std::env::current_dir()
             .map_err(|e| Failure::new(exit::USAGE, format!("the current directory cannot be used: {e}")))?;
-        if let (Some(a), Some(b)) = (&self.positional, inventory)
-            && a != b
-        {
-            let what = format!("two inventories are named: {} and {}", a.display(), b.display());
-            return Err(Failure::new(exit::USAGE, what));
+        if let [first, second, ..] = self.inventories.as_slice() {
+            let what = format!("two inventories are named: {} and {}", first.display(), second.display());
+            return Err(Failure::new(exit::USAGE, what)
+                .next("run the command once for each inventory; only `status` and `check` take several"));
         }
         let plans = Plans::of(dry_run, *quiet, Prompt::can_ask(*yes));
         let mut progress = Progress::new(*quiet, self.screen.terminal_err, self.screen.colour_err, plans);
@@ -197,7 +207,7 @@ impl Invocation {
             std::env::args_os().skip(1).map(|word| word.to_string_lossy().into()).collect();
         Ok(Context {
             directory,
-            argument: self.positional.clone().or_else(|| inventory.clone()),
+            argument: self.inventories.first().cloned(),
             environment: std::env::var_os("ZKCTL_INVENTORY").map(PathBuf::from),
             transport: Arc::new(SshClient::new(Arc::new(LoginTerminal::new(Arc::clone(&progress))))),
             reporter: progress,
@@ -247,7 +257,7 @@ impl Invocation {
     /// Advice names no inventory. If this command was given one that is not the default, pasted advice would act on another cluster.
     /// The note recommends neither file, because the failure may be that the given one is out of date.
     fn note_on_default_inventory(&self) -> Option<String> {
-        let argument = self.positional.as_deref().or(self.globals.inventory.as_deref())?;
+        let [argument] = self.inventories.as_slice() else { return None };
         let (given, _) = locate(&std::env::current_dir().ok()?, Some(argument), None).ok()?;
         let default = compat::default_inventory()?;
         (given.canonicalize().ok()? != default.canonicalize().ok()?).then(|| {

@@ -1,13 +1,18 @@
 //! Finds out who else reads this command's standard input, from the calling processes in /proc.
 //!
-//! Only `Script` keeps a command from reading, so only `Script` must never be a guess.
+//! With `-`, a user can make a command read any input except a `Script`, so only `Script` must never be a guess.
 
 use std::fs;
-use std::io;
+use std::io::{self, IsTerminal as _};
+use std::os::fd::AsFd as _;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use rustix::fs::{OFlags, SeekFrom};
+use tokio::net::unix::pipe::Receiver;
+
+use super::block_on;
 
 const SHELLS: &[&str] = &["sh", "bash", "dash", "ash", "zsh"];
 /// Programs that wait for one command, and keep its standard input open without reading it.
@@ -24,7 +29,7 @@ const ANCESTORS_MAX: usize = 64;
 pub(crate) enum Sharing {
     /// No other reader is known, as with `echo v | zkctl` or `zkctl < FILE`.
     Own,
-    /// The caller belongs to another user, so its standard input cannot be seen.
+    /// The caller's standard input cannot be seen, because the caller belongs to another user or there is no /proc.
     Unknown,
     /// The caller has the same standard input, as in `while read name; do zkctl …; done`.
     Shared,
@@ -37,7 +42,9 @@ pub(crate) fn sharing() -> Sharing {
     let offset = rustix::fs::seek(io::stdin(), SeekFrom::Current(0)).ok();
     // Even without /proc, as on macOS, the offset in a file shows that it has another reader.
     let mut sharing = if offset.is_some_and(|offset| offset > 0) { Sharing::Shared } else { Sharing::Own };
-    let Some(own) = Process::at("self") else { return sharing };
+    let Some(own) = Process::at("self") else {
+        return if offset.is_some() || io::stdin().is_terminal() { sharing } else { Sharing::Unknown };
+    };
     let Ok(Some(input)) = own.stream(0) else { return sharing };
     let is_unread_file = offset == Some(0);
     let ancestors = std::iter::successors(own.parent(), Process::parent).take(ANCESTORS_MAX);
@@ -55,6 +62,18 @@ pub(crate) fn sharing() -> Sharing {
         }
     }
     sharing
+}
+
+/// Whether standard input ends within this time, with nothing left to read. It takes no byte from another reader.
+pub(crate) fn has_ended(within: Duration) -> bool {
+    let is_ready = block_on(async {
+        // The checked constructor would make the input non-blocking for its other readers too.
+        let polled = io::stdin().as_fd().try_clone_to_owned().and_then(Receiver::from_owned_fd_unchecked);
+        // A regular file cannot be polled, and is always ready.
+        let Ok(input) = polled else { return true };
+        tokio::time::timeout(within, input.readable()).await.is_ok()
+    });
+    is_ready.unwrap_or(false) && rustix::io::ioctl_fionread(io::stdin()) == Ok(0)
 }
 
 /// The device and inode of a pipe, socket or regular file.

@@ -12,9 +12,13 @@ use zkctl_proto::text::as_meant;
 const TIME_FORMS: &str = "write 90s, 1h30m or 3d for a duration before now, a time such as 2026-12-17T10:00:00Z or \"2026-12-17 \
      10:00\", or seconds since 1970";
 
-/// The instant that `text` names. `zone` is for a time without one, and a duration counts back from now.
-pub(crate) fn instant(text: &str, zone: &TimeZone) -> Result<Timestamp, String> {
-    instant_at(text, zone, Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default())
+/// The instant that `text` names. A time without a zone is local, and a duration counts back from now.
+pub(crate) fn instant(text: &str) -> Result<Timestamp, String> {
+    instant_at(
+        text,
+        &TimeZone::system(),
+        Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default(),
+    )
 }
 
 fn instant_at(text: &str, zone: &TimeZone, now: Timestamp) -> Result<Timestamp, String> {

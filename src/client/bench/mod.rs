@@ -253,14 +253,14 @@ pub fn run(options: &BenchOptions) -> Result<BenchReport, BenchError> {
 /// Like `run`. With `sasl`, each session authenticates before its first request.
 #[doc(hidden)]
 pub fn run_as(options: &BenchOptions, sasl: Option<&Sasl>) -> Result<BenchReport, BenchError> {
-    run_load(options, &Authentication { sasl: sasl.cloned(), identities: Vec::new() }, false)
+    run_load(options, &Authentication { sasl: sasl.cloned(), ..Authentication::default() }, false)
 }
 
 /// Like `run_as`, with the requests of an application instead of `options.mix`: multis of small creates and deletes, child
 /// lists, watches, and sessions that come and go.
 #[doc(hidden)]
 pub fn run_app(options: &BenchOptions, sasl: Option<&Sasl>) -> Result<BenchReport, BenchError> {
-    run_authenticated(options, &Authentication { sasl: sasl.cloned(), identities: Vec::new() }, true)
+    run_authenticated(options, &Authentication { sasl: sasl.cloned(), ..Authentication::default() }, true)
 }
 
 /// Like `run_as` or `run_app`, with identities for `addauth` too.

@@ -4,12 +4,10 @@ use super::command::Request;
 use super::quota;
 use super::reply::Reply;
 use crate::subtree::{Batch, DEFAULT_RATE, measure};
-use crate::{AclItem, Client, ClientError, ErrorCode, NewZnode};
+use crate::{AclItem, Client, ClientError, ErrorCode, MEMBERS_ZNODE, NewZnode};
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::request::PathIntRequest;
 
-/// The znode with the member list; an absolute path, also for a client with a chroot.
-const CONFIG: &str = "/zookeeper/config";
 /// The most bytes of paths in one transaction of `deleteall`, so that it stays below `jute.maxbuffer`.
 const BATCH_BYTES: usize = 512 << 10;
 
@@ -63,7 +61,7 @@ async fn ask(client: &Client, request: &Request) -> Result<Reply, ClientError> {
         }
         Request::Config { clients, watch, stat: show } => {
             let (client, _) = client.absolute("/")?;
-            let (data, stat) = client.get_data(CONFIG, *watch).await?;
+            let (data, stat) = client.get_data(MEMBERS_ZNODE, *watch).await?;
             let text = data.map_or("null".into(), |data| String::from_utf8_lossy(&data).into_owned());
             Reply::Config { text, clients: *clients, stat, show: *show }
         }

@@ -4,7 +4,6 @@ use super::command::{COMMANDS, Request, Spec, Wrong, find, options_of};
 use super::failure::{Failure, exit};
 use crate::{ClientError, ErrorCode, Event, WatchKind};
 use zkctl_proto::container::advice;
-use zkctl_proto::wire::quota::Limit;
 use zkctl_proto::wire::reply::EventKind;
 
 const UNKNOWN_OUTCOME: &str = "the command may or may not have been carried out";
@@ -49,9 +48,7 @@ pub(super) fn failure(error: &ClientError, request: &Request) -> Failure {
             let what = format!("no server could be reached within {} s ({last})", ms.div_ceil(1000));
             Failure::new(exit::PARTIAL, what).state("no request was sent to any server")
         }
-        ClientError::Refused(why) => {
-            Failure::new(exit::FAILED, why.clone()).state("no request was sent to any server")
-        }
+        ClientError::Refused(why) => Failure::new(exit::FAILED, why.clone()).state("nothing was changed"),
         ClientError::Expired => Failure::new(exit::FAILED, keeper("Session expired", path)),
         ClientError::Closed => {
             Failure::new(exit::FAILED, "Not connected").next("`connect` opens a session again")
@@ -71,12 +68,6 @@ pub(super) fn partly_done(request: &Request, changed: usize, error: &ClientError
     };
     let plural = if changed == 1 { "" } else { "s" };
     format!("before the error, the command {verb} {changed} znode{plural}{unanswered}")
-}
-
-/// What a user should know about a request that has succeeded.
-pub(super) fn note_after(request: &Request) -> Option<&'static str> {
-    matches!(request, Request::SetQuota { limit: Limit::ZnodesHard | Limit::BytesHard, .. })
-        .then_some("note: a hard quota is enforced only if the servers have enforceQuota=true\n")
 }
 
 /// These servers close even a connection that asks for `srvr`.

@@ -21,6 +21,7 @@ mod runner;
 mod words;
 
 pub use failure::Failure;
+pub use quota::HardQuotas;
 pub use reply::{data_json, stat_json};
 pub use runner::{Next, Output, OutputStyle, Shell, open, why_no_session};
 pub use words::split;

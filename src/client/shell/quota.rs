@@ -3,9 +3,41 @@
 
 use serde_json::{Map, Value, json};
 
+use super::failure::{Failure, exit};
 use super::reply::Reply;
 use crate::{Client, ClientError, CreateMode, ErrorCode, NewZnode};
 use zkctl_proto::wire::quota::{LIMITS, Limit, Quota, ROOT, USAGE};
+
+/// What is known about the servers' `enforceQuota`, which no server tells.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HardQuotas {
+    /// There is no inventory.
+    Unknown,
+    Enforced,
+    /// The inventory of this cluster does not enable it on every node.
+    Ignored {
+        cluster: String,
+    },
+}
+
+impl HardQuotas {
+    /// Why a hard limit cannot be set.
+    pub(super) fn refusal(&self) -> Option<Failure> {
+        let HardQuotas::Ignored { cluster } = self else { return None };
+        let what = format!(
+            "cluster {cluster} would not enforce a hard quota, because its inventory lacks `enforceQuota: true`"
+        );
+        Some(Failure::new(exit::FAILED, what).state("nothing was changed").next(
+            "add `enforceQuota: true` to the inventory's `config`, and run `zkctl deploy`; or set a soft quota with -n or -b",
+        ))
+    }
+
+    /// What a user should know after setting a hard limit.
+    pub(super) fn note(&self) -> Option<&'static str> {
+        (*self == HardQuotas::Unknown)
+            .then_some("note: a hard quota is enforced only if the servers have enforceQuota=true\n")
+    }
+}
 
 /// The option that names it.
 pub(super) fn letter(limit: Limit) -> char {

@@ -11,12 +11,13 @@ use tokio::time::timeout;
 use super::command::{Command, Request, Wrong, parse};
 use super::execute::{Walk, execute};
 use super::failure::{Failure, exit};
+use super::quota::HardQuotas;
 use super::reply::{Reply, as_json};
 use super::{messages, words};
 use crate::routes::has_route;
 use crate::{
     Authentication, Client, ClientError, Event, Events, Link, Options, Sasl, ServerList, WordError,
-    four_letter_word,
+    four_letter_word, open_authenticated,
 };
 use zkctl_proto::wire::words::{Mode, ReportError, ServerReport};
 
@@ -67,6 +68,7 @@ pub struct Shell {
     list: ServerList,
     options: Options,
     authentication: Authentication,
+    hard_quotas: HardQuotas,
     /// The client that completion asks too; `None` after `close`.
     client: watch::Sender<Option<Client>>,
     events: Events,
@@ -88,16 +90,18 @@ pub struct Shell {
 pub fn open(
     list: ServerList,
     (options, authentication): (Options, Authentication),
+    hard_quotas: HardQuotas,
     style: OutputStyle,
     version: &'static str,
     print: fn(Output<'_>) -> bool,
 ) -> Shell {
-    let (client, events) = Client::open_authenticated(list.clone(), options.clone(), &authentication);
+    let (client, events) = open_authenticated(list.clone(), options.clone(), &authentication);
     Shell {
         server: list.to_string(),
         list,
         options,
         authentication,
+        hard_quotas,
         client: watch::Sender::new(Some(client)),
         events,
         lines: Vec::new(),
@@ -130,7 +134,14 @@ impl Shell {
         version: &'static str,
         print: fn(Output<'_>) -> bool,
     ) -> Shell {
-        open(list, (options, Authentication { sasl, identities: Vec::new() }), style, version, print)
+        open(
+            list,
+            (options, Authentication { sasl, ..Authentication::default() }),
+            HardQuotas::Unknown,
+            style,
+            version,
+            print,
+        )
     }
 
     /// The current client, for completion.
@@ -324,10 +335,11 @@ impl Shell {
     async fn connect(&mut self, list: Option<ServerList>) {
         self.close().await;
         if let Some(list) = list {
-            self.list = list;
+            // The user has named these servers, so the inventory says nothing about them.
+            (self.list, self.authentication.ensemble, self.hard_quotas) = (list, None, HardQuotas::Unknown);
         }
         let (client, events) =
-            Client::open_authenticated(self.list.clone(), self.options.clone(), &self.authentication);
+            open_authenticated(self.list.clone(), self.options.clone(), &self.authentication);
         self.server = self.list.to_string();
         self.events = events;
         let _ = client.connected(self.options.connect).await;
@@ -339,6 +351,10 @@ impl Shell {
     }
 
     async fn ask(&mut self, request: &Request) -> u8 {
+        let sets_hard_quota = matches!(request, Request::SetQuota { limit, .. } if limit.is_hard());
+        if let Some(failure) = self.hard_quotas.refusal().filter(|_| sets_hard_quota) {
+            return self.failed(&failure);
+        }
         let client = self.client.borrow().clone();
         let Some(client) = client else {
             let error = ClientError::Closed;
@@ -362,7 +378,7 @@ impl Shell {
         match result {
             Ok(()) => {
                 if let Some(note) =
-                    messages::note_after(request).filter(|_| self.style != OutputStyle::Apache)
+                    self.hard_quotas.note().filter(|_| sets_hard_quota && self.style != OutputStyle::Apache)
                 {
                     self.err(note);
                 }

@@ -7,13 +7,15 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use super::own_servers::check_for;
 use crate::base::failure::Failure;
 use crate::features::certificates::{client_tls, own_tls};
 use crate::hosts::transport::Tunnel;
 use crate::inventory::kerberos::CLIENTS;
 use crate::inventory::{Connection, Ensemble, Node};
 use crate::runner::job::{Context, in_order};
-use zkctl_client::{Route, Tls, dial_directly, mismatch};
+use zkctl_client::shell::HardQuotas;
+use zkctl_client::{EnsembleCheck, Route, Tls, dial_directly, mismatch};
 
 /// How long a client port has to accept a direct connection before ssh is tried.
 const DIRECT: Duration = Duration::from_secs(1);
@@ -38,6 +40,21 @@ pub struct ServerPrincipals {
 /// The name of the cluster.
 pub fn cluster_of(ports: &ClientPorts) -> &str {
     &ports.seen.name
+}
+
+/// The check with which clients of `ClientPorts::servers` refuse a server of another ensemble.
+pub fn ensemble_check(ports: &ClientPorts) -> EnsembleCheck {
+    check_for(&ports.seen, ports.servers())
+}
+
+/// The leader enforces quotas, and any voter may become the leader.
+pub fn hard_quotas(ports: &ClientPorts) -> HardQuotas {
+    let enforces =
+        |node: &Node| node.config.get("enforceQuota").is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    match ports.seen.voters().all(enforces) {
+        true => HardQuotas::Enforced,
+        false => HardQuotas::Ignored { cluster: ports.seen.name.clone() },
+    }
 }
 
 impl ClientPorts {

@@ -15,12 +15,13 @@ pub mod kubernetes;
 mod lifecycle;
 mod members;
 mod migrate;
+mod own_servers;
 pub mod shadow;
 #[cfg(test)]
 pub(crate) mod tests;
 pub mod top;
 
-pub use client_ports::{ClientPorts, ServerPrincipals, cluster_of};
+pub use client_ports::{ClientPorts, ServerPrincipals, cluster_of, ensemble_check, hard_quotas};
 pub use deploy::gone_names::gone_ids;
 pub use deploy::{ConvergeOptions, deploy, deploy_with};
 pub use inspect::audit::audit;
@@ -40,6 +41,7 @@ pub use members::{MemberChange, NewMember, Ports, change_members, change_members
 pub use migrate::finish::finish_migration;
 pub use migrate::migrate;
 pub use migrate::session_key::random_digits;
+pub use own_servers::refuse_other_ensemble;
 
 pub use crate::planner::control::Verb;
 pub use crate::runner::job::{Context, NOT_BEGUN, NodeReply, Outcome, confirm};

@@ -32,7 +32,7 @@ use tree::Tree;
 use zkctl_client::{Sasl, Tls};
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::features::direct::{Direct, Login, Survey};
-use zkctl_ops::features::{ClientPorts, Context};
+use zkctl_ops::features::{ClientPorts, Context, ensemble_check};
 use zkctl_ops::inventory::Connection;
 use zkctl_ops::planner::status::NodeState;
 use zkctl_ops::runner::event::{Event, Reporter};
@@ -127,7 +127,7 @@ impl Servers {
         let context = Context { reporter: Arc::new(Silent), argument: Some(file), ..context.clone() };
         Ok(Servers {
             name: inventory.ensemble.name.clone(),
-            tree: Tree::new(ports.servers(), Arc::new(login)),
+            tree: Tree::new(ports.servers(), Arc::new(login), Some(ensemble_check(&ports))),
             way: Way::Hosts(context, Arc::new(inventory.ensemble), ports.servers()),
             _ports: Some(ports),
         })
@@ -142,7 +142,7 @@ impl Servers {
         found.retain(|(row, _)| !has_members || !row.role.is_empty());
         found.sort_by_key(|(row, _)| row.state != NodeState::Serving);
         let servers = found.into_iter().filter_map(|(_, address)| address).collect();
-        let tree = Tree::new(servers, Arc::clone(&direct.login));
+        let tree = Tree::new(servers, Arc::clone(&direct.login), None);
         Servers { name: direct.name(), tree, way: Way::Ports(direct), _ports: None }
     }
 }

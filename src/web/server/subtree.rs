@@ -17,7 +17,7 @@ use zkctl_client::subtree::path::{absolute, relative};
 use zkctl_client::subtree::{Batch, DEFAULT_RATE, Detail, Mode, Walk};
 use zkctl_client::{Client, ClientError, ErrorCode};
 use zkctl_ops::base::failure::Failure;
-use zkctl_ops::features::data::{self, Reading, Servers, counted};
+use zkctl_ops::features::data::{self, Reading, counted};
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::reply::put_multi_end;
 use zkctl_proto::wire::request::{MultiOp, PathIntRequest};
@@ -50,7 +50,8 @@ pub(super) async fn export(
 ) -> Result<Vec<u8>, Refusal> {
     let failed =
         |failure: Failure| Refusal(StatusCode::BAD_GATEWAY, format!("No export was made: {}", failure.what));
-    let servers = Servers::connect(&site.tree.access().await).await.map_err(failed)?;
+    let access = site.tree.access().await;
+    let servers = data::connect_checked(&access, site.tree.check.clone()).await.map_err(failed)?;
     let reading = Reading {
         context: &site.context,
         detail: Detail { data: true, acl: true },

@@ -18,7 +18,8 @@ use tokio::time::Instant;
 use super::{Refusal, Reply, Shared, Site};
 use zkctl_client::subtree::Size;
 use zkctl_client::{
-    AclItem, Client, ClientError, CreateMode, ErrorCode, Events, Link, NewZnode, Options, ServerList, Stat,
+    AclItem, Authentication, Client, ClientError, CreateMode, EnsembleCheck, ErrorCode, Events, Link,
+    NewZnode, Options, ServerList, Stat, open_authenticated,
 };
 use zkctl_ops::features::data::{Access, Credentials};
 use zkctl_ops::features::direct::Login;
@@ -40,6 +41,8 @@ pub(super) struct Tree {
     servers: Vec<(String, u16)>,
     /// That of every connection.
     pub(super) login: Arc<Login>,
+    /// `None` without an inventory.
+    pub(super) check: Option<EnsembleCheck>,
     identity: Mutex<Identity>,
     names: Mutex<Option<Names>>,
 }
@@ -85,8 +88,8 @@ pub(super) struct Sizes {
 }
 
 impl Tree {
-    pub(super) fn new(servers: Vec<(String, u16)>, login: Arc<Login>) -> Tree {
-        Tree { servers, login, identity: Mutex::default(), names: Mutex::default() }
+    pub(super) fn new(servers: Vec<(String, u16)>, login: Arc<Login>, check: Option<EnsembleCheck>) -> Tree {
+        Tree { servers, login, check, identity: Mutex::default(), names: Mutex::default() }
     }
 
     pub(super) async fn user(&self) -> Option<String> {
@@ -119,8 +122,9 @@ impl Tree {
         let list = ServerList { servers: self.servers.clone(), chroot: String::new() };
         let options =
             Options { open: PATIENCE, session: SESSION, tls: self.login.tls.clone(), ..Options::default() };
-        let (client, events) =
-            Client::open_as(list, options, self.login.sasl.as_ref().map(|(_, sasl)| sasl.clone()));
+        let sasl = self.login.sasl.as_ref().map(|(_, sasl)| sasl.clone());
+        let authentication = Authentication { sasl, identities: Vec::new(), ensemble: self.check.clone() };
+        let (client, events) = open_authenticated(list, options, &authentication);
         Session { client, events, is_identified: false }
     }
 

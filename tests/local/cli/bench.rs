@@ -159,9 +159,9 @@ fn a_load_outlives_a_killed_leader() {
 fn the_program_prints_json_and_refuses_nonsense() {
     let ensemble = Ensemble::standalone("bench-cli", "");
     let bench = |arguments: &[&str]| {
-        let address = ensemble.servers[0].address().to_string();
+        let address = (!arguments.contains(&"--null")).then(|| ensemble.servers[0].address().to_string());
         let mut command = Command::new(env!("CARGO_BIN_EXE_zkctl"));
-        command.args(["bench", "--warm-up", "0", "-n", "100"]).args(arguments).arg(address).output().unwrap()
+        command.args(["bench", "--warm-up", "0", "-n", "100"]).args(arguments).args(address).output().unwrap()
     };
     let done = bench(&["-o", "json", "--mix", "set"]);
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));

@@ -64,10 +64,8 @@ fn logs_warns_of_a_time_in_the_future(project: &Project) {
         said.lines().find(|line| line.contains("lies in the future")).map(str::to_owned)
     };
     let an_hour_ago_there = (Timestamp::now() + SignedDuration::from_hours(7)).strftime("%Y-%m-%dT%H:%M:%S");
-    let with_zone = format!("{an_hour_ago_there}+08:00");
-    let said = warning(&an_hour_ago_there.to_string()).unwrap();
-    assert!(said.ends_with(&format!("as UTC; for local time, write {with_zone}")), "{said}");
-    assert_eq!(warning(&with_zone), None);
+    assert_eq!(warning(&an_hour_ago_there.to_string()), None, "a time without a zone is local");
+    assert_eq!(warning(&format!("{an_hour_ago_there}+08:00")), None);
     assert_eq!(warning("10m"), None);
     assert!(warning(&format!("{an_hour_ago_there}Z")).unwrap().ends_with("in the future"));
 }

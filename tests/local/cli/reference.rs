@@ -79,7 +79,7 @@ fn the_command_reference_is_the_help() {
          <!-- Generated; to update: {update} -->\n\n{index}\
          ## Global options\n\n\
          The help of each command lists the global options that apply to that command. The other global options are accepted and have no\n\
-         effect, except that `txnlog` refuses `-o json`.\n\n{global}\n\
+         effect, except that `txnlog` refuses `-o json`, and `health`, `lint` and `purge` refuse `-i`.\n\n{global}\n\
          ## Connection options\n\n\
          The commands that [need only the client port](../operating/without-inventory.md#name-the-servers) share these options.\n\n{connection}"
     );

@@ -1,18 +1,18 @@
 //! The znode commands in real shell scripts: standard input, empty variables and files, and `ZKCTL_SERVER`.
 
+use super::other_ensemble::single_node;
 use harness::client::Client;
 use harness::command::Finished;
 use harness::log::Log;
 use harness::paths::zkctl;
-use harness::project::{INVENTORY, Project};
+use harness::project::Project;
 use harness::wait::block_on;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Command, Stdio};
 use zkctl_client::{Options, connect_with_cause};
 
-const UNREAD: &str = "standard input is the shell's script, so it was not read";
-const SHARED: &str = "which the calling process shares";
+const EXPLICIT: &str = "pass '' for an empty value, or - to read standard input";
 
 /// A project with one deployed server, and a directory without an inventory.
 struct Setup {
@@ -23,10 +23,7 @@ struct Setup {
 
 impl Setup {
     fn new() -> Setup {
-        let project = Project::new("scripts");
-        let text = fs::read_to_string(project.path.join(INVENTORY)).unwrap();
-        let lines = text.split_inclusive('\n').filter(|line| !line.contains("zk2") && !line.contains("zk3"));
-        project.write(INVENTORY, &lines.collect::<String>());
+        let project = single_node("scripts");
         project.expect("deploy --yes", 0);
         let address = format!("127.0.0.1:{}", project.ports[0]);
         Setup { project, elsewhere: Project::empty("scripts-elsewhere"), address }
@@ -56,29 +53,21 @@ impl Setup {
         shell.args(["-c", line]).current_dir(&self.project.path).env_remove("ZKCTL_SERVER");
         Finished::of(&mut shell, line).expect(0)
     }
-
-    /// Runs the one undo command that `done` has printed, in a directory that selects no ensemble.
-    #[track_caller]
-    fn undo(&self, done: &Finished, flags: &str) {
-        let commands = Vec::from_iter(done.stderr.lines().filter(|line| line.starts_with("  zkctl ")));
-        assert_eq!(commands.len(), 1, "{}", done.stderr);
-        self.run(&format!("unset ZKCTL_SERVER; {} {flags}", commands[0]), 0);
-    }
 }
 
 #[test]
 #[ignore = "runs many commands on an ensemble: make gate-slow"]
-fn mistakes_in_scripts_are_survived_or_warned_of() {
+fn mistakes_in_scripts_are_survived_or_refused() {
     let setup = Setup::new();
     std::thread::scope(|scope| {
         for shell in ["bash", "dash"] {
             let setup = &setup;
             scope.spawn(move || a_script_on_standard_input_stays_unread(setup, shell));
-            scope.spawn(move || other_input_is_read_with_a_warning_if_it_is_shared(setup, shell));
+            scope.spawn(move || other_input_is_refused_if_it_is_shared(setup, shell));
         }
         scope.spawn(|| a_silent_pipe_is_named(&setup));
     });
-    an_empty_variable_or_file_is_warned_of_and_undone(&setup);
+    an_empty_variable_is_refused_and_explicit_spellings_are_not(&setup);
     the_variable_stands_for_the_flag_unless_there_is_an_inventory(&setup);
     the_log_is_filtered_and_has_no_probes(&setup);
 }
@@ -92,6 +81,9 @@ fn a_script_on_standard_input_stays_unread(s: &Setup, shell: &str) {
         "made=$(zkctl create /@/substitution; true)",
         "sh -c 'zkctl create /@/nested; true'",
         "zkctl set /@/plain || echo \"set: $?\"",
+        "zkctl set /@/plain - || echo \"dash: $?\"",
+        "zkctl set /@/plain --file /dev/stdin || echo \"file: $?\"",
+        "zkctl shell || echo \"shell: $?\"",
     ];
     // dash reads ahead, so only the end of a long script is at risk.
     let script = format!("{}\n#{}\necho secret\n", calls.join("\n"), "-".repeat(20_000)).replace('@', shell);
@@ -99,8 +91,7 @@ fn a_script_on_standard_input_stays_unread(s: &Setup, shell: &str) {
     let text = script.clone();
     std::thread::spawn(move || output.write_all(text.as_bytes()).unwrap());
     let done = Finished::of(s.shell(shell).args(["-eu"]).stdin(input), shell).expect(0);
-    assert!(done.stdout.ends_with("set: 2\nsecret\n"), "{}", done.both());
-    assert_eq!(done.stderr.matches(UNREAD).count(), calls.len(), "{}", done.stderr);
+    assert!(done.stdout.ends_with("set: 2\ndash: 2\nfile: 2\nshell: 2\nsecret\n"), "{}", done.both());
     let mut client = s.client();
     for name in ["plain", "timeout", "function", "subshell", "substitution", "nested"] {
         assert_eq!(client.get(&format!("/{shell}/{name}")).0, b"", "{name}");
@@ -108,23 +99,23 @@ fn a_script_on_standard_input_stays_unread(s: &Setup, shell: &str) {
 
     s.elsewhere.write(shell, "zkctl create -p /$1/file\necho secret\n");
     let script = File::open(s.elsewhere.path.join(shell)).unwrap();
-    Finished::of(s.shell(shell).args(["-s", shell]).stdin(script), shell).says(UNREAD).says("secret\n");
+    Finished::of(s.shell(shell).args(["-s", shell]).stdin(script), shell).says("secret\n");
 }
 
 /// The script is on standard input too, and must not be confused with the value.
-fn other_input_is_read_with_a_warning_if_it_is_shared(s: &Setup, shell: &str) {
+fn other_input_is_refused_if_it_is_shared(s: &Setup, shell: &str) {
     let value = format!("value-{shell}");
     s.elsewhere.write(&value, "v\n");
     let rows = [
-        ("shopt -s lastpipe 2>/dev/null; f() { zkctl create -p @; true; }; echo v | f", true),
+        ("shopt -s lastpipe 2>/dev/null; f() { zkctl create -p @; cat; }; echo v | f", true),
         ("echo v | zkctl create -p @", false),
         ("echo v | timeout 60 zkctl create -p @", false),
         ("zkctl create -p @ <FILE", false),
         ("f() { zkctl create -p @ -; true; }; echo v | f", false),
-        ("f() { zkctl create -p @; true; }; echo v | f", true),
-        ("f() { zkctl create -p @; true; }; f <<END\nv\nEND", true),
-        ("printf 'a\\nv\\n' | while read -r n; do zkctl create -qp @; done", true),
-        ("printf 'a\\nv\\n' >FILE; while read -r n; do timeout 60 zkctl create -p @; done <FILE", true),
+        ("f() { zkctl create -p @; cat; }; echo v | f", true),
+        ("f() { zkctl create -p @; cat; }; f <<END\nv\nEND", true),
+        ("printf 'a\\nv\\n' | while read -r n; do zkctl create -qp @; cat; done", true),
+        ("printf 'a\\nv\\n' >FILE; while read -r n; do timeout 60 zkctl create -p @; cat; done <FILE", true),
     ];
     let mut client = s.client();
     for (at, (line, is_shared)) in rows.into_iter().enumerate() {
@@ -132,11 +123,16 @@ fn other_input_is_read_with_a_warning_if_it_is_shared(s: &Setup, shell: &str) {
         s.elsewhere.write(&file, &format!("{}\n", line.replace('@', &path).replace("FILE", &value)));
         let script = File::open(s.elsewhere.path.join(file)).unwrap();
         let done = Finished::of(s.shell(shell).stdin(script), line).expect(0);
-        assert_eq!(done.stderr.contains("warning"), is_shared, "{shell}: {line}\n{}", done.stderr);
-        assert_eq!(done.stderr.contains(SHARED), is_shared, "{shell}: {line}\n{}", done.stderr);
-        assert_eq!(done.stderr.contains("  zkctl delete "), is_shared, "{shell}: {line}\n{}", done.stderr);
-        assert_eq!(client.get(&path).0, b"v\n", "{shell}: {line}");
+        assert_eq!(done.stderr.contains(EXPLICIT), is_shared, "{shell}: {line}\n{}", done.stderr);
+        if is_shared {
+            assert_eq!(done.stdout, "v\n", "{shell}: {line} has not left the input to its caller");
+            s.run(&format!("zkctl get {path}"), 12);
+        } else {
+            assert_eq!(client.get(&path).0, b"v\n", "{shell}: {line}");
+        }
     }
+    // A shared input that has ended belongs to nobody.
+    s.run(&format!(": | {shell} -ec 'zkctl create /ended-{shell}; true'"), 0);
 }
 
 fn a_silent_pipe_is_named(s: &Setup) {
@@ -149,41 +145,9 @@ fn a_silent_pipe_is_named(s: &Setup) {
     assert_eq!(s.client().get("/silent").0, b"late");
 }
 
-fn an_empty_variable_or_file_is_warned_of_and_undone(s: &Setup) {
-    let mut client = s.client();
-    client.create("/my cfg", b"\xffold");
-    client.create("/my cfg/key", b"one");
-
-    let done = s.run("zkctl set -q \"/my cfg/$K\" x", 0);
-    done.says("warning: /my cfg/ ends with a slash").says("sets /my cfg itself");
-    assert_eq!(client.get("/my cfg").0, b"x");
-    client.set("/my cfg/key", b"two");
-    s.undo(&done, "");
-    assert_eq!((client.get("/my cfg").0, client.get("/my cfg/key").0), (b"\xffold".into(), b"two".into()));
-
-    let done = s.run_in_project(": >empty; zkctl set -q '/my cfg/key' --file empty");
-    done.says("warning: empty is empty, so this command erases the value of /my cfg/key");
-    assert_eq!(client.get("/my cfg/key").0, b"");
-    s.undo(&done, "");
-
-    for flags in ["", "--no-undo"] {
-        let done = s.run_in_project(&format!("zkctl delete -q -R \"/my cfg/$T\" --yes {flags}"));
-        done.says("deletes /my cfg itself");
-        s.run("zkctl get '/my cfg'", 12);
-        s.undo(&done, "--yes");
-        assert_eq!(client.get("/my cfg/key").0, b"two");
-    }
-    s.undo(&s.run_in_project("zkctl delete -q \"/my cfg/key/$K\""), "--yes");
-    assert_eq!(client.get("/my cfg/key").0, b"two");
-
-    let done = s.run("zkctl create -q /new/$N x", 0);
-    done.says("creates /new itself");
-    s.undo(&done, "");
-    s.run("zkctl get /new", 12);
-    s.run("zkctl data copy -q /silent /new/$N --dry-run", 0).says("writes to /new itself");
-    s.run("zkctl data export /silent | zkctl data import - --to /new/$N --dry-run", 0)
-        .says("writes to /new itself");
-
+fn an_empty_variable_is_refused_and_explicit_spellings_are_not(s: &Setup) {
+    let done = s.run_in_project("zkctl recover \"/my cfg/$K\" --yes || echo $?");
+    assert_eq!(done.says("write /my cfg\n").stdout, "2\n");
     let intended = "zkctl create -q /new/$N --sequential x; zkctl set -q /silent ''; : | zkctl set -q /silent -; zkctl ls /silent/";
     assert_eq!(s.run(&format!("set -e; zkctl create -q /new x; {intended}"), 0).stderr, "");
 }

@@ -65,6 +65,8 @@ impl Setup {
 pub(super) fn run_all(engine: Engine) {
     let mut setup = Setup::new(engine, "");
     values_make_the_round_trip(&setup);
+    empty_variables_and_files_are_refused(&setup);
+    new_parents_are_protected_like_their_child(&setup);
     a_protected_subtree_is_deleted_and_comes_back(&setup);
     a_queue_is_deleted_while_it_is_consumed(&setup);
     a_script_stops_only_on_request(&setup);
@@ -109,9 +111,57 @@ fn values_make_the_round_trip(s: &Setup) {
     }
 }
 
+fn empty_variables_and_files_are_refused(s: &Setup) {
+    s.stdout("create @ -p /cfg/key old");
+    s.stdout("data export @ /cfg --to cfg.zk");
+    for line in [
+        "set @ /cfg/ v",
+        "create @ -p /cfg/ v",
+        "delete @ /cfg/",
+        "delete @ -R -y /cfg/",
+        "data copy @ -y --prune /app /cfg/",
+        "data import @ -y --prune cfg.zk --to /cfg/",
+        "data import @ -y --prune cfg.zk --path /cfg/",
+        "data copy @ -y /cfg/ zk://",
+    ] {
+        s.says(line, 2, "write /cfg\n");
+    }
+    for line in
+        ["set @ /cfg/key --file input", "create @ /cfg/new --file input", "set @ /cfg/key --file /dev/null"]
+    {
+        s.says(line, 2, "pass '' for an empty value");
+    }
+    assert_eq!(
+        [s.stdout("get @ /cfg/"), s.stdout("ls @ /cfg/"), s.stdout("get @ /cfg/key")],
+        ["", "key\n", "old"]
+    );
+    for line in ["data copy @ -y /cfg/ /cfg-2", "set @ / v", "set @ /cfg/key -"] {
+        s.stdout(line);
+    }
+    assert_eq!(s.stdout("get @ /cfg/key"), "");
+}
+
+fn new_parents_are_protected_like_their_child(s: &Setup) {
+    let others = "digest:bob:fTMeRANlsINPjw6RUTQSF1l8bbw=";
+    for acl in
+        ["auth::rw", "auth::cdrw", "auth::drwa", &format!("auth::cdrw,{others}:a"), "ip:10.0.0.0/8:cdrwa"]
+    {
+        s.says(&format!("create @ -p /safe/b/key v --acl {acl} --auth {ANNA}"), 1, "nothing was created");
+    }
+    s.says("ls @ /safe", 12, "does not exist");
+    s.stdout(&format!("create @/safe -p /b/key v --acl auth::ca,world:anyone:r --auth {ANNA}"));
+    for line in ["delete @ /safe/b/key", "create @ /safe/b/other", "create @ /safe/other"] {
+        s.says(line, 1, "is protected");
+    }
+    s.says("create @ -p /by-address/key --acl ip:127.0.0.0/8:cdrwa", 0, "/by-address, with the same ACL");
+    // Parents that exist need no such ACL.
+    s.stdout("create @ -p /by-address/read-only --acl world:anyone:r");
+}
+
 fn a_protected_subtree_is_deleted_and_comes_back(s: &Setup) {
     assert!(!s.says(&format!("create @ /key --acl {ANNA}:cdrwa"), 2, "lock out").contains("secret"));
     s.says("create @ /key --acl world:anyone:", 2, "without permissions");
+    s.stdout("create @ /app/vault");
     s.pipe(b"key", &format!("create @ -p /app/vault/key --file input --acl auth::cdrwa --auth {ANNA}"), 0);
     for line in
         ["get @ /app/vault/key", "watch @ /app/vault/key", "ls @ -R /app", "delete @ -R -y /app/vault"]

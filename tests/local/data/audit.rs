@@ -82,7 +82,10 @@ fn without_ssh_the_project_has_the_record() {
     let address = ensemble.servers[0].address();
     Client::of(address).create("/a", b"");
     let node = format!("{{ name: zk1, id: 1, host: 127.0.0.1, client_port: {} }}", address.port());
-    project.write(INVENTORY, &format!("cluster: prod\nnodes:\n- {node}\n"));
+    project.write(
+        INVENTORY,
+        &format!("cluster: prod\nconfig: {{ standaloneEnabled: true }}\nnodes:\n- {node}\n"),
+    );
     let path = format!("{}/bin:{}", project.path.display(), std::env::var("PATH").unwrap());
     let run = |line: &str| Finished::of(project.command(line).env("PATH", &path), line);
     // One ssh is refused, and the other one never gets an answer.

@@ -106,8 +106,9 @@ fn what_no_undo_brings_back_is_named(s: &Setup) {
     s.data("import edited.zk --to ZK --prune --dry-run", 0)
         .says("the new ACL of /n/set denies the client the READ or ADMIN permission");
     s.data("import edited.zk --to ZK/n-closed --skip-unreadable -y", 1).says("nothing can be written");
-    let done = s.data("import edited.zk --to ZK --prune -y -q", 0);
-    done.says("/n/masked will be deleted, and an undo cannot restore it").says("zkctl data import");
+    s.data("import edited.zk --to ZK --prune -y", 1).says("cannot read all of /n/masked").says("--no-undo");
+    assert!(s.tree("/n").contains_key("/masked"));
+    s.data("import edited.zk --to ZK --prune -y --no-undo", 0).says("1 deleted");
 }
 
 fn changes_can_be_undone(s: &Setup) {
@@ -131,19 +132,25 @@ fn changes_can_be_undone(s: &Setup) {
     s.data(&format!("{undo} -y --no-undo"), 0);
     assert_eq!((s.tree("/u"), files()), (before, saved + 1));
 
-    // A script goes on although it cannot read all of the target, or has nowhere to save it.
+    // A script goes on although it cannot read all of the target, but not if it has nowhere to save it.
     s.create_as("/u/secret", None, Some(&[alice(31)]), CreateMode::Persistent);
     let before = s.tree("/u");
     let done = s.data("import edited.zk --to ZK -y", 0);
     s.data(&format!("{} -y", undo_line(&done.says("lacks 1 subtree").stderr).unwrap()), 0);
     assert_eq!(s.tree("/u"), before);
-    for (line, code) in
-        [("data import edited.zk --to ZK", 9), ("data import edited.zk --to ZK -y --auth digest:bob:b", 0)]
-    {
-        let done =
-            Finished::of(s.command(line).env("XDG_STATE_HOME", s.project.path.join("edited.zk")), line);
-        assert_eq!(undo_line(&done.expect(code).says("this change cannot be undone").stderr), None);
+    let unsaved = |line: &str, code| {
+        let mut command = s.command(&format!("data {line}"));
+        Finished::of(command.env("XDG_STATE_HOME", s.project.path.join("edited.zk")), line).expect(code)
+    };
+    unsaved("import edited.zk --to ZK --dry-run", 0).says("the change will be refused");
+    for line in ["import edited.zk --to ZK -y", "copy edited.zk ZK/u -y"] {
+        unsaved(line, 1).says("/u cannot be saved for an undo").says("--no-undo");
     }
+    assert_eq!(s.tree("/u"), before);
+    assert_eq!(
+        undo_line(&unsaved("import edited.zk --to ZK -y --no-undo --auth digest:bob:b", 0).stderr),
+        None
+    );
 }
 
 fn mistakes_in_an_export_are_named(s: &Setup) {
@@ -182,14 +189,12 @@ fn a_deleted_queue_comes_back_and_counts_on(s: &Setup) {
     let zxid =
         dump.says("--since is 20").says("\ndeletion: 4 znodes by").stdout.rsplit(' ').next().unwrap().trim();
     s.data(&format!("diff DIR w.zk --to-zxid {zxid}"), 0);
-    s.data("import w.zk --to ZK --dry-run", 0)
-        .says("the counters of new znodes start at 0; --advance-counters");
-    s.data("import w.zk --to ZK --advance-counters --dry-run", 0).says("an export has no sequence counters");
-    s.data("copy DIR ZK/w --before-delete --dry-run", 0)
+    s.data("import w.zk --to ZK --dry-run", 0).says("an export has no sequence counters");
+    s.data("copy DIR ZK/w --before-delete --no-advance-counters --dry-run", 0)
         .says("1 sequence counter will be lower than in the source");
     s.create(&["/w"]);
     s.set("/w", "since");
-    s.data("copy DIR ZK/w --before-delete --only-missing --advance-counters -y", 0)
+    s.data("copy DIR ZK/w --before-delete --only-missing -y", 0)
         .says("deletion of /w: 4 znodes by session")
         .says("advancing the counters takes 5 steps: about 1 s")
         .says("/w: 3 created, 0 changed");

@@ -304,14 +304,23 @@ fn sequence_counters_are_raised(s: &Setup) {
     let items: Vec<String> = (0..9).map(|_| next("/queue")).collect();
     items[..7].iter().for_each(|item| s.delete(item));
     s.create(&["/queue/at-1798282800"]);
-    s.data("copy ZK/queue ZK/queue-2 -y", 0).says(
+    s.data("copy ZK/queue ZK/queue-2 -y --no-advance-counters", 0).says(
         "/queue-2 would collide with its children: the next number is 3, and the children's numbers reach 8",
     );
-    s.data("copy ZK/queue ZK/queue-2 -y --advance-counters", 0)
-        .says("advance /queue-2 (sequence counter to 10)");
+    s.data("copy ZK/queue ZK/queue-2 -y", 0).says("advance /queue-2 (sequence counter to 10)");
     s.data("copy ZK/queue ZK/queue-2 --advance-counters", 0).says("nothing to do");
     assert_eq!(s.tree("/queue-2"), s.tree("/queue"));
     assert_eq!(next("/queue-2"), "/queue-2/n-0000000010");
+
+    // An export has only the names. Advancing past this one takes 100 s.
+    s.create(&["/old-queue", "/old-queue/n-0001000000"]);
+    s.data("export ZK/old-queue --to queue.zk", 0);
+    s.data("import queue.zk --to ZK/queue-3 -y", 1)
+        .says("1000000 steps: about 100 s")
+        .says("--no-advance-counters");
+    assert_eq!(s.tree("/queue-3"), Tree::new());
+    s.data("import queue.zk --to ZK/queue-3 --advance-counters --dry-run", 0)
+        .says("sequence counter to 1000001");
 }
 
 fn files_keep_modes_and_moments(s: &Setup) {

@@ -254,7 +254,9 @@ fn overwritten_values_come_back(o: &mut Operator) {
     }
     let line = format!("zkctl recover /config --to-time {before} -y");
     let mut unsaved = o.shell(&["sh", "-c"], &line);
-    Finished::of(unsaved.env("XDG_STATE_HOME", "/dev/null"), &line).expect(1).says("could not be saved");
+    Finished::of(unsaved.env("XDG_STATE_HOME", "/dev/null"), &line)
+        .expect(1)
+        .says("cannot be saved for an undo");
     let done = o.run(&line, 0);
     assert!(!done.says("--- current value, written at 20").both().contains("warning"));
     assert_eq!(o.value("/config"), "port=1\nhost=a");

@@ -62,6 +62,12 @@ fn znodes_are_read_and_changed_from_scripts() {
 }
 
 #[test]
+#[ignore = "starts a JVM: make soak-views"]
+fn a_standalone_server_on_an_inventorys_port_is_refused() {
+    super::stranger_scenarios::a_standalone_server_on_a_client_port_is_refused(Engine::Apache39);
+}
+
+#[test]
 #[ignore = "starts four JVMs: make soak-views"]
 fn a_server_of_another_ensemble_is_not_counted() {
     direct::a_stranger_is_not_counted(Engine::Apache39);

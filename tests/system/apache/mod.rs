@@ -18,5 +18,7 @@ mod zkcli_parity;
 
 #[path = "../../local/data/scenarios.rs"]
 mod scenarios;
+#[path = "../../local/cli/stranger_scenarios.rs"]
+mod stranger_scenarios;
 #[path = "../../local/cli/znode_scenarios.rs"]
 mod znode_scenarios;

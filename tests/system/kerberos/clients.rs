@@ -194,9 +194,11 @@ fn an_inventory_with_kerberos_needs_no_flag() {
     let project = Project::empty("kerberos-inventory");
     let inventory = |clients: &str| {
         let text = format!(
-            "cluster: local\nconnection: local\nservice: {{ manager: process }}\npaths: {{ base: ../.zkctl/local }}\n\
+            "cluster: local\nssh: {{ port: {} }}\nconfig: {{ standaloneEnabled: true }}\n\
              kerberos: {{ keytab: {}, principal: zk/_HOST, clients: {clients} }}\n\
              nodes: [{{ name: zk1, id: 1, host: 127.0.0.1, client_port: {}, quorum_port: {}, election_port: {} }}]\n",
+            // No sshd listens there: the commands need only the client port.
+            project.ports[2],
             keytab.display(),
             server.port,
             project.ports[0],

@@ -10,7 +10,7 @@ use std::fs::{self, File};
 use std::process::Command;
 
 #[test]
-fn sudo_hides_a_script_only_from_another_user_who_is_then_warned() {
+fn sudo_hides_a_script_only_from_another_user_who_must_then_pass_a_dash() {
     require_root_and(&["sudo", "dash"]);
     let project = Project::empty("sudo-scripts");
     let mut server = Server::new(project.path.join("1"), free_port(), "tickTime=2000\npreAllocSize=1024\n");
@@ -30,16 +30,15 @@ fn sudo_hides_a_script_only_from_another_user_who_is_then_warned() {
     };
     for shell in ["bash", "dash"] {
         let done = run(shell, &format!("sudo timeout 60 zkctl create /{shell}\necho secret\n"));
-        done.says("is the shell's script, so it was not read").says("secret\n");
+        done.says("secret\n");
         assert_eq!(client.get(&format!("/{shell}")).0, b"");
 
         let done = run(shell, &format!("echo v | sudo zkctl create /{shell}/piped\n"));
         assert!(!done.stderr.contains("warning"), "{}", done.stderr);
         assert_eq!(client.get(&format!("/{shell}/piped")).0, b"v\n");
     }
-    run("bash", "echo v | sudo -u nobody zkctl create /pipe\n").says("which the calling process may share");
+    let script = "echo v | sudo -u nobody zkctl create /pipe\necho v | sudo -u nobody zkctl create /pipe -\n";
+    run("bash", script).says("may be shared with the calling process");
     assert_eq!(client.get("/pipe").0, b"v\n");
-    run("bash", "sudo -u nobody zkctl create /doubt\necho secret\n")
-        .says("the rest of a loop's input or of a script");
-    assert_eq!(client.get("/doubt").0, b"echo secret\n");
+    run("bash", "sudo -u nobody zkctl create /doubt\necho secret $?\n").says("secret 2\n");
 }

@@ -18,7 +18,9 @@ use serde_json::{Value, json};
 use zkctl::client::{AclItem, Client, CreateMode, NewZnode, Options};
 
 use crate::rigs::browser::{Answer, Browser, http};
+use harness::ensemble::COMMON;
 use harness::project::Project;
+use harness::server::Server;
 
 const HOSTILE: &str = "<img src=x onerror=alert(1)>";
 
@@ -423,4 +425,18 @@ fn an_admin_port_shows_its_ensemble_to_anyone_and_changes_nothing() {
         browser.run("return document.querySelectorAll('.znode .buttons, [name=values], #identity:not([hidden])').length"),
         0
     );
+}
+
+#[test]
+fn a_server_of_another_ensemble_is_neither_shown_nor_changed() {
+    let project = Project::new("ui-stranger");
+    let mut stranger = Server::new(project.path.join("stranger"), project.ports[0], COMMON);
+    stranger.start();
+    stranger.wait_serving();
+    let page = WebUi::opened(&project, "ui --allow-changes");
+    let (_, created) = page.post("create", &json!({ "path": "/x", "data": "", "sequential": false }));
+    for answer in [created, page.get("znode?path=/"), page.get("export?path=/")] {
+        assert!(answer["error"].to_string().contains("is not zk1 of cluster local"), "{answer}");
+    }
+    project.expect(&format!("get /x --server {}", stranger.address()), 12);
 }

@@ -95,7 +95,7 @@ pub(super) fn export(
             "an export is not JSON; leave out `-o json`, or name a file with --to",
         ));
     }
-    Ok(Sides::new(cli, common, &[source], &[])?.run(cli, EVERYTHING, async |opener| {
+    Ok(Sides::to_read(cli, common, &[source], &[])?.run(cli, EVERYTHING, async |opener| {
         let (context, mut source) = (opener.reading.context, opener.source(0).await?);
         let Some(file) = to else {
             let mut pipe = Pipe::default();

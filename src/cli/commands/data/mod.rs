@@ -11,7 +11,8 @@ pub(super) use transfer::{ApplyFlags, delete_subtree};
 use jiff::Timestamp;
 
 use super::prelude::*;
-use super::restore::{announced, local_time};
+use super::restore::announced;
+use crate::cli::invocation::time;
 use sources::{Common, Sides};
 use zkctl_ops::features::data::{Filter, Location};
 use zkctl_proto::limits;
@@ -155,10 +156,10 @@ pub(super) struct Conditions {
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     contains: Option<String>,
     /// The value was last set before this time (local time unless a zone is given). A duration such as 30d means that long ago
-    #[arg(long, value_name = "TIME", value_parser = local_time)]
+    #[arg(long, value_name = "TIME", value_parser = time::instant)]
     older_than: Option<Timestamp>,
     /// The value was set since this time. A duration such as 1h means that long ago
-    #[arg(long, value_name = "TIME", value_parser = local_time)]
+    #[arg(long, value_name = "TIME", value_parser = time::instant)]
     newer_than: Option<Timestamp>,
     /// The value has at least this size, such as 100 or 512k
     #[arg(long, value_name = "BYTES", value_parser = size)]
@@ -226,9 +227,7 @@ impl Run for Data {
     fn run(self, cli: Invocation) -> u8 {
         let writes = matches!(self, Data::Import { .. } | Data::Copy { .. });
         let cli = if writes { cli } else { cli.reading_znodes() };
-        // Users write / and zk://HOST/ on purpose, and --prune has a guard for them.
-        let is_below_root = |target: &Location| target.path().is_some_and(|path| path != "/");
-        let one = |common: &Common, source| Sides::new(&cli, common, &[source], &[]);
+        let one = |common: &Common, source| Sides::to_read(&cli, common, &[source], &[]);
         let result = match self {
             Data::Du { source, depth, max_buffer, common } => {
                 one(&common, source).map(|sides| inspect::du(&cli, &sides, depth, max_buffer))
@@ -239,19 +238,22 @@ impl Run for Data {
             Data::Export { source, to, common } => inspect::export(&cli, &common, source, to.as_deref()),
             Data::Import { file, to, write, common } => {
                 let target = to.unwrap_or(Location::Ensemble { servers: None, path: None });
-                if is_below_root(&target) {
-                    cli.warn_of_slash("to", "writes to");
-                }
-                transfer::copy(&cli, &common, [Location::File(file), target], &[], &write)
+                let target_argument = if target.path().is_some() { "to" } else { "path" };
+                cli.refuse_slash(target_argument)
+                    .and_then(|()| transfer::copy(&cli, &common, [Location::File(file), target], &[], &write))
             }
             Data::Copy { source, target, target_auth, write, common } => {
-                if is_below_root(&target) {
-                    cli.warn_of_slash("target", "writes to");
-                }
-                transfer::copy(&cli, &common, [source, target], &target_auth, &write)
+                // A target without a path has the path of the source.
+                let target_argument = match (target.path(), source.path()) {
+                    (Some(_), _) => "target",
+                    (None, Some(_)) => "source",
+                    (None, None) => "path",
+                };
+                cli.refuse_slash(target_argument)
+                    .and_then(|()| transfer::copy(&cli, &common, [source, target], &target_auth, &write))
             }
             Data::Diff { first, second, all, values, second_auth, common } => {
-                let sides = Sides::new(&cli, &common, &[first, second], &second_auth);
+                let sides = Sides::to_read(&cli, &common, &[first, second], &second_auth);
                 sides.map(|sides| inspect::diff(&cli, &sides, all, values)).map_err(inspect::as_trouble)
             }
         };

@@ -5,13 +5,14 @@ use jiff::Timestamp;
 use super::sources::{Common, Connect};
 use super::transfer::{WriteFlags, recover};
 use crate::cli::commands::prelude::*;
-use crate::cli::commands::restore::{announced, local_time, zxid};
+use crate::cli::commands::restore::{announced, zxid};
+use crate::cli::invocation::time;
 use zkctl_ops::features::backup::recent::{RecentDeletion, RecentDeletions, recent_deletions};
 use zkctl_ops::features::data::{Recovery, counted, znode_path};
 use zkctl_proto::zxid::Zxid;
 
 /// The flags that mean nothing without a path.
-const NEED_PATH: [&str; 10] = [
+const NEED_PATH: [&str; 11] = [
     "to_zxid",
     "to_time",
     "prune",
@@ -19,6 +20,7 @@ const NEED_PATH: [&str; 10] = [
     "keep_unreadable",
     "only_missing",
     "advance_counters",
+    "no_advance_counters",
     "values",
     "no_undo",
     "dry_run",
@@ -52,13 +54,13 @@ pub(crate) struct Recover {
     /// Leave out what was written after this time, such as 2026-12-17T10:00:00Z; local time unless a zone
     /// is given. Also accepts seconds since
     /// 1970, or a duration before now such as 1h30m
-    #[arg(long, value_name = "TIME", value_parser = local_time)]
+    #[arg(long, value_name = "TIME", value_parser = time::instant)]
     to_time: Option<Timestamp>,
     /// Leave out what was written after this zxid
     #[arg(long, value_name = "ZXID", value_parser = zxid, conflicts_with = "to_time")]
     to_zxid: Option<Zxid>,
     /// Show only txns since this time (local time unless a zone is given). A duration such as 2h means that long ago
-    #[arg(long, value_name = "TIME", value_parser = local_time, conflicts_with = "path")]
+    #[arg(long, value_name = "TIME", value_parser = time::instant, conflicts_with = "path")]
     since: Option<Timestamp>,
     #[command(flatten)]
     write: WriteFlags,
@@ -69,7 +71,7 @@ pub(crate) struct Recover {
 impl Run for Recover {
     fn run(self, cli: Invocation) -> u8 {
         let lacks_inventory = cli.globals.inventory.is_none() && compat::lacks_default_inventory();
-        if lacks_inventory || matches!(self.connect.client.list(&cli.globals), Ok(Some(_))) {
+        if lacks_inventory || self.connect.client.server.is_some() {
             let failure = Failure::new(
                 exit::USAGE,
                 "recover reads the txn logs on the hosts, so it needs an inventory, and cannot use --server",
@@ -81,7 +83,9 @@ impl Run for Recover {
             return cli.screen.fail(&failure);
         }
         let Some(path) = self.path else { return list(&cli, self.since) };
-        cli.warn_of_slash("path", "recovers");
+        if let Err(failure) = cli.refuse_slash("path") {
+            return cli.screen.fail(&failure);
+        }
         let has_moment = self.to_zxid.is_some() || self.to_time.is_some();
         let recovery = if has_moment { Recovery::AtMoment } else { Recovery::BeforeDeletion };
         recover(&cli, &Common::of_past(self.to_zxid, self.to_time, self.connect), path, &self.write, recovery)

@@ -4,11 +4,12 @@ use jiff::Timestamp;
 
 use crate::cli::commands::container::own_server;
 use crate::cli::commands::prelude::*;
-use crate::cli::commands::restore::{local_time, moment, zxid};
+use crate::cli::commands::restore::{moment, zxid};
 use crate::cli::commands::snapshot::rebuild;
+use crate::cli::invocation::time;
 use crate::cli::output::progress::with_known_inventory;
-use zkctl_client::ServerList;
 use zkctl_client::subtree::{DEFAULT_RATE, Detail};
+use zkctl_client::{EnsembleCheck, ServerList};
 use zkctl_ops::features::ClientPorts;
 use zkctl_ops::features::data::{
     self, Access, Credentials, Location, Reading, Selection, Servers, Source, znode_path,
@@ -36,7 +37,7 @@ struct Select {
     to_zxid: Option<Zxid>,
     /// Read the source as it was at this time, such as 2026-12-17T10:00:00Z; local time unless a zone is given. A duration such as
     /// 1h30m means that long ago
-    #[arg(long, value_name = "TIME", value_parser = local_time)]
+    #[arg(long, value_name = "TIME", value_parser = time::instant)]
     to_time: Option<Timestamp>,
     /// Read the source as it was just before its path was last deleted
     #[arg(long, conflicts_with_all = ["to_zxid", "to_time"])]
@@ -66,6 +67,11 @@ impl Common {
         Common { select: Select { to_zxid, to_time, before_delete, ..Select::default() }, connect }
     }
 
+    /// Fails if `--path` is given for a source that has a path of its own.
+    pub(super) fn refuse_second_path(&self, source: &Location) -> Result<(), Failure> {
+        source.path().filter(|_| self.select.path.is_some()).map_or(Ok(()), |path| Err(not_a_file(path)))
+    }
+
     pub(super) fn of_client(client: ClientFlags) -> Common {
         Common {
             select: Select::default(),
@@ -73,6 +79,13 @@ impl Common {
         }
     }
 }
+
+/// Whether a location is in the ensemble of the inventory or of `--server`.
+pub(super) fn is_plain_path(location: &Location) -> bool {
+    matches!(location, Location::Ensemble { servers: None, .. })
+}
+
+pub(super) const NO_PLAIN_PATH: &str = "each source and target is a file or names its own servers";
 
 /// What a location means with `--server`.
 fn at_servers(location: &Location, list: Option<&ServerList>) -> Result<Location, Failure> {
@@ -111,6 +124,10 @@ fn usage(what: impl Into<String>) -> Failure {
     Failure::new(exit::USAGE, what)
 }
 
+fn not_a_file(path: &str) -> Failure {
+    usage(format!("--path is for files, and {path} is not a file or database on this machine"))
+}
+
 fn credentials(texts: &[String]) -> Result<Vec<Credentials>, Failure> {
     let parse = |text: &String| Credentials::parse(text).map_err(|why| usage(format!("--auth: {why}")));
     texts.iter().filter(|text| !text.is_empty()).map(parse).collect()
@@ -125,10 +142,7 @@ impl Select {
         if let Some(path) =
             locations.iter().map(Location::path).collect::<Option<Vec<_>>>().filter(|_| self.path.is_some())
         {
-            return Err(usage(format!(
-                "--path is for files, and {} is not a file or database on this machine",
-                path[0]
-            )));
+            return Err(not_a_file(path[0]));
         }
         if self.is_past() && locations[0].names_servers() {
             return Err(usage(
@@ -145,6 +159,19 @@ impl Select {
 }
 
 impl Sides {
+    /// Like `new`, for a command that changes nothing, and so has no use for the inventory's audit log.
+    pub(super) fn to_read(
+        cli: &Invocation,
+        common: &Common,
+        locations: &[Location],
+        second_auth: &[String],
+    ) -> Result<Sides, Failure> {
+        if !locations.iter().any(is_plain_path) {
+            cli.refuse_inventory(NO_PLAIN_PATH)?;
+        }
+        Sides::new(cli, common, locations, second_auth)
+    }
+
     /// A moment applies to the first location, and `second_auth` to the second. TLS flags are for `zk://` locations, or else
     /// for the inventory's servers.
     pub(super) fn new(
@@ -155,6 +182,10 @@ impl Sides {
     ) -> Result<Sides, Failure> {
         let client = &connect.client;
         let list = client.list(&cli.globals)?;
+        if client.server.is_some() && !locations.iter().any(is_plain_path) {
+            return Err(usage(format!("--server would be ignored, because {NO_PLAIN_PATH}"))
+                .next("leave out --server"));
+        }
         let locations = locations.iter().map(|location| at_servers(location, list.as_ref()));
         let locations = &locations.collect::<Result<Vec<_>, _>>()?;
         select.check(locations)?;
@@ -227,6 +258,7 @@ impl Sides {
             let mut opener = Opener {
                 sides: &self.sides,
                 cluster: self.ports.as_ref().map(features::cluster_of),
+                check: self.ports.as_ref().map(features::ensemble_check),
                 reading,
                 sessions: Vec::new(),
             };
@@ -244,6 +276,8 @@ pub(super) struct Opener<'a> {
     sides: &'a [Side],
     /// The inventory's name, if a side uses its servers.
     cluster: Option<&'a str>,
+    /// For the sessions on the inventory's servers.
+    check: Option<EnsembleCheck>,
     pub(super) reading: Reading<'a>,
     sessions: Vec<Servers>,
 }
@@ -282,7 +316,8 @@ impl Opener<'_> {
             self.sides[at].access.as_ref().ok_or_else(|| usage("the target must be a running ensemble"))?;
         let count = self.sessions.len();
         let access = data::responsive_first(self.reading.context, access.clone()).await;
-        self.sessions.push(Servers::connect(&access).await?);
+        let check = self.check.clone().filter(|_| is_plain_path(&self.sides[at].location));
+        self.sessions.push(data::connect_checked(&access, check).await?);
         Ok(&mut self.sessions[count])
     }
 

@@ -3,10 +3,11 @@
 use serde_json::Value;
 
 use super::inspect::{EVERYTHING, indented};
-use super::sources::{Common, Opener, Sides};
+use super::sources::{Common, NO_PLAIN_PATH, Opener, Sides, is_plain_path};
 use crate::cli::commands::prelude::*;
 use crate::cli::output::prompt::Prompt;
 use zkctl_client::ServerList;
+use zkctl_ops::features::check::Severity;
 use zkctl_ops::features::confirm;
 use zkctl_ops::features::data::{
     self, Action, ExtraOptions, Location, Plan, PlanOptions, Reading, Recovery, Servers, Undo, counted,
@@ -32,9 +33,12 @@ pub(crate) struct WriteFlags {
     /// Create what is missing, and leave the values and ACLs of existing znodes unchanged
     #[arg(long, conflicts_with = "prune")]
     only_missing: bool,
-    /// Advance the target's sequence counters to the source's values, or past the highest sequence number among the copied children
+    /// Advance all of the target's sequence counters to the source's values, even if that takes more than a minute
     #[arg(long)]
     advance_counters: bool,
+    /// Do not advance sequence counters; sequential creates may then fail because their number is taken
+    #[arg(long, conflicts_with = "advance_counters")]
+    no_advance_counters: bool,
     /// Include value changes in the plan: text line by line, binary values by size and hash
     #[arg(long)]
     values: bool,
@@ -51,13 +55,6 @@ pub(crate) struct ApplyFlags {
     dry: DryRun,
 }
 
-impl ApplyFlags {
-    /// Whether the command changes znodes without saving them.
-    pub(crate) fn leaves_no_copy(&self) -> bool {
-        self.no_undo && !self.dry.dry_run
-    }
-}
-
 pub(super) fn copy(
     cli: &Invocation,
     common: &Common,
@@ -65,8 +62,17 @@ pub(super) fn copy(
     target_auth: &[String],
     flags: &WriteFlags,
 ) -> Result<u8, Failure> {
+    common.refuse_second_path(&locations[0])?;
     let sides = Sides::new(cli, common, &locations, target_auth)?;
-    Ok(sides.run(cli, EVERYTHING, async |opener| transfer(cli, opener, flags, None).await))
+    Ok(sides.run(cli, EVERYTHING, async |opener| {
+        if let Some(servers) = opener.named_servers(1)
+            && !locations.iter().any(is_plain_path)
+            && !data::is_audited(opener.reading.context, &servers).await
+        {
+            cli.refuse_inventory(NO_PLAIN_PATH)?;
+        }
+        transfer(cli, opener, flags, None).await
+    }))
 }
 
 /// Copies the earlier state of a subtree that `common` selects over its current state.
@@ -95,6 +101,7 @@ async fn transfer(
     let extra = ExtraOptions {
         only_missing,
         keeps_unreadable: keep_unreadable,
+        restores_counters: !flags.no_advance_counters,
         shows_values: flags.values,
         // Values may be secret, and a script that recovers a deletion does not expect them in its log.
         shows_changes: is_to_moment || recovery.is_some() && Prompt::can_ask(cli.globals.yes),
@@ -120,7 +127,7 @@ async fn transfer(
     data::keep_apart(context, &mut source, (servers, &top), options).await?;
     let plan = data::plan_with(&reading, &mut source, (servers, &top), (options, extra)).await?;
     drop(source);
-    target.must_be_saved = is_to_moment && plan.changes + plan.deletes > 0 && !flags.apply.no_undo;
+    target.must_be_saved = plan.changes + plan.deletes > 0;
     target.cuts_diffs = !flags.values;
     let question = format!("Make {} to {}?", counted(plan.actions(), "change"), target.argument);
     carry_out(cli, reading, (servers, target), (plan, question), &flags.apply).await
@@ -145,7 +152,7 @@ pub(crate) fn delete_subtree(
         let servers = opener.connect(0).await?;
         let plan = data::plan_deletion(&reading, (servers, &top), flags.dry.dry_run).await?;
         // A single znode is deleted without a copy also when --recursive is not given.
-        target.must_be_saved = plan.deletes > 1 && !flags.no_undo;
+        target.must_be_saved = plan.deletes > 1;
         let question = format!("Delete {top} ({}) in {}?", counted(plan.deletes, "znode"), target.ensemble);
         carry_out(cli, reading, (servers, target), (plan, question), flags).await
     }))
@@ -194,10 +201,9 @@ async fn carry_out(
 ) -> Result<u8, Failure> {
     let WriteTarget { top, argument, ensemble, named, has_credentials, must_be_saved, cuts_diffs } = target;
     let (context, is_dry_run) = (reading.context, flags.dry.dry_run);
-    let refusal = data::refusal_of(&plan);
-    let undo = match flags.no_undo || refusal.is_some() {
+    let undo = match flags.no_undo || data::refusal_of(&plan).is_some() {
         true => None,
-        false => Undo::prepare(&reading, servers, &mut plan, is_dry_run).await?,
+        false => Undo::prepare(&reading, servers, &mut plan, is_dry_run, must_be_saved).await?,
     };
     let (mut outcome, actions) = (json(&plan), plan.actions());
     let summary = format!("{} created, {} changed, {} deleted", plan.creates, plan.changes, plan.deletes);
@@ -207,14 +213,12 @@ async fn carry_out(
         false => context.reporter.report(&Event::Note(text(&plan, cuts_diffs).trim_end().into())),
         true => {}
     }
-    plan.warnings.iter().for_each(|text| context.reporter.report(&Event::Warning(text.clone())));
-    refusal.map_or(Ok(()), Err)?;
-    let writes = !is_dry_run && actions > 0;
-    if writes && must_be_saved && undo.is_none() {
-        return Err(Failure::new(exit::FAILED, format!("{top} could not be saved"))
-            .state("nothing was changed")
-            .next("fix the problem described in the warning, or pass --no-undo"));
+    let refusal = data::findings_of(&plan).iter().find(|finding| finding.severity == Severity::Error);
+    for finding in data::findings_of(&plan).iter().filter(|finding| Some(*finding) != refusal) {
+        context.reporter.report(&Event::Warning(finding.to_string()));
     }
+    data::refusal_of(&plan).map_or(Ok(()), Err)?;
+    let writes = !is_dry_run && actions > 0;
     if writes {
         cli.note(&format!("target: {top} in {ensemble}"));
         confirm(context, &Question::plain(question))?;

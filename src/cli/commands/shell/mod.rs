@@ -11,7 +11,7 @@ use super::prelude::*;
 use super::target::Target;
 use crate::cli::invocation::stdin::{Sharing, sharing};
 use crate::cli::output::escape::escape_control;
-use zkctl_client::shell::{self, Next, Output, OutputStyle};
+use zkctl_client::shell::{self, HardQuotas, Next, Output, OutputStyle};
 use zkctl_client::{Authentication, Options, ServerList};
 
 /// Read and change znodes, as with zkCli.sh
@@ -52,22 +52,27 @@ pub(super) struct Shell {
 }
 
 impl Run for Shell {
-    fn run(self, cli: Invocation) -> u8 {
+    fn run(mut self, cli: Invocation) -> u8 {
         let mut command = self.command.clone();
         // `-server` is accepted as in zkCli.sh.
-        let server = match command.first().map(String::as_str) {
-            Some("-server") if command.len() > 1 => match command[1].parse() {
-                Ok(list) => {
-                    command.drain(..2);
-                    Some(list)
+        if let [option, list, ..] = command.as_slice()
+            && option == "-server"
+        {
+            match list.parse() {
+                Ok(list) if self.client.server.is_none() => self.client.server = Some(list),
+                Ok(_) => {
+                    return refuse(
+                        exit::USAGE,
+                        "-server cannot be used with --server; leave out one of them",
+                    );
                 }
                 Err(why) => return refuse(exit::USAGE, &format!("-server: {why}")),
-            },
-            _ if self.client.server.is_some() => self.client.server.clone(),
-            _ => match self.client.list(&cli.globals) {
-                Ok(list) => list,
-                Err(failure) => return cli.screen.fail(&failure),
-            },
+            }
+            command.drain(..2);
+        }
+        let server = match self.client.list(&cli.globals) {
+            Ok(list) => list,
+            Err(failure) => return cli.screen.fail(&failure),
         };
         // A whole command may come as one argument.
         if let [line] = command.as_slice()
@@ -83,15 +88,18 @@ impl Run for Shell {
         let only_reads = command.first().is_some_and(|name| READS.contains(&name.as_str()));
         let cli = if only_reads { cli.reading_znodes() } else { cli };
         if command.is_empty() && sharing() == Sharing::Script {
-            cli.warn("standard input is the shell's script, so the rest of the script is read as commands of `zkctl shell`");
+            let what = "standard input is the shell's script, so the rest of the script would be read as commands of `zkctl shell`";
+            let next = "give the command an input of its own, as in `zkctl shell <<EOF`";
+            return cli.screen.fail(&Failure::new(exit::USAGE, what).next(next));
         }
         let target = match Target::find(&cli, &self.client, server) {
             Ok(target) => target,
             Err(failure) => return cli.screen.fail(&failure),
         };
         let style = if json { OutputStyle::Json } else { OutputStyle::Plain };
+        let hard_quotas = target.hard_quotas();
         let options = Options { tls: target.tls, ..options(self.timeout, self.read_only) };
-        serve(target.list, (options, target.authentication), style, &command, self.stop_on_error)
+        serve(target.list, (options, target.authentication), hard_quotas, style, &command, self.stop_on_error)
     }
 }
 
@@ -129,6 +137,7 @@ fn typed() -> bool {
 fn serve(
     list: ServerList,
     access: (Options, Authentication),
+    hard_quotas: HardQuotas,
     style: OutputStyle,
     command: &[String],
     stops_on_error: bool,
@@ -136,7 +145,7 @@ fn serve(
     let person = command.is_empty() && style != OutputStyle::Json && typed();
     let style = if person { OutputStyle::Interactive } else { style };
     let ran = block_on(async {
-        let mut shell = shell::open(list, access, style, zkctl_core::server::VERSION, print);
+        let mut shell = shell::open(list, access, hard_quotas, style, zkctl_core::server::VERSION, print);
         if person {
             return editor::run(shell).await;
         }

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::{options, serve, typed};
 use crate::cli::invocation::sasl;
 use crate::cli::output::{err, out};
-use zkctl_client::shell::OutputStyle;
+use zkctl_client::shell::{HardQuotas, OutputStyle};
 use zkctl_client::{Authentication, Options, ServerList};
 use zkctl_ops::base::failure::exit;
 use zkctl_ops::hosts::agent::{self, JvmFlags};
@@ -59,7 +59,8 @@ pub(crate) fn run(config: &Path, arguments: &[String]) -> u8 {
     }
     serve(
         list,
-        (options, Authentication { sasl, identities: Vec::new() }),
+        (options, Authentication { sasl, ..Authentication::default() }),
+        HardQuotas::Unknown,
         OutputStyle::Apache,
         &wanted.command,
         false,

@@ -1,8 +1,8 @@
 //! The commands for single znodes. Unlike `shell`, which copies zkCli.sh, they are made for scripts and pipes.
 
+mod parents;
 mod read;
 mod session;
-mod undo;
 mod value;
 mod watch;
 mod write;

@@ -10,7 +10,7 @@ use crate::cli::commands::shell::{described, options};
 use crate::cli::commands::target::Target;
 use crate::cli::output::escape::escape_control;
 use zkctl_client::shell::why_no_session;
-use zkctl_client::{Client, ClientError, ErrorCode, Events, Options};
+use zkctl_client::{Authentication, Client, ClientError, ErrorCode, Events, Options, open_authenticated};
 use zkctl_ops::features::data::session_failure;
 
 /// How long the servers may take to hear that a session ends; they find out by themselves otherwise.
@@ -28,9 +28,6 @@ pub(super) struct Session {
     pub(super) events: Events,
     /// What messages call the ensemble.
     pub(super) ensemble: String,
-    /// The flags that select the ensemble in a printed command.
-    pub(super) selection: Vec<String>,
-    pub(super) has_credentials: bool,
 }
 
 impl Session {
@@ -45,17 +42,19 @@ impl Session {
             Err(failure) => return cli.screen.fail(&failure),
         };
         cli.operate(async |_, _| {
-            let mut session = Session::open(cli, flags, &target).await?;
+            let mut session = Session::open(&target).await?;
             let result = work(&mut session).await;
             let _ = tokio::time::timeout(CLOSE, session.client.close()).await;
             result.map(|()| 0)
         })
     }
 
-    async fn open(cli: &Invocation, flags: &ClientFlags, target: &Target) -> Result<Session, Failure> {
+    async fn open(target: &Target) -> Result<Session, Failure> {
         let Target { name, list, tls, authentication, .. } = target;
         let options = Options { tls: tls.clone(), ..options(None, false) };
-        let (client, events) = Client::open_as(list.clone(), options.clone(), authentication.sasl.clone());
+        // The identities are added below, where a refusal is an error.
+        let without_identities = Authentication { identities: Vec::new(), ..authentication.clone() };
+        let (client, events) = open_authenticated(list.clone(), options.clone(), &without_identities);
         if let Err(error) = client.connected(options.open).await {
             let cause = match error {
                 ClientError::TimedOut { .. } => why_no_session(list, &options).await,
@@ -67,13 +66,7 @@ impl Session {
             client.add_auth(scheme, auth.as_bytes()).await.map_err(session_failure)?;
         }
         client.sync("/").await.map_err(session_failure)?;
-        Ok(Session {
-            client,
-            events,
-            ensemble: name.clone(),
-            selection: target.selection(cli),
-            has_credentials: flags.has_credentials(),
-        })
+        Ok(Session { client, events, ensemble: name.clone() })
     }
 
     /// Explains the error of a request. `permission` is what the request needs, such as "READ on it".

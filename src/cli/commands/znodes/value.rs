@@ -7,70 +7,85 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
 use crate::cli::commands::prelude::*;
-use crate::cli::invocation::stdin::{Sharing, sharing};
-use zkctl_ops::features::data::counted;
+use crate::cli::invocation::stdin::{Sharing, has_ended, sharing};
 
 /// Longer input is refused before it fills the memory.
 const VALUE_MB_MAX: u64 = 256;
-/// If standard input was not named and has not ended after this long, the command says what it waits for.
+/// If standard input was not named and has not ended after this long, the command says what it waits for. If the input is
+/// shared, the command is refused.
 const PATIENCE: Duration = Duration::from_secs(1);
+/// The names under which `--file` reads standard input.
+const STDIN_FILES: [&str; 2] = ["/dev/stdin", "/dev/fd/0"];
 
 #[derive(Args)]
 pub(super) struct ValueSource {
-    /// The value. Use - to read standard input. With no value and no --file, standard input is read unless it is a terminal or
-    /// known to be the shell's script
+    /// The value. Use - to read standard input. With no value and no --file, a pipe or file on standard input is read if it is meant
+    /// for this command alone
     #[arg(allow_negative_numbers = true)]
     value: Option<OsString>,
-    /// Take the value from this file
+    /// Take the value from this file, which must not be empty
     #[arg(long, value_name = "FILE", conflicts_with = "value")]
     file: Option<PathBuf>,
 }
 
+fn refusal(what: String) -> Failure {
+    Failure::new(exit::USAGE, what).state("nothing was changed")
+}
+
 impl ValueSource {
     /// The value for the znode at `path`. `None` if no source is named, and standard input is a terminal, a script or empty.
-    pub(super) fn read(&self, cli: &Invocation, path: &str) -> Result<Option<Vec<u8>>, Failure> {
-        match (&self.value, self.file(), &self.file) {
-            (Some(value), ..) if value != "-" => Ok(Some(value.as_encoded_bytes().to_vec())),
-            (_, Some(file), _) => read_all(&format!("--file {}", file.display()), File::open(file)).map(Some),
-            (None, _, None) if io::stdin().is_terminal() => Ok(None),
-            (None, _, None) => read_unnamed(cli, path),
-            _ => {
-                if sharing() == Sharing::Script {
-                    cli.warn(&format!(
-                        "standard input is the shell's script, so the rest of the script becomes the value of {path} and does not run"
-                    ));
-                }
-                read_stdin().map(Some)
-            }
+    pub(super) fn read(&self, path: &str) -> Result<Option<Vec<u8>>, Failure> {
+        match (&self.value, &self.file) {
+            (Some(value), _) if value != "-" => Ok(Some(value.as_encoded_bytes().to_vec())),
+            (_, Some(file)) if file != "-" => read_file(file, path).map(Some),
+            (None, None) if io::stdin().is_terminal() => Ok(None),
+            (None, None) => read_unnamed(path),
+            _ => refuse_script(path).and_then(|()| read_stdin()).map(Some),
         }
-    }
-
-    /// Whether `read` will take the value from an input that may be meant for another program.
-    pub(super) fn is_doubtful(&self) -> bool {
-        self.value.is_none() && self.file.is_none() && matches!(sharing(), Sharing::Shared | Sharing::Unknown)
-    }
-
-    /// The file of `--file`, unless that is standard input.
-    pub(super) fn file(&self) -> Option<&Path> {
-        self.file.as_deref().filter(|file| *file != Path::new("-"))
     }
 }
 
-/// Reads standard input, which the user may not have meant as the value.
-fn read_unnamed(cli: &Invocation, path: &str) -> Result<Option<Vec<u8>>, Failure> {
-    let shares = match sharing() {
-        Sharing::Script => {
-            cli.warn(&format!(
-                "{path} was given no value, and standard input is the shell's script, so it was not read. For an empty value, pass ''"
-            ));
-            return Ok(None);
-        }
-        Sharing::Shared => Some("shares"),
-        Sharing::Unknown => Some("may share"),
-        Sharing::Own => None,
+/// A failed command leaves an empty file, which must not erase a value.
+fn read_file(file: &Path, path: &str) -> Result<Vec<u8>, Failure> {
+    if STDIN_FILES.iter().any(|name| file == Path::new(name)) {
+        refuse_script(path)?;
+    }
+    let name = format!("--file {}", file.display());
+    let value = read_all(&name, File::open(file))?;
+    if value.is_empty() {
+        return Err(refusal(format!("{name} is empty")).next(
+            "pass '' for an empty value; or pass - and the file on standard input, to accept an empty file",
+        ));
+    }
+    Ok(value)
+}
+
+fn refuse_script(path: &str) -> Result<(), Failure> {
+    if sharing() != Sharing::Script {
+        return Ok(());
+    }
+    let what = format!(
+        "standard input is the shell's script, so the rest of the script would become the value of {path}"
+    );
+    Err(refusal(what).next("give the command an input of its own, with a pipe or a here-document"))
+}
+
+/// Reads standard input, unless it may be meant for another program.
+fn read_unnamed(path: &str) -> Result<Option<Vec<u8>>, Failure> {
+    let doubt = match sharing() {
+        Sharing::Own => return read_own(path).map(|value| Some(value).filter(|value| !value.is_empty())),
+        Sharing::Script => return Ok(None),
+        _ if has_ended(PATIENCE) => return Ok(None),
+        Sharing::Shared => "is shared with the calling process",
+        Sharing::Unknown => "may be shared with the calling process, which zkctl cannot inspect",
     };
+    Err(refusal(format!("{path} was given no value, and standard input {doubt}"))
+        .next("pass '' for an empty value, or - to read standard input"))
+}
+
+fn read_own(path: &str) -> Result<Vec<u8>, Failure> {
     let (reading, ended) = channel::<()>();
-    let value = std::thread::scope(|scope| {
+    std::thread::scope(|scope| {
         scope.spawn(move || {
             if ended.recv_timeout(PATIENCE) == Err(RecvTimeoutError::Timeout) {
                 err(&format!(
@@ -81,15 +96,7 @@ fn read_unnamed(cli: &Invocation, path: &str) -> Result<Option<Vec<u8>>, Failure
         let value = read_stdin();
         drop(reading);
         value
-    })?;
-    if let Some(shares) = shares.filter(|_| !value.is_empty()) {
-        cli.warn(&format!(
-            "the value for {path} ({}) was read from standard input, which the calling process {shares}, so it may be the rest of a \
-             loop's input or of a script. Pass '' for an empty value, or - to read standard input without this warning",
-            counted(value.len() as u64, "byte")
-        ));
-    }
-    Ok(Some(value).filter(|value| !value.is_empty()))
+    })
 }
 
 fn read_stdin() -> Result<Vec<u8>, Failure> {
@@ -103,5 +110,5 @@ fn read_all(name: &str, input: io::Result<impl Read>) -> Result<Vec<u8>, Failure
         Ok(_) => format!("the value is {VALUE_MB_MAX} MB or more, but a znode usually holds at most 1 MB"),
         Err(error) => error.to_string(),
     };
-    Err(Failure::new(exit::USAGE, format!("{name}: {why}")).state("nothing was changed"))
+    Err(refusal(format!("{name}: {why}")))
 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use super::parents::create_parents;
 use super::session::{Recursion, Session, print_line, print_result};
-use super::undo::{FormerValue, print_undo, recovery};
 use super::value::ValueSource;
 use crate::cli::commands::data::{ApplyFlags, delete_subtree};
 use crate::cli::commands::prelude::*;
@@ -13,7 +13,7 @@ use zkctl_client::subtree::acl_item;
 use zkctl_client::{AclItem, ClientError, CreateMode, ErrorCode, NewZnode};
 use zkctl_ops::features::data::{counted, is_digest_hash, znode_path};
 
-const CREATE: &str = "CREATE on its parent";
+pub(super) const CREATE: &str = "CREATE on its parent";
 /// If the connection is lost with a longer value, the error names `jute.maxbuffer`.
 const LONG_VALUE: usize = 64 << 10;
 
@@ -31,7 +31,7 @@ impl Condition {
 }
 
 /// Explains the error of a write whose value has `len` bytes.
-fn write_failure(
+pub(super) fn write_failure(
     session: &Session,
     error: ClientError,
     (path, len): (&str, usize),
@@ -84,22 +84,12 @@ impl Run for Set {
             .state("nothing was changed")
             .next("pass '' for an empty value, or - to accept empty input")
         };
-        let is_doubtful = self.source.is_doubtful();
-        let value = match self.source.read(&cli, &self.path).and_then(|value| value.ok_or_else(none)) {
+        let path = &self.path;
+        let value = match cli.refuse_slash("path").and_then(|()| self.source.read(path)?.ok_or_else(none)) {
             Ok(value) => value,
             Err(failure) => return cli.screen.fail(&failure),
         };
-        let path = &self.path;
-        let has_slash = cli.warn_of_slash("path", "sets");
-        let empty_file = self.source.file().filter(|_| value.is_empty());
-        if let Some(file) = empty_file {
-            cli.warn(&format!("{} is empty, so this command erases the value of {path}", file.display()));
-        }
         Session::run(&cli, &self.client, async |session| {
-            let former = match has_slash || empty_file.is_some() || is_doubtful {
-                true => FormerValue::save(&cli, session, path).await,
-                false => None,
-            };
             let stat = session.client.set(path, &value, self.condition.version()).await.map_err(|error| {
                 let failure = write_failure(session, error, (path, value.len()), "WRITE on it");
                 if failure.exit == exit::NO_ZNODE {
@@ -110,9 +100,6 @@ impl Run for Set {
             })?;
             let size = counted(value.len() as u64, "byte");
             cli.note(&format!("{}: set {path} ({size}, version {})", session.ensemble, stat.version));
-            if let Some(former) = former {
-                former.print_undo(&cli, session, path, &stat);
-            }
             if cli.screen.json { print_result(json!({ "stat": stat_json(&stat) })) } else { Ok(()) }
         })
     }
@@ -138,7 +125,7 @@ pub(crate) struct Create {
     path: String,
     #[command(flatten)]
     source: ValueSource,
-    /// Create missing parents, with an empty value and an open ACL. The command also succeeds if the znode already exists,
+    /// Create missing parents, with an empty value and the same ACL, which must give this client the permissions c and a. The command also succeeds if the znode already exists,
     /// unless you pass a non-empty value, --acl, --sequential, --container or --ttl
     #[arg(short, long)]
     parents: bool,
@@ -187,27 +174,32 @@ impl Create {
         }
     }
 
-    /// Returns the path of the znode. `is_doubtful` says whether the command has warned of it.
+    fn acl_and_value(&self, cli: &Invocation) -> Result<(Vec<AclItem>, Vec<u8>), Failure> {
+        // After a slash, the name of a sequential znode is only its number.
+        if !self.sequential {
+            cli.refuse_slash("path")?;
+        }
+        let acl = self.acl.iter().map(|text| acl_entry(text)).collect::<Result<_, _>>()?;
+        Ok((acl, self.source.read(&self.path)?.unwrap_or_default()))
+    }
+
+    /// Returns the path of the znode.
     async fn create(
         &self,
         cli: &Invocation,
         session: &Session,
         new: NewZnode<'_>,
-        is_doubtful: bool,
     ) -> Result<String, Failure> {
         let (path, len, ensemble) = (new.path, new.data.unwrap_or_default().len(), &session.ensemble);
         let mut created = session.client.create_znode(new).await;
         if self.parents && created == Err(ClientError::Server(ErrorCode::NONODE)) {
-            create_parents(cli, session, path).await?;
+            create_parents(cli, session, path, new.acl).await?;
             created = session.client.create_znode(new).await;
         }
         let may_exist = self.parents && len == 0 && new.acl.is_none() && new.mode == CreateMode::Persistent;
         match created {
             Ok(path) => {
                 cli.note(&format!("{ensemble}: created {path} ({})", counted(len as u64, "byte")));
-                if is_doubtful {
-                    print_undo(session, &["delete", &path, "--if-version", "0"]);
-                }
                 Ok(path)
             }
             Err(ClientError::Server(ErrorCode::NODEEXISTS)) if may_exist => {
@@ -227,53 +219,21 @@ impl Create {
     }
 }
 
-/// Creates the missing ancestors of a path, including the chroot.
-async fn create_parents(cli: &Invocation, session: &Session, path: &str) -> Result<(), Failure> {
-    let (client, chroot) =
-        session.client.absolute("/").map_err(|error| session.failure(error, "/", CREATE))?;
-    let path = format!("{}{path}", chroot.trim_end_matches('/'));
-    for parent in path.match_indices('/').skip(1).map(|(end, _)| &path[..end]) {
-        // A create would need a permission even if the znode exists.
-        if client.exists(parent).await != Ok(None) {
-            continue;
-        }
-        match client.create(parent, b"", CreateMode::Persistent).await {
-            Ok(_) => {
-                cli.note(&format!("{}: created the parent {parent}, open to everyone", session.ensemble))
-            }
-            Err(ClientError::Server(ErrorCode::NODEEXISTS)) => {}
-            Err(error) => return Err(write_failure(session, error, (parent, 0), CREATE)),
-        }
-    }
-    Ok(())
-}
-
 impl Run for Create {
     fn run(self, cli: Invocation) -> u8 {
-        let acl: Result<Vec<_>, _> = self.acl.iter().map(|text| acl_entry(text)).collect();
-        let is_doubtful = self.source.is_doubtful();
-        let (acl, value) =
-            match acl.and_then(|acl| Ok((acl, self.source.read(&cli, &self.path)?.unwrap_or_default()))) {
-                Ok(both) => both,
-                Err(failure) => return cli.screen.fail(&failure),
-            };
-        // After a slash, the name of a sequential znode is only its number.
-        let keeps_slash = self.sequential || self.path == "/";
-        let has_slash = !keeps_slash && cli.warn_of_slash("path", "creates");
-        let empty_file = self.source.file().filter(|_| value.is_empty());
-        if let Some(file) = empty_file {
-            cli.warn(&format!("{} is empty, so this command gives {} no value", file.display(), self.path));
-        }
+        let (acl, value) = match self.acl_and_value(&cli) {
+            Ok(both) => both,
+            Err(failure) => return cli.screen.fail(&failure),
+        };
         let new = NewZnode {
-            path: if keeps_slash { &self.path } else { self.path.trim_end_matches('/') },
+            path: &self.path,
             data: Some(&value),
             acl: (!acl.is_empty()).then_some(&acl),
             mode: self.mode(),
             ttl_ms: self.ttl.map_or(0, |ttl| ttl.as_millis() as i64),
         };
         Session::run(&cli, &self.client, async |session| {
-            let has_warned = has_slash || empty_file.is_some() || (is_doubtful && !value.is_empty());
-            let path = self.create(&cli, session, new, has_warned).await?;
+            let path = self.create(&cli, session, new).await?;
             if cli.screen.json { print_result(json!({ "path": path })) } else { print_line(&path).map(drop) }
         })
     }
@@ -318,11 +278,10 @@ impl Run for Delete {
                 .screen
                 .fail(&Failure::new(exit::USAGE, "/ cannot be deleted").next("name a znode below it"));
         }
-        let has_slash = cli.warn_of_slash("path", "deletes");
-        // With a saved copy, `delete_subtree` prints the command that imports it.
-        let lacks_copy = !self.recursion.recursive || self.apply.leaves_no_copy();
-        let recovery = recovery(&cli, &self.client, &path).filter(|_| has_slash && lacks_copy);
-        let code = if self.recursion.recursive {
+        if let Err(failure) = cli.refuse_slash("path") {
+            return cli.screen.fail(&failure);
+        }
+        if self.recursion.recursive {
             delete_subtree(&cli, self.client, path, &self.apply)
                 .unwrap_or_else(|failure| cli.screen.fail(&failure))
         } else {
@@ -332,10 +291,6 @@ impl Run for Delete {
                 cli.note(&format!("{}: deleted {path}", session.ensemble));
                 if cli.screen.json { print_result(json!({ "done": true })) } else { Ok(()) }
             })
-        };
-        if let Some(text) = recovery.filter(|_| code == 0) {
-            err(&text);
         }
-        code
     }
 }

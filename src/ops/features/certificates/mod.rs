@@ -357,6 +357,10 @@ fn for_client(keyring: &Keyring, name: &str) -> Result<ClientCertificate, Failur
 /// The TLS settings for a client on the operator's machine, by what the servers require now. `None` if TLS is not required, or
 /// there is no certificate.
 pub fn client_tls(ensemble: &Ensemble) -> Result<Option<Tls>, Failure> {
+    // Without a certificate, the servers' answers could change nothing.
+    if ensemble.tls.is_none() && matches!(own_tls(ensemble), Ok(None)) {
+        return Ok(None);
+    }
     match (take_only_tls(ensemble), ensemble.nodes.iter().any(Node::takes_only_tls)) {
         (Some(false), _) | (None, false) => Ok(None),
         (Some(true), _) => own_tls(ensemble),

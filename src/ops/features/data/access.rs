@@ -11,7 +11,10 @@ use tokio::time::{sleep, timeout};
 use crate::base::durable;
 use crate::base::failure::{Failure, exit};
 use crate::runner::job::Context;
-use zkctl_client::{Client, ClientError, ErrorCode, Options, Sasl, ServerList, Tls, four_letter_word};
+use zkctl_client::{
+    Authentication, Client, ClientError, EnsembleCheck, ErrorCode, Options, Sasl, ServerList, Tls,
+    four_letter_word, open_authenticated,
+};
 use zkctl_proto::text::Kind;
 
 /// How long the first connection may take. Later ones get `RECONNECT`, which outlasts an election.
@@ -104,27 +107,33 @@ pub struct Servers {
     users: Vec<String>,
 }
 
+/// Like `Servers::connect`. With a check, the session uses only servers of that ensemble.
+pub async fn connect_checked(access: &Access, ensemble: Option<EnsembleCheck>) -> Result<Servers, Failure> {
+    let options = Options {
+        session: Duration::from_secs(30),
+        retry: Duration::from_millis(250),
+        open: RECONNECT,
+        tls: access.tls.clone(),
+        ..Options::default()
+    };
+    let list = ServerList { servers: access.servers.clone(), chroot: String::new() };
+    let authentication = Authentication { sasl: access.sasl.clone(), identities: Vec::new(), ensemble };
+    let (client, _) = open_authenticated(list, options, &authentication);
+    client.connected(CONNECT).await.map_err(failure)?;
+    for Credentials { scheme, auth } in &access.credentials {
+        client.add_auth(scheme, auth.as_bytes()).await.map_err(failure)?;
+    }
+    client.sync("/").await.map_err(failure)?;
+    let digests = access.credentials.iter().filter(|given| given.scheme == "digest");
+    let users: Vec<String> =
+        digests.filter_map(|given| given.auth.split(':').next()).map(str::to_owned).collect();
+    Ok(Servers { client, has_identity: access.sasl.is_some() || !users.is_empty(), users })
+}
+
 impl Servers {
     /// Connects and authenticates. Later reads see every write that was acknowledged before.
     pub async fn connect(access: &Access) -> Result<Servers, Failure> {
-        let options = Options {
-            session: Duration::from_secs(30),
-            retry: Duration::from_millis(250),
-            open: RECONNECT,
-            tls: access.tls.clone(),
-            ..Options::default()
-        };
-        let list = ServerList { servers: access.servers.clone(), chroot: String::new() };
-        let (client, _) = Client::open_as(list, options, access.sasl.clone());
-        client.connected(CONNECT).await.map_err(failure)?;
-        for Credentials { scheme, auth } in &access.credentials {
-            client.add_auth(scheme, auth.as_bytes()).await.map_err(failure)?;
-        }
-        client.sync("/").await.map_err(failure)?;
-        let digests = access.credentials.iter().filter(|given| given.scheme == "digest");
-        let users: Vec<String> =
-            digests.filter_map(|given| given.auth.split(':').next()).map(str::to_owned).collect();
-        Ok(Servers { client, has_identity: access.sasl.is_some() || !users.is_empty(), users })
+        connect_checked(access, None).await
     }
 
     /// The scheme and name of each identity. Servers before 3.7 do not tell them; then only the digest users are known.

@@ -274,7 +274,12 @@ fn refused(request: &Request, code: ErrorCode) -> Failure {
             };
             (
                 format!("{path} cannot be written: this client lacks the permission {needed}"),
-                "pass an identity with --auth, --user or --cert",
+                match request.stage {
+                    Stage::Advance => {
+                        "pass an identity with --auth, --user or --cert; or pass --no-advance-counters"
+                    }
+                    _ => "pass an identity with --auth, --user or --cert",
+                },
             )
         }
         ErrorCode::INVALIDACL => (format!("the target refuses the ACL of {path}"), CHECK_ACL),

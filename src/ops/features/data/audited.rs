@@ -19,11 +19,11 @@ use crate::inventory::{self, Ensemble, Inventory};
 use crate::runner::job::{Context, Job};
 
 /// How long a host has to accept the ssh connection, and to complete the login. Then the change is made without its record there.
-const ACCEPT: Duration = Duration::from_secs(2);
+pub(crate) const ACCEPT: Duration = Duration::from_secs(2);
 const LOGIN: Duration = Duration::from_secs(8);
 
 /// ssh that asks nothing and gives up soon: these commands need only the client ports.
-struct OptionalSsh;
+pub(crate) struct OptionalSsh;
 
 impl Transport for OptionalSsh {
     fn connect<'a>(
@@ -59,6 +59,11 @@ async fn inventory_for(
     };
     let (named, own) = tokio::join!(addresses(named), addresses(&own));
     Ok(named.iter().any(|address| own.contains(address)).then_some(inventory))
+}
+
+/// Whether a change to these servers is recorded in the audit log of the context's inventory.
+pub async fn is_audited(context: &Context, named: &[(String, u16)]) -> bool {
+    matches!(inventory_for(context, Some(named)).await, Ok(Some(_)))
 }
 
 /// The addresses of those servers whose names resolve in time.

@@ -32,11 +32,12 @@ mod undo;
 mod values;
 
 pub use access::{
-    Access, Credentials, Servers, credentials_line, failure as session_failure, put_responsive_first,
-    responsive_first,
+    Access, Credentials, Servers, connect_checked, credentials_line, failure as session_failure,
+    put_responsive_first, responsive_first,
 };
 pub use apply::apply;
-pub use audited::{apply_audited, refuse_other_cluster, refuse_renamed_copy};
+pub(crate) use audited::{ACCEPT, OptionalSsh};
+pub use audited::{apply_audited, is_audited, refuse_other_cluster, refuse_renamed_copy};
 pub use checks::is_digest_hash;
 pub use export::{export, export_to};
 pub use export_reader::reformat_export;
@@ -51,5 +52,5 @@ pub use plan::{
 pub use progress::counted;
 pub use recovery::{Recovery, advise_recovery};
 pub use source::Source;
-pub use undo::{Undo, save_value};
+pub use undo::Undo;
 pub use values::value_diff;

@@ -32,6 +32,8 @@ const AFTER_EPHEMERAL: &str =
     "run the command again when the session that owns the ephemeral znode has ended";
 /// The digits of a sequential znode's number.
 const SEQUENCE_DIGITS: usize = 10;
+/// If the sequence counters need longer, the user must say whether to advance them.
+const ADVANCE_SECONDS_MAX: u64 = 60;
 
 #[derive(Clone, Copy)]
 pub struct PlanOptions {
@@ -48,6 +50,9 @@ pub struct ExtraOptions {
     pub only_missing: bool,
     /// Pruning leaves the subtrees alone that an export marks as unreadable, instead of failing.
     pub keeps_unreadable: bool,
+    /// Advances the sequence counters of new znodes, and the counters that would collide with a child, if that is quick.
+    /// `PlanOptions::advances_counters` advances all counters, however long it takes.
+    pub restores_counters: bool,
     pub shows_values: bool,
     /// The values of changed znodes are shown, with the times at which they were written.
     pub shows_changes: bool,
@@ -88,6 +93,8 @@ pub struct Plan {
     pub(super) identity: IdentityNeed,
     /// Whether the target is saved for an undo even if znodes are only created.
     pub(super) saves_before_creates: bool,
+    /// The first znode that is deleted although this client cannot read all of it.
+    pub(super) unreadable_deletion: Option<String>,
 }
 
 impl Plan {
@@ -315,6 +322,7 @@ impl Planner {
             spool: Spool::new(!options.is_dry_run)?,
             identity: IdentityNeed::None,
             saves_before_creates: false,
+            unreadable_deletion: None,
         };
         let is_super = identities.iter().any(|(scheme, _)| scheme == "super");
         let (tally, checks) = (Tally::default(), Checks::new(options.is_dry_run));
@@ -509,7 +517,8 @@ impl Planner {
         // The servers delete an empty container once it has had a child.
         let source_counter =
             if is_parent || wanted.mode != Mode::Container { counter(&wanted.stat) } else { 0 };
-        let gets_children = is_parent || self.options.advances_counters && source_counter > 0;
+        let advances = self.options.advances_counters || self.extra.restores_counters && found.is_none();
+        let gets_children = is_parent || advances && source_counter > 0;
         let mut frame = match found {
             None => self.create(wanted, gets_children)?,
             Some(found) => self.change(wanted, found, gets_children)?,
@@ -544,17 +553,7 @@ impl Planner {
             target.is_visible(found)?;
         }
         if found.hidden.is_some() {
-            let what = format!(
-                "{} will be deleted, and an undo cannot restore it: this client cannot read the whole subtree",
-                target.path(found)
-            );
-            self.checks.add(
-                "unsaved subtrees",
-                Finding::warning(
-                    what,
-                    "to include the subtree in the undo file, pass an identity with READ and ADMIN permissions on it",
-                ),
-            );
+            self.plan.unreadable_deletion.get_or_insert_with(|| target.path(found));
         }
         let pruned = Some((found.stat, found.data.as_ref().filter(|_| self.extra.shows_values).cloned()));
         self.frames.push(Frame { path: found.path.clone(), pruned, ..Frame::default() });
@@ -690,17 +689,20 @@ impl Planner {
         if wanted <= counter {
             return Ok(());
         }
-        if self.options.advances_counters {
+        let colliding = frame.highest.filter(|highest| *highest >= counter);
+        let is_needed = frame.is_new || colliding.is_some();
+        if self.options.advances_counters || self.extra.restores_counters && is_needed {
             self.record(Action::Advance(wanted), path, [None, None]);
             self.tally.counter_steps += (wanted - counter) as u64;
             let steps = |out: &mut Vec<u8>| jute::put_i64(out, wanted - counter);
             self.plan.spool.push((Phase::Copy, Stage::Advance, OpCode::Multi), path, steps)?;
-        } else if let Some(highest) = frame.highest.filter(|highest| *highest >= counter) {
+        } else if let Some(highest) = colliding {
             let what = format!(
                 "the sequence counter of {path} would collide with its children: the next number is \
                  {counter}, and the children's numbers reach {highest}"
             );
-            self.checks.add("sequence counters", Finding::warning(what, "--advance-counters raises it"));
+            let fix = "to raise it later, repeat the command with --only-missing --advance-counters";
+            self.checks.add("sequence counters", Finding::warning(what, fix));
         } else {
             self.tally.lower_counters += u64::from(frame.is_new);
         }
@@ -709,17 +711,6 @@ impl Planner {
 
     /// Adds the notes and warnings about the whole plan.
     fn explain(&mut self, source: &Source, rate: u32) {
-        if self.options.advances_counters && source.is_export() {
-            let what = "an export has no sequence counters, so each counter is raised only past the highest \
-             exported child; a drained queue starts at 0";
-            self.checks.add(
-                "exports",
-                Finding::warning(
-                    what,
-                    "to keep the counters, copy from a backup, an earlier point in time or running servers",
-                ),
-            );
-        }
         if let Some(path) = self.tally.locked.take().filter(|_| self.plan.changes + self.plan.deletes > 0) {
             let what = format!(
                 "this client may be unable to undo the change: the new ACL of {path} denies the client the READ or \
@@ -740,7 +731,17 @@ impl Planner {
         let Tally { ephemerals, extra, different, lower_counters, counter_steps, .. } = self.tally;
         let (writes, rate) =
             (self.plan.creates + self.plan.changes > 0, if rate == 0 { DEFAULT_RATE } else { rate });
-        let loses_counters = source.is_export() && self.plan.creates > 0 && !self.options.advances_counters;
+        let seconds = counter_steps.div_ceil(rate.into());
+        let cost =
+            format!("{}: about {} at {rate} a second", counted(counter_steps, "step"), roughly(seconds));
+        let needs_choice = seconds > ADVANCE_SECONDS_MAX && !self.options.advances_counters;
+        if needs_choice {
+            let fix = "pass --advance-counters to spend that time; or pass --no-advance-counters, after which sequential creates \
+                       reuse numbers, and fail if their number is taken";
+            let what = format!("advancing the sequence counters would take {cost}");
+            self.checks.add("slow counters", Finding::error(what, fix));
+        }
+        let loses_counters = source.is_export() && self.plan.creates + self.plan.advances > 0;
         let mut note = |holds: bool, text: String| self.plan.notes.extend(holds.then_some(text));
         note(writes, "zxids, times and versions cannot be restored; the servers assign new values".into());
         note(
@@ -766,8 +767,8 @@ impl Planner {
         );
         note(
             loses_counters,
-            "an export has no sequence counters, so the counters of new znodes start at 0; --advance-counters raises \
-             each counter above the sequence numbers of the znode's children"
+            "an export has no sequence counters, so a counter can be advanced only past the highest exported child, and \
+             a drained queue starts at 0"
                 .into(),
         );
         let lower = counted(lower_counters, "sequence counter");
@@ -775,11 +776,7 @@ impl Planner {
             lower_counters > 0,
             format!("{lower} will be lower than in the source; --advance-counters raises them"),
         );
-        let (steps, time) = (counted(counter_steps, "step"), roughly(counter_steps.div_ceil(rate.into())));
-        note(
-            counter_steps > 0,
-            format!("advancing the counters takes {steps}: about {time} at {rate} a second"),
-        );
+        note(counter_steps > 0 && !needs_choice, format!("advancing the counters takes {cost}"));
     }
 }
 

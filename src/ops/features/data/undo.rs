@@ -4,7 +4,7 @@
 //! export has it like that too.
 
 use std::fs::DirBuilder;
-use std::io::{self, Write as _};
+use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -43,49 +43,49 @@ impl Reporter for OnlyProgress {
     }
 }
 
-fn create_file(extension: &str) -> io::Result<(PendingFile, PathBuf)> {
+fn create_file() -> io::Result<(PendingFile, PathBuf)> {
     let dir = state_dir()?.join("undo");
     let named = |error: io::Error| io::Error::other(format!("{}: {error}", dir.display()));
     DirBuilder::new().recursive(true).mode(0o700).create(&dir).map_err(named)?;
     let unique = random_hex::<4>().map_err(|failure| io::Error::other(failure.what.clone()))?;
-    let file = dir.join(format!("{}-{unique}.{extension}", utc_now().replace([':', '-'], "")));
+    let file = dir.join(format!("{}-{unique}.zk", utc_now().replace([':', '-'], "")));
     Ok((PendingFile::new(&file, Access::PRIVATE).map_err(named)?, file))
 }
 
-/// Saves the value of one znode beside the exports. Returns the file.
-pub fn save_value(value: &[u8]) -> io::Result<PathBuf> {
-    let (pending, file) = create_file("value")?;
-    pending.file().write_all(value)?;
-    pending.create().map(|()| file)
-}
-
 impl Undo {
-    /// Reads the target, if the plan needs that. What cannot be saved becomes a warning of the plan. A dry run
-    /// only tries to create the file.
+    /// Reads the target, if the plan needs that. If the target cannot be saved and the file `is_required`, the plan is refused. A dry
+    /// run only tries to create the file, and warns that the change would be refused.
     pub async fn prepare(
         reading: &Reading<'_>,
         servers: &Servers,
         plan: &mut Plan,
         is_dry_run: bool,
+        is_required: bool,
     ) -> Result<Option<Undo>, Failure> {
         if plan.changes + plan.deletes == 0 && !(plan.saves_before_creates && plan.creates > 0) {
             return Ok(None);
         }
-        let unsaved = |why: &str| {
-            Finding::warning(
-                format!(
-                    "this change cannot be undone, since the target's current contents cannot be saved: {why}"
-                ),
-                ADVICE,
-            )
+        let refuse = |plan: &mut Plan, why: &str, fix: &'static str| {
+            let what = format!("{} cannot be saved for an undo: {why}", plan.top);
+            plan.add(match (is_required, is_dry_run) {
+                (true, false) => Finding::error(what, fix),
+                (true, true) => Finding::warning(format!("the change will be refused, because {what}"), fix),
+                (false, _) => Finding::warning(what, fix),
+            });
+            Ok(None)
         };
-        let (pending, file) = match create_file("zk") {
+        if let Some(path) = plan.unreadable_deletion.take() {
+            let fix = "pass an identity with READ and ADMIN permissions on that znode, or pass --no-undo to delete it permanently";
+            return refuse(
+                plan,
+                &format!("this client cannot read all of {path}, which would be deleted"),
+                fix,
+            );
+        }
+        let (pending, file) = match create_file() {
             Ok(_) if is_dry_run => return Ok(None),
             Ok(created) => created,
-            Err(why) => {
-                plan.add(unsaved(&why.to_string()));
-                return Ok(None);
-            }
+            Err(why) => return refuse(plan, &why.to_string(), ADVICE),
         };
         let reporter = Arc::new(OnlyProgress(Arc::clone(&reading.context.reporter)));
         let context = &Context { reporter, ..reading.context.clone() };
@@ -93,12 +93,9 @@ impl Undo {
         let name = file.display().to_string();
         match export(context, &mut target, pending.file(), &name).await {
             Ok(_) => {}
-            // Nobody has agreed to go on without a file only because a connection was lost.
+            // --no-undo is no fix for a lost connection.
             Err(failure) if failure.exit != exit::FAILED => return Err(failure),
-            Err(failure) => {
-                plan.add(unsaved(&failure.what));
-                return Ok(None);
-            }
+            Err(failure) => return refuse(plan, &failure.what, ADVICE),
         }
         if let Some(first) = target.skipped.first() {
             let count = counted(target.skipped.len() as u64, "subtree");

@@ -12,14 +12,13 @@ use crate::hosts::agent::protocol::{Answer, NO_ANSWER};
 use crate::hosts::agent::{Charset, FullTree, Mntr, Mode, answer_to_srvr, ask_vitals};
 use crate::hosts::facts::ANSWER;
 use zkctl_client::{
-    Client, ClientError, ConnectFailure, ErrorCode, Options, Stat, connect_with_cause, four_letter_word,
-    mismatch,
+    Client, ClientError, ConnectFailure, ErrorCode, MEMBERS_ZNODE, Options, Stat, connect_with_cause,
+    four_letter_word, mismatch,
 };
 use zkctl_proto::config::{HostPort, MemberList};
 use zkctl_proto::vitals::Vitals;
 use zkctl_proto::wire::words::Word;
 
-const CONFIG: &str = "/zookeeper/config";
 /// Time for each step of a session on a server that has answered `srvr`. It includes TLS and a KDC.
 pub(super) const STEP: Duration = Duration::from_secs(3);
 
@@ -111,10 +110,10 @@ async fn session(
     let is_denial = |code| [ErrorCode::NOAUTH, ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH].contains(&code);
     let work = async {
         login.identify(&client).await?;
-        match client.get(CONFIG).await {
+        match client.get(MEMBERS_ZNODE).await {
             Ok((text, stat)) => {
                 probe.synced_ago_ms = time_since_sync(&stat);
-                let list = MemberList::from_dynamic_text(CONFIG, &String::from_utf8_lossy(&text));
+                let list = MemberList::from_dynamic_text(MEMBERS_ZNODE, &String::from_utf8_lossy(&text));
                 probe.list = list.ok().filter(|list| !list.members.is_empty());
             }
             Err(ClientError::Server(ErrorCode::NONODE)) => {}

@@ -79,7 +79,7 @@ pub(crate) use roles::PathRole;
 pub(crate) use siblings::Sibling;
 pub use srvr::{Mode, Srvr};
 pub use state::{State, Unit, note_members, write_state};
-pub(crate) use state::{settings_sha256, sha256};
+pub(crate) use state::{has_no_server, settings_sha256, sha256};
 pub(crate) use storage_facts::{Directory, DirectoryUser, Owner, Storage};
 pub(crate) use stranger::Stranger;
 pub(crate) use units::{FUNCTIONS as UNIT_FUNCTIONS, unit_word, working_directory};

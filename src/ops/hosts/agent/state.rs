@@ -161,6 +161,11 @@ pub(super) fn running(node: &NodeSpec) -> Option<State> {
     look(node).ok().flatten()
 }
 
+/// Whether it is certain that the node's server does not run on this machine.
+pub(crate) fn has_no_server(node: &NodeSpec) -> bool {
+    matches!(look(node), Ok(None))
+}
+
 /// The state of a node's server that runs, if one does. Fails if the state file is there and cannot be read.
 pub(super) fn look(node: &NodeSpec) -> Result<Option<State>, String> {
     Ok(by_state_file(node)?.or_else(|| apache::running(node)))
