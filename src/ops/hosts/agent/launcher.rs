@@ -16,7 +16,7 @@ use super::probe::{file_of_unit, unit_file};
 use super::protocol::NodeSpec;
 use super::service_command::ServiceCommand;
 use super::state::Unit;
-use super::{accounts, apache, dependants, env_hook, units};
+use super::{accounts, apache, dependants, env_hook, init_script, units};
 
 /// Settings of the unit that could start, signal or wait for Apache ZooKeeper, or that fail once it is removed. `User` stays: systemd
 /// would give the unit's `StateDirectory` to root.
@@ -262,7 +262,11 @@ fn switch(unit: &Unit, command: &str) -> Done<()> {
     let before = links_in(dir);
     // After a reload without an alias, systemd 252 may take the running unit for stopped, and crash when its process exits (the
     // installation `confluent`).
-    units::systemctl(unit.of_user, &[command, "--no-reload", &unit.name])?;
+    if let Err(why) = units::systemctl(unit.of_user, &[command, "--no-reload", &unit.name]) {
+        let script =
+            init_script::of_unit(unit).filter(|_| rustix::process::geteuid().is_root()).ok_or(why)?;
+        init_script::set_links(&script, command == "enable")?;
+    }
     let after = links_in(dir);
     for (path, target) in before.iter().filter(|(path, _)| !after.contains_key(*path)) {
         if let Some(parent) = path.parent().filter(|parent| *parent == dir || !is_named(path)) {

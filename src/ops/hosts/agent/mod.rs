@@ -18,6 +18,7 @@ pub mod earlier_wording;
 mod env_hook;
 mod extra_facts;
 mod extra_facts_wire;
+mod init_script;
 mod java;
 mod launcher;
 mod logs;

@@ -1,6 +1,7 @@
 //! A catalogue of the ways in which Apache ZooKeeper is installed. Each goes through the same life, with the same assertions after
 //! every command. The script of each says which of its launchers are imitations; the servers are Apache's.
 
+mod init_scripts;
 mod obstacles;
 mod old_installation;
 
