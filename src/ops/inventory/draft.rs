@@ -6,6 +6,7 @@ use minijinja::context;
 
 use super::InventoryError;
 use super::destination::{Destination, HOST_FORM, is_user};
+use super::node_names::{UnnamedNode, named_by_id};
 use super::parse::{NAME_FORM, is_name, parse};
 use super::walk::boolean;
 use crate::base::template::environment;
@@ -49,6 +50,8 @@ pub struct Login {
     pub key: Option<String>,
     pub jump: Vec<String>,
     pub sudo: bool,
+    /// What an Ansible inventory calls the host.
+    pub(super) alias: Option<String>,
 }
 
 impl Login {
@@ -109,12 +112,18 @@ impl Draft {
         ssh.retain(|entry| options.logins.iter().all(|other| other.entries(self).contains(entry)));
         let local = self.hosts.is_empty();
         let hosts = if local { vec!["127.0.0.1".to_owned(); 3] } else { self.hosts.clone() };
+        let id = |i: usize| login(i).id.unwrap_or(i + 1);
+        let unnamed = |(i, host): (usize, &String)| UnnamedNode {
+            id: id(i).to_string(),
+            hosts: login(i).alias.into_iter().chain([host.trim().to_owned()]).collect(),
+        };
+        let names = named_by_id(&Vec::from_iter(hosts.iter().enumerate().map(unnamed)));
         let node = |(i, host): (usize, &String)| {
             let ports = if local { local_ports(i) } else { String::new() };
-            let (id, mut own) = (login(i).id.unwrap_or(i + 1), login(i).entries(self));
+            let mut own = login(i).entries(self);
             own.retain(|entry| !ssh.contains(entry));
             let ssh = if own.is_empty() { String::new() } else { format!(", ssh: {{ {} }}", own.join(", ")) };
-            context! { name => format!("zk{id}"), id, host => quoted(host.trim()), ports, ssh }
+            context! { name => quoted(&names[i]), id => id(i), host => quoted(host.trim()), ports, ssh }
         };
         let nodes: Vec<_> = hosts.iter().enumerate().map(node).collect();
         let base = match (&self.base, local) {

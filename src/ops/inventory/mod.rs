@@ -18,6 +18,7 @@ mod layout;
 mod limits;
 mod loaded;
 mod locate;
+pub(crate) mod node_names;
 mod parse;
 mod pasted;
 mod paths;

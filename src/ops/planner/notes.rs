@@ -10,6 +10,7 @@ use crate::base::claim::Claim;
 use crate::hosts::facts::{NodeView, Service, live_members};
 use crate::identity::{DeployedList, MemberHistory};
 use crate::inventory::Node;
+use crate::inventory::node_names::name_for_new_node;
 use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
 
@@ -60,7 +61,8 @@ pub(super) fn changed_by_clients(goal: &Goal, views: &[NodeView], live: &MemberL
             let (sid, at) = (member.sid, member.address());
             let client = member.client.as_ref().map(|client| format!(", client_port: {}", client.port));
             Some(format!(
-                "`- {{ name: zk{sid}, id: {sid}, host: {}{}, quorum_port: {}, election_port: {}{} }}`",
+                "`- {{ name: {}, id: {sid}, host: {}{}, quorum_port: {}, election_port: {}{} }}`",
+                name_for_new_node(&goal.ensemble, sid.0),
                 at.host,
                 client.unwrap_or_default(),
                 at.quorum_port,

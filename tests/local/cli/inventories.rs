@@ -102,6 +102,22 @@ fn init_takes_hosts_as_ssh_does() {
 }
 
 #[test]
+fn init_names_no_node_like_the_host_of_another() {
+    let project = Project::empty("init-names");
+    project.write(
+        "hosts",
+        "zk0 ansible_host=192.0.2.1\nzk1 ansible_host=192.0.2.2\nzk2 ansible_host=192.0.2.3\n",
+    );
+    for (cluster, hosts) in [("typed", "--hosts zk0.test,zk1.test,zk2.test"), ("listed", "--ansible hosts")] {
+        project.expect(&format!("init {cluster} {hosts}"), 0);
+        let text = fs::read_to_string(project.path.join(format!("inventories/{cluster}.yaml"))).unwrap();
+        for node in ["name: zk0, id: 1,", "name: zk1, id: 2,", "name: zk2, id: 3,"] {
+            assert!(text.contains(node), "{text}");
+        }
+    }
+}
+
+#[test]
 fn a_huge_inventory_is_refused_within_little_memory() {
     let project = Project::empty("huge");
     let list = |item: &str| vec![item; 20_000].join(",");

@@ -12,6 +12,7 @@ use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
 use crate::hosts::facts::{NodeView, acknowledges_writes};
 use crate::identity::{MemberHistory, known_elsewhere};
+use crate::inventory::node_names::name_for_new_node;
 use crate::inventory::{
     Connection, Destination, EditError, Engine, Ensemble, Inventory, NewNode, Node, add_node, base_of,
     of_text, remove_node, set_host, set_joined, set_role,
@@ -427,8 +428,9 @@ fn offer_new_node(context: &Context, ensemble: &Ensemble) {
         return;
     }
     let next = ensemble.nodes.iter().map(|n| n.sid.0).max().unwrap_or(0) + 1;
+    let name = name_for_new_node(ensemble, next);
     let text = format!(
-        "to serve more clients without reducing the number of voters, run: zkctl add-observer zk{next} --host HOST"
+        "to serve more clients without reducing the number of voters, run: zkctl add-observer {name} --host HOST"
     );
     context.note(text);
 }

@@ -130,7 +130,7 @@ pub(super) fn of(
         }
         path.exists().then(|| if key.starts_with("~/") { key } else { path.display().to_string() })
     });
-    Ok((host, Login { id, user, port, key, jump, sudo: becomes && by_sudo }))
+    Ok((host, Login { id, user, port, key, jump, sudo: becomes && by_sudo, alias: Some(name.to_owned()) }))
 }
 
 /// The jump hosts of the first ProxyJump or ProxyCommand in arguments of ssh, which ignores later ones.
