@@ -16,6 +16,7 @@ use crate::base::finding::Finding;
 use crate::base::pinned::{self, Name};
 use crate::base::support::names_in;
 use crate::base::trust;
+use crate::inventory::normal;
 use zkctl_proto::config::{Properties, text_of};
 use zkctl_proto::format::files::{TRUNCATED, UNTRUSTED};
 
@@ -136,6 +137,7 @@ fn saved_directory(node: &Layout<'_>) -> String {
 fn working_directory(node: &Layout<'_>) -> Result<Option<String>, String> {
     let text = fs::read(&node.zoo_cfg).map(text_of).unwrap_or_default();
     let lines = Properties::parse("", &text).unwrap_or_default();
+    let saved = read_record(node, &saved_directory(node)).ok().filter(|dir| Path::new(dir).is_dir());
     for (key, meant) in [("dataDir", node.data), ("dataLogDir", node.txlog)] {
         let Some(path) = lines.get(key).map(|entry| entry.value.trim()).filter(|path| !path.starts_with('/'))
         else {
@@ -143,9 +145,11 @@ fn working_directory(node: &Layout<'_>) -> Result<Option<String>, String> {
         };
         let unknown =
             || format!("{key} is the relative path {path}; `zkctl deploy` replaces it with {meant}");
-        return base_of(meant, path).map(Some).ok_or_else(unknown);
+        // The end of a path such as `../data` does not show the directory.
+        let saved = saved.filter(|dir| normal(&format!("{dir}/{path}")) == meant);
+        return base_of(meant, path).or(saved).map(Some).ok_or_else(unknown);
     }
-    Ok(read_record(node, &saved_directory(node)).ok().filter(|dir| Path::new(dir).is_dir()))
+    Ok(saved)
 }
 
 /// The directory in which `relative` means `absolute`, if their ends show it.

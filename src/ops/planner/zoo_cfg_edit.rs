@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::hosts::agent::configuration;
+use crate::inventory::normal;
 use crate::inventory::secrets::is_secret;
 use zkctl_proto::config::{Properties, names_members};
 use zkctl_proto::text::Text;
@@ -31,9 +32,14 @@ fn edited_lines(old: &str, wanted: &str) -> String {
     let is_dynamic = has.get("dynamicConfigFile").is_some();
     let has_port = has.get("clientPort").is_some();
     let is_elsewhere = |key: &str| is_dynamic && !(has_port && key.starts_with("clientPort"));
+    // A standalone server has no use for the limits between servers, and the inventory always has some.
+    let is_alone = same_topology && !is_dynamic && !has.entries.iter().any(|entry| names_members(&entry.key));
+    let is_needless =
+        |key: &str| is_alone && ["initLimit", "syncLimit"].contains(&key) && has.get(key).is_none();
     let stays = |key: &str| {
         key == "dynamicConfigFile"
             || (is_topology_key(key) && (same_topology || is_elsewhere(key)))
+            || is_needless(key)
             // A zkctl server started later may need this key, and Apache ZooKeeper ignores it.
             || (key.starts_with("zkctl.joined.") && wants.get(key).is_none())
             // Passwords may be left out of the inventory.
@@ -97,6 +103,7 @@ fn normalized(properties: &Properties, key: &str) -> Option<String> {
         _ => value(key).or_else(default),
     }?;
     Some(match key {
+        "dataDir" | "dataLogDir" if said.starts_with('/') => normal(said),
         "dataDir" | "dataLogDir" => said.trim_end_matches('/').to_owned(),
         "4lw.commands.whitelist" => said.split(',').map(str::trim).collect::<Vec<_>>().join(","),
         _ => said.to_owned(),

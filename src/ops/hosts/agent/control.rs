@@ -344,6 +344,10 @@ pub(super) async fn restart(node: &NodeSpec) -> Result<Started, String> {
     let _lock = lock(node).await?;
     node.engine.profile().driver.check_database(&node.layout())?;
     if !under_systemd(node) && start_line(node).is_none() {
+        if let Some(state) = state::running(node) {
+            // The command may need the working directory that this saves.
+            state.engine.profile().driver.before_signal(&node.layout(), state.pid)?;
+        }
         node.engine.profile().driver.detached_command(&node.layout())?;
     }
     stop_locked(node).await?;

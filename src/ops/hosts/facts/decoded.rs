@@ -10,6 +10,7 @@ use serde_json::error::Category;
 use super::{ClusterFile, Fact, MemberHistory};
 use crate::hosts::agent::protocol::{NodeFacts, NodeSpec};
 use crate::hosts::agent::{NodeFile, UnreadableFiles, configuration, static_settings};
+use crate::inventory::normal;
 use zkctl_proto::config::{MemberList, Properties, ServerConfig, my_id_from_text};
 use zkctl_proto::ids::Sid;
 
@@ -66,7 +67,7 @@ impl Facts {
             })
         };
         let (cluster_file, zoo_cfg) = (self.text(NodeFile::Cluster), self.sent.zoo_cfg.as_deref());
-        let configuration = configuration(zoo_cfg);
+        let configuration = configuration(zoo_cfg).map(with_normal_paths);
         Decoded {
             cluster_file: cluster_file.decode(|text| from_json(text)),
             history: match cluster_file {
@@ -75,13 +76,24 @@ impl Facts {
             },
             node_file: self.text(NodeFile::Node).decode(|text| from_json(text)),
             zoo_cfg: self.text(NodeFile::ZooCfg).decode(|text| Properties::parse("zoo.cfg", text)),
-            static_settings: configuration.clone().or_else(|| static_settings(zoo_cfg)),
+            static_settings: configuration
+                .clone()
+                .or_else(|| static_settings(zoo_cfg).map(with_normal_paths)),
             configuration,
             my_id: self.text(NodeFile::MyId).decode(|text| my_id_from_text(text).or(Err("it holds no id"))),
             running_members: members(self.process.as_ref().map(|process| &process.members)),
             last_members: members(self.last_members.as_ref()),
         }
     }
+}
+
+/// A configuration with its absolute directories spelled as in a parsed inventory.
+fn with_normal_paths(mut config: ServerConfig) -> ServerConfig {
+    for dir in [&mut config.data_dir, &mut config.data_log_dir].into_iter().filter(|dir| dir.starts_with('/'))
+    {
+        *dir = normal(dir);
+    }
+    config
 }
 
 /// Whether this is the cluster file of a release that recorded no member lists.
