@@ -13,7 +13,7 @@ use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::engine::base_of;
 use crate::hosts::facts::{NodeView, Service, Standing, live_members, newest_members};
-use crate::inventory::{Ensemble, Node};
+use crate::inventory::{Ensemble, LISTEN_ON_ALL, Node, is_wildcard};
 use zkctl_proto::config::{Member, my_id_from_text};
 use zkctl_proto::format::files::RESTORING;
 use zkctl_proto::ids::Sid;
@@ -78,6 +78,14 @@ pub(crate) fn unallowed_moves(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Findi
             continue;
         };
         let (old, Node { name, host, address: new, .. }) = (&member.address().host, &view.node);
+        if is_wildcard(new) && !is_wildcard(old) {
+            let what = format!("its `address` is {new}, at which the other servers cannot reach it");
+            let fix = format!(
+                "give the node `address: {old}` and `config: {{ {LISTEN_ON_ALL}: true }}` in the inventory"
+            );
+            out.push(Finding::error(what, fix).on(name));
+            continue;
+        }
         let what = format!("it would move from {old} to {new}");
         if old == new || goal.allowed.moves.contains(name) || has_kept_its_host(goal, view, old, views) {
             continue;

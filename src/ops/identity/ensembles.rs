@@ -104,7 +104,9 @@ impl Inquiry<'_> {
             let command =
                 search::command(false, &BTreeSet::from([suspect.address.clone()]), &[], &BTreeSet::new());
             let output = self.fleet.run(self.ensemble, &view.node, command).await.and_then(Output::into_text);
-            if output.is_ok_and(|text| SearchReport::read("", &text).leads_here(&suspect.address, is_local)) {
+            if output
+                .is_ok_and(|text| SearchReport::read("", &text).lookup.leads_here(&suspect.address, is_local))
+            {
                 return true;
             }
         }

@@ -12,7 +12,7 @@ use super::{Project, judge, units};
 use crate::hosts::agent::ExtraFacts;
 use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::facts::settling::{self, SLOW};
-use crate::hosts::facts::{self, ANSWER, Lack, NodeView};
+use crate::hosts::facts::{self, ANSWER, Lack, NodeView, own_line};
 use crate::hosts::transport::{FactsTimeout, Fleet};
 use crate::inventory::{Ensemble, Node};
 use zkctl_proto::ids::Sid;
@@ -36,6 +36,7 @@ impl Inquiry<'_> {
         self.add_other_members(&mut views, session, timeout).await;
         raise_join_times(&mut views);
         views.iter_mut().for_each(units::correct_facts);
+        own_line::find(&mut views);
         judge(&self.ensemble.name, &self.project.evidence(self.ensemble, &views), &mut views);
         views
     }

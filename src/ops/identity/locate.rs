@@ -19,7 +19,7 @@ use crate::hosts::agent::protocol::NodeSpec;
 use crate::hosts::facts::search::{self, FoundNode, SearchReport};
 use crate::hosts::facts::{NodeView, Unreachable};
 use crate::hosts::transport::{FactsTimeout, Output, Target, by_host};
-use crate::inventory::{Connection, Node};
+use crate::inventory::{Connection, Node, is_wildcard};
 use zkctl_proto::config::MemberList;
 
 impl Inquiry<'_> {
@@ -108,6 +108,7 @@ impl Inquiry<'_> {
         let lists: Vec<MemberList> = views.iter().filter_map(NodeView::members).collect();
         let addresses = |node: &Node| {
             let listed = lists.iter().filter_map(|list| Some(list.get(node.sid)?.address().host.clone()));
+            let listed = listed.filter(|host| !is_wildcard(host));
             Some(listed.chain([node.address.clone()]).collect::<BTreeSet<_>>()).filter(|all| all.len() > 1)
         };
         let is_searched = |view: &&NodeView| {
@@ -146,8 +147,9 @@ impl Inquiry<'_> {
                         let others =
                             report.nodes.iter().filter(|other| other.spec.dir != view.node.paths.dir);
                         view.whereabouts.neighbours = others.cloned().collect();
-                        let own = names.iter().filter(|name| report.leads_here(name, is_local));
+                        let own = names.iter().filter(|name| report.lookup.leads_here(name, is_local));
                         view.whereabouts.addresses = own.cloned().collect();
+                        view.whereabouts.lookup = report.lookup.clone();
                     }
                     Err(_) if view.is_deployed() && self.other_directories(view).is_empty() => {}
                     Err(why) => {

@@ -133,6 +133,14 @@ pub fn one_address(text: Option<&str>) -> Option<IpAddr> {
     text?.parse().ok().filter(|ip: &IpAddr| !ip.is_unspecified())
 }
 
+/// Whether an address stands for all addresses of a host, as `0.0.0.0` does.
+pub(crate) fn is_wildcard(address: &str) -> bool {
+    address.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
+}
+
+/// The setting that binds the quorum and the election port on all addresses of the host.
+pub(crate) const LISTEN_ON_ALL: &str = "quorumListenOnAllIPs";
+
 /// Whether two bind addresses on one host may conflict on the same port.
 pub fn may_clash(one: Option<IpAddr>, other: Option<IpAddr>) -> bool {
     one.is_none() || other.is_none() || one == other
@@ -350,7 +358,7 @@ impl Node {
 
     /// Whether the quorum and the election port are bound on all addresses of the host.
     pub fn listens_on_all(&self) -> bool {
-        self.config.get("quorumListenOnAllIPs").is_some_and(|value| value.eq_ignore_ascii_case("true"))
+        self.config.get(LISTEN_ON_ALL).is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
 
     /// Where the node's server software comes from.

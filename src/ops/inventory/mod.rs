@@ -58,6 +58,7 @@ pub use ensemble::{
     Apache, ApacheStart, Become, Connection, Ensemble, HostKeys, Manager, Node, Paths, Scope, Service, Ssh,
     may_clash, one_address,
 };
+pub(crate) use ensemble::{LISTEN_ON_ALL, is_wildcard};
 pub use loaded::Inventory;
 pub use locate::{NotLocated, Why, current_file, locate, locate_if_any, remember, state_dir};
 pub(crate) use locate::{create_state_dir, current_inventory};

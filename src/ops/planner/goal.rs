@@ -8,11 +8,11 @@ use super::reconfig_obstacles::{has_dynamic_file, must_rejoin};
 use super::zoo_cfg_edit::edited;
 use crate::engine::Installation;
 use crate::hosts::agent::sha256;
-use crate::hosts::facts::{ClusterFile, NodeView};
+use crate::hosts::facts::{ClusterFile, NodeView, own_line};
 use crate::hosts::transport::{Program, binaries};
 pub use crate::identity::attributes::AllowedChanges;
 use crate::identity::attributes::Wanted;
-use crate::inventory::{Engine, Ensemble, secrets};
+use crate::inventory::{Engine, Ensemble, LISTEN_ON_ALL, Node, secrets};
 use crate::planner::render::{RenderError, Rendered, Renderer};
 use zkctl_proto::config::{MemberList, names_members, without};
 use zkctl_proto::ids::Sid;
@@ -74,8 +74,40 @@ impl Goal {
     }
 
     /// Renders a node's files with a member list.
+    ///
+    /// An imported server's own `server.N` line stays. If the inventory has `quorumListenOnAllIPs` in its place, the line stays only
+    /// until the server has to start anyway: the others may be unable to call the server back at that address.
     pub(crate) fn render(&self, view: &NodeView, members: &MemberList) -> Result<Rendered, RenderError> {
         let mut node = view.node.clone();
+        let address = members.get(node.sid).map(|member| &member.address().host);
+        let Some(line) = view.kept_own_line().filter(|line| Some(&line.called) == address) else {
+            return self.render_as(node, view, members);
+        };
+        let with_line = own_line::with_host(members, node.sid, &line.listens_at);
+        if !view.has_replaceable_own_line() {
+            return self.render_as(node, view, &with_line);
+        }
+        node.config.remove(LISTEN_ON_ALL);
+        node.config.extend(view.setting(LISTEN_ON_ALL).map(|value| (LISTEN_ON_ALL.into(), value.into())));
+        let files = self.render_as(node, view, &with_line)?;
+        if runs_with(view, &files) { Ok(files) } else { self.render_as(view.node.clone(), view, members) }
+    }
+
+    /// The zoo.cfg with which a server starts again after a failed change of its engine: the one that it had, but for an own line
+    /// at which the others may be unable to call it back.
+    pub(crate) fn zoo_cfg_to_restore(&self, view: &NodeView) -> Option<String> {
+        let members = view.members().filter(|_| view.has_replaceable_own_line());
+        let files = members.and_then(|members| self.render_as(view.node.clone(), view, &members).ok());
+        files.map(|files| files.zoo_cfg).or_else(|| view.zoo_cfg().map(str::to_owned))
+    }
+
+    /// Renders the files of `node`, which takes the place of the node of `view`.
+    fn render_as(
+        &self,
+        mut node: Node,
+        view: &NodeView,
+        members: &MemberList,
+    ) -> Result<Rendered, RenderError> {
         if let Some(java) = &view.host.java {
             node.apache.java = Some(java.home.clone());
         }
@@ -144,4 +176,11 @@ impl Goal {
         let known = self.renderer.secrets().cloned();
         secrets::mask(text, &known.chain(noted.into_iter().flatten()).collect())
     }
+}
+
+/// Whether the node's server runs, and has read these files.
+fn runs_with(view: &NodeView, files: &Rendered) -> bool {
+    let (Ok(facts), Some(process)) = (&view.facts, view.process()) else { return false };
+    process.config_sha256 == sha256(files.zoo_cfg.as_bytes())
+        && files.apache.iter().all(|(name, text)| facts.apache_files.get(*name) == Some(text))
 }

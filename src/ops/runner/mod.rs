@@ -8,6 +8,7 @@
 
 pub mod audit;
 mod bystanders;
+mod callbacks;
 mod consent;
 mod engine_change;
 pub mod event;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
-use super::bystanders;
 use super::engine_change::check_engine_change;
+use super::{bystanders, callbacks};
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Severity, Verdict};
@@ -206,6 +206,11 @@ pub(crate) async fn check(job: &Job<'_>, plan: &Plan, views: &[NodeView]) -> Ver
                 verdict.refuse(exit::PARTIAL, [Finding { severity: Severity::Unreachable, ..finding }]);
             }
             Err(_) => {}
+        }
+    }
+    for server in servers.iter().filter(|server| !server.is_redeployed()) {
+        if let Some(finding) = callbacks::unreachable(job, server.view, views).await {
+            server.report(&mut verdict, finding);
         }
     }
     let restarted: Vec<Node> = servers.iter().filter_map(Stopped::as_deployed).collect();

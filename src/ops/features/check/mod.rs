@@ -161,7 +161,7 @@ fn of_hosts(out: &mut Findings<'_>, views: &[NodeView], hosts: &[CheckedHost], c
     }
     views.iter().filter(|view| view.in_inventory).for_each(|view| conditions.judge(out, view));
     kerberos::judge(out, views, hosts, &conditions.kerberos);
-    network::names(out, hosts);
+    network::names(out, hosts, views);
     network::ports(out, hosts, views, conditions);
 }
 

@@ -8,12 +8,13 @@ use super::{Blocks, CheckedHost, Findings, HostReport, Reach};
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
 use crate::hosts::facts::NodeView;
+use crate::hosts::facts::own_line::is_reachable;
 use crate::inventory::Node;
 
 const SILENT: &str = "no answer";
 
 /// Checks that each node's address resolves to that node's host on every host.
-pub(super) fn names(out: &mut Findings<'_>, hosts: &[CheckedHost]) {
+pub(super) fn names(out: &mut Findings<'_>, hosts: &[CheckedHost], views: &[NodeView]) {
     let ensemble = &out.goal.ensemble;
     if matches!(ensemble.nodes.as_slice(), [only] if is_standalone(only)) {
         return;
@@ -29,6 +30,10 @@ pub(super) fn names(out: &mut Findings<'_>, hosts: &[CheckedHost]) {
             // An address translation leads to the server, whatever addresses its host has.
             let is_open = |dial: &super::Dial| dial.node == node.name && dial.reach == Reach::Open;
             if !is_local && report.dials.iter().any(is_open) {
+                continue;
+            }
+            // A server with a line of its own does not use the address.
+            if own && views.iter().any(|view| view.node.name == node.name && view.kept_own_line().is_some()) {
                 continue;
             }
             let Some(finding) = wrong_name(node, found, home, own, alone) else { continue };
@@ -125,14 +130,6 @@ fn wrong_name(node: &Node, found: &[IpAddr], home: &CheckedHost, own: bool, alon
         if own { ", or set `quorumListenOnAllIPs: true` in `config`" } else { "" }
     );
     Some(Finding::error(what, fix))
-}
-
-/// Whether an address is neither loopback nor link-local.
-fn is_reachable(ip: &IpAddr) -> bool {
-    match ip {
-        IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_link_local(),
-        IpAddr::V6(ip) => !ip.is_loopback() && !ip.is_unicast_link_local(),
-    }
 }
 
 fn address_hint(addresses: &[String]) -> String {

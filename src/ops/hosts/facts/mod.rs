@@ -14,6 +14,7 @@ pub(crate) mod launcher;
 mod member_history;
 pub(crate) mod named_files;
 pub(crate) mod other_users;
+pub(crate) mod own_line;
 pub(crate) mod search;
 pub(crate) mod settling;
 mod standing;
@@ -359,7 +360,8 @@ impl NodeView {
         self.host.programs.iter().chain(of_node).any(|known| known == release)
     }
 
-    /// The member list that the server uses, or would start with. A list from a reconfig overrides zoo.cfg.
+    /// The member list that the server uses, or would start with. A list from a reconfig overrides zoo.cfg. The server's own entry
+    /// has the address that the others use for it (`own_line`).
     pub fn members(&self) -> Option<MemberList> {
         let facts = self.facts.as_ref().ok()?;
         let (running, last) = (facts.decoded().running_members.known(), facts.decoded().last_members.known());
@@ -369,10 +371,12 @@ impl NodeView {
         let at_start = decided.or(configured).or(last).filter(|_| facts.zoo_cfg.is_some());
         let list = running.or(at_start).or(self.whereabouts.old_members.as_ref())?;
         // A standalone server need not list itself.
-        Some(if list.members.is_empty() {
-            MemberList { members: vec![self.node.member()], version: 0, groups: None }
-        } else {
-            list.clone()
+        if list.members.is_empty() {
+            return Some(MemberList { members: vec![self.node.member()], version: 0, groups: None });
+        }
+        Some(match &self.whereabouts.own_line {
+            Some(line) => own_line::with_host(list, self.node.sid, &line.called),
+            None => list.clone(),
         })
     }
 

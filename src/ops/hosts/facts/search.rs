@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::ClusterFile;
+use super::own_line::OwnLine;
 use crate::base::support::keyed_lines;
 use crate::hosts::agent::protocol::NodeSpec;
 use crate::hosts::transport::{Command, decoded, host_address};
@@ -49,6 +50,9 @@ pub(crate) struct Whereabouts {
     pub(crate) left_behind: Option<Paths>,
     /// Which of its earlier and new addresses provably lead to its host.
     pub(crate) addresses: BTreeSet<String>,
+    /// How its host resolves these addresses.
+    pub(crate) lookup: Lookup,
+    pub(crate) own_line: Option<OwnLine>,
 }
 
 /// Searches `dirs`, and with `whole_host` all other places. Also resolves `names`. `users` are the inventory's service users.
@@ -81,7 +85,13 @@ pub(crate) fn note_move(from: &str, to: &Paths) -> Command {
 #[derive(Default)]
 pub(crate) struct SearchReport {
     pub(crate) nodes: Vec<FoundNode>,
-    addresses: Vec<IpAddr>,
+    pub(crate) lookup: Lookup,
+}
+
+/// A host's own addresses, and what it resolves some names to.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Lookup {
+    pub(super) addresses: Vec<IpAddr>,
     names: BTreeMap<String, Vec<IpAddr>>,
 }
 
@@ -91,11 +101,11 @@ impl SearchReport {
         let mut sections: Vec<Vec<(&str, &str)>> = Vec::new();
         for (key, value) in keyed_lines(text) {
             match key {
-                "address" | "address6" => report.addresses.extend(host_address(value)),
+                "address" | "address6" => report.lookup.addresses.extend(host_address(value)),
                 "name" => {
                     let mut words = value.split_whitespace();
                     let name = words.next().unwrap_or_default().to_owned();
-                    report.names.insert(name, words.filter_map(|word| word.parse().ok()).collect());
+                    report.lookup.names.insert(name, words.filter_map(|word| word.parse().ok()).collect());
                 }
                 "node" => sections.push(vec![(key, value)]),
                 _ => sections.last_mut().into_iter().for_each(|lines| lines.push((key, value))),
@@ -104,15 +114,22 @@ impl SearchReport {
         report.nodes = sections.iter().filter_map(|lines| found_node(host, lines)).collect();
         report
     }
+}
+
+impl Lookup {
+    /// What an IP address or a name stands for on this host.
+    pub(super) fn ips(&self, address: &str) -> Vec<IpAddr> {
+        let literal = address.parse().ok().map(|ip| vec![ip]);
+        literal.or_else(|| self.names.get(address).cloned()).unwrap_or_default()
+    }
 
     /// Whether an IP address or a name leads to this host, and to no other. Many hosts resolve their own name to a loopback address,
     /// and so do their clones, so that proves something only if all nodes are on one machine.
     pub(crate) fn leads_here(&self, address: &str, is_one_machine: bool) -> bool {
-        let literal = address.parse().ok().map(|ip| vec![ip]);
         let is_own =
             |ip: &IpAddr| if ip.is_loopback() { is_one_machine } else { self.addresses.contains(ip) };
-        let all = literal.as_ref().or(self.names.get(address));
-        all.is_some_and(|all| !all.is_empty() && all.iter().all(is_own))
+        let all = self.ips(address);
+        !all.is_empty() && all.iter().all(is_own)
     }
 }
 
