@@ -219,10 +219,11 @@ impl Executor {
             content: text.clone(),
             mode: if goal.renderer.is_secret(text) { 0o640 } else { 0o644 },
         };
+        let zoo_cfg = goal.zoo_cfg_to_restore(&view).map(|text| file(node.paths.zoo_cfg(), &text));
         let others =
             facts.apache_files.iter().map(|(name, text)| file(format!("{}/{name}", node.paths.conf()), text));
         let request = Request::Apply(ApplyRequest {
-            files: facts.zoo_cfg.iter().map(|text| file(node.paths.zoo_cfg(), text)).chain(others).collect(),
+            files: zoo_cfg.into_iter().chain(others).collect(),
             node: NodeSpec::of(&self.ensemble, node),
             release: if node.is_foreign() { None } else { process.release.clone() },
             programs: node.paths.programs(),
