@@ -12,7 +12,7 @@ use crate::base::failure::Failure;
 use crate::features::certificates::{client_tls, own_tls};
 use crate::hosts::transport::Tunnel;
 use crate::inventory::kerberos::CLIENTS;
-use crate::inventory::{Connection, Ensemble, Node};
+use crate::inventory::{Connection, Ensemble, Node, is_wildcard};
 use crate::runner::job::{Context, in_order};
 use zkctl_client::shell::HardQuotas;
 use zkctl_client::{EnsembleCheck, Route, Tls, dial_directly, mismatch};
@@ -67,7 +67,10 @@ impl ClientPorts {
         let is_loopback =
             |bind: &String| bind == "localhost" || bind.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         ports.seen.nodes.iter_mut().for_each(|node| _ = node.bind.take_if(|bind| is_loopback(bind)));
-        if any_accepts(ports.servers()).await {
+        let is_remote = |node: &Node| !is_loopback(&node.host);
+        let is_local = |(host, _): &(String, u16)| is_loopback(host) || is_wildcard(host);
+        let needs_ssh = ensemble.nodes.iter().any(is_remote) && ports.servers().iter().any(is_local);
+        if !needs_ssh && any_accepts(ports.servers()).await {
             return ports;
         }
         let tunnel = |node: &Node| Tunnel::new(client.clone(), &node.host, &node.ssh, on_its_host(node));
