@@ -65,6 +65,7 @@ pub(crate) use locate::{create_state_dir, current_inventory};
 pub use parse::{Parsed, parse};
 pub(crate) use paths::{normal, secret_file};
 pub use problem::InventoryProblem;
+pub(crate) use problem::Subject;
 pub(crate) use save::replace_file;
 pub(crate) use start_method::{Commands, StartMethod};
 use thiserror::Error;

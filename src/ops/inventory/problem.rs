@@ -4,7 +4,7 @@ use std::fmt;
 use std::ops::Range;
 
 use super::secrets::is_secret;
-use super::spans::{line_and_column, line_start};
+use super::spans::{self, Step, line_and_column, line_start};
 use zkctl_proto::text::raw_byte;
 
 /// Characters of a source line that are shown on each side of the position.
@@ -24,8 +24,18 @@ pub struct InventoryProblem {
     snippet: Option<Snippet>,
 }
 
+/// The value of an inventory that a problem is about.
+pub(crate) struct Subject {
+    /// The position in `nodes`, unless all nodes share the value.
+    pub(crate) node: Option<usize>,
+    /// The keys that lead to the value, from the node or from the top level.
+    pub(crate) keys: Vec<String>,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Snippet {
+    /// Where the problem begins in the text, in bytes.
+    offset: usize,
     line: String,
     before: String,
     width: usize,
@@ -48,11 +58,25 @@ impl InventoryProblem {
             snippet: span.map(|span| Snippet::of(text, span)),
         }
     }
+
+    /// `text` is the inventory that has this problem.
+    pub(crate) fn subject(&self, text: &str) -> Subject {
+        let found = spans::parse(text).ok().flatten().zip(self.snippet.as_ref());
+        let path = found.map(|(tree, snippet)| tree.path_to(snippet.offset)).unwrap_or_default();
+        let mut subject = Subject { node: None, keys: Vec::new() };
+        for step in path {
+            match step {
+                Step::Index(node) => subject = Subject { node: Some(node), keys: Vec::new() },
+                Step::Key(key) => subject.keys.push(key),
+            }
+        }
+        subject
+    }
 }
 
 impl Snippet {
     fn of(text: &str, span: Range<usize>) -> Snippet {
-        let start = line_start(text, span.start);
+        let (offset, start) = (span.start, line_start(text, span.start));
         let whole = text[start..].lines().next().unwrap_or("");
         // A secret may stand on the line below its key.
         let above = text[..start].trim_end();
@@ -68,7 +92,7 @@ impl Snippet {
         let from = line[..at].char_indices().rev().nth(CONTEXT_MAX).map_or(0, |(from, _)| from);
         let (head, tail) = (shortened(&line[from..at], CONTEXT_MAX + 1), shortened(&line[at..], CONTEXT_MAX));
         let before = head.chars().map(|c| if c == '\t' { '\t' } else { ' ' }).collect();
-        Snippet { width: width.min(tail.chars().count()).max(1), line: head + &tail, before }
+        Snippet { offset, width: width.min(tail.chars().count()).max(1), line: head + &tail, before }
     }
 }
 

@@ -75,6 +75,22 @@ impl Tree {
         }
     }
 
+    /// The path of the innermost entry that holds the byte at `offset`.
+    pub(super) fn path_to(&self, offset: usize) -> Vec<Step> {
+        let inner = match &self.kind {
+            Kind::Scalar => None,
+            Kind::Map { pairs, .. } => {
+                let pair = pairs.iter().find(|pair| pair.span().contains(&offset));
+                pair.map(|pair| (Step::Key(pair.key.clone()), &pair.value))
+            }
+            Kind::Seq { items, .. } => {
+                let at = items.iter().position(|item| item.span.contains(&offset));
+                at.map(|at| (Step::Index(at), &items[at]))
+            }
+        };
+        inner.map(|(step, value)| [vec![step], value.path_to(offset)].concat()).unwrap_or_default()
+    }
+
     /// Adds the position of each `&anchor`, at any depth.
     pub(super) fn anchors(&self, text: &str, into: &mut Vec<Range<usize>>) {
         let source = &text[self.span.clone()];

@@ -5,12 +5,13 @@
 use std::collections::BTreeSet;
 
 use super::host_checks::Checked;
-use super::{Imported, Server, member_lines, most_frequent};
+use super::{Found, Imported, Server, member_lines, most_frequent};
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
 use crate::engine::{Engine, release_numbers};
 use crate::hosts::agent::Srvr;
 use crate::hosts::agent::protocol::Answer;
+use crate::hosts::facts::own_line::with_host;
 use crate::inventory::jvm_settings;
 use zkctl_proto::config::{DEFAULTS, Problem};
 
@@ -138,7 +139,7 @@ fn of_process(server: &Server, is_supervised: bool) -> Vec<Finding> {
         }
         (Some(unit), Some(false)) if !process.user_unit => {
             let what = format!("the server does not start after a reboot: {unit} is not enabled");
-            out.push(Finding::error(what, format!("systemctl enable {unit}")));
+            out.push(Finding::error(what, advice!("`{}` enables the unit", zkctl!("deploy"))));
         }
         _ => {}
     }
@@ -209,19 +210,23 @@ pub fn version(server: &Server) -> Option<&str> {
 
 /// Settings that must be equal on all servers, reported for each node that differs from the majority.
 fn unequal(imported: &Imported) -> Vec<Finding> {
-    let servers: Vec<_> = imported.servers().map(|(found, server)| (found.name.as_str(), server)).collect();
+    let servers: Vec<_> = imported.servers().collect();
     let mut out = Vec::new();
-    let mut compare = |text: &dyn Fn(&Server) -> String, tell: &dyn Fn(&str, &str) -> Finding| {
-        let Some(usual) = most_frequent(&servers, |(_, server)| text(server)) else { return };
-        let usual = text(usual.1);
-        let own = servers.iter().map(|(name, server)| (*name, text(server)));
+    let mut compare = |text: &dyn Fn(&Found, &Server) -> String, tell: &dyn Fn(&str, &str) -> Finding| {
+        let Some(usual) = most_frequent(&servers, |(found, server)| text(found, server)) else { return };
+        let usual = text(usual.0, usual.1);
+        let own = servers.iter().map(|(found, server)| (&found.name, text(found, server)));
         out.extend(own.filter(|(_, own)| *own != usual).map(|(name, own)| tell(&own, &usual).on(name)));
     };
-    compare(&|server| member_lines(&server.config.members), &|own, usual| {
+    // A server's own line may only say where it listens.
+    let members = |found: &Found, server: &Server| {
+        member_lines(&with_host(&server.config.members, found.member.sid, &found.member.address().host))
+    };
+    compare(&members, &|own, usual| {
         let what = format!("its member list is {own}; most servers have {usual}");
         Finding::error(what, advice!("`{}` gives all servers the inventory's list", zkctl!("deploy")))
     });
-    let times = |server: &Server| {
+    let times = |_: &Found, server: &Server| {
         let config = &server.config;
         format!(
             "tickTime={}, initLimit={}, syncLimit={}",

@@ -1,5 +1,5 @@
-//! What `import` learns in a second look at a server: what supervises it, who issued its certificate, and whether zkctl's server
-//! could use the files that its settings name.
+//! What `import` learns in a second look at a server: what supervises it, what the ssh user may do with it, where it listens, who
+//! issued its certificate, and whether zkctl's server could use the files that its settings name.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,12 +8,15 @@ use rustls::pki_types::pem::PemObject as _;
 
 use super::{Asked, Found, Imported, Server};
 use crate::base::finding::{Finding, Severity};
+use crate::base::support::keyed_lines;
 use crate::engine::Engine;
 use crate::features::check::other_engine::host_files::HostFiles;
 use crate::features::check::other_engine::named_files::{of_jaas, of_stores};
 use crate::hosts::facts::launcher::{self, Launcher, Query};
-use crate::hosts::transport::{Fleet, Target};
-use crate::inventory::Commands;
+use crate::hosts::facts::own_line::OwnLine;
+use crate::hosts::facts::search::{self, SearchReport};
+use crate::hosts::transport::{Command, Fleet, Output, Target};
+use crate::inventory::{Commands, is_wildcard, normal};
 
 #[derive(Debug, Default)]
 pub(super) struct Checked {
@@ -24,6 +27,19 @@ pub(super) struct Checked {
     pub(super) supervised: BTreeMap<String, Commands>,
     /// The nodes whose servers run as neither root nor the ssh user, with their users.
     pub(super) accounts: BTreeMap<String, String>,
+    /// The nodes whose servers run as the ssh user, who is not root, with the directory for zkctl's files.
+    pub(super) unprivileged: BTreeMap<String, String>,
+    /// The nodes that zkctl cannot restart, for a reason that is among the findings.
+    pub(super) inoperable: BTreeSet<String>,
+    /// The nodes whose own `server.N` line stands for `quorumListenOnAllIPs`.
+    pub(super) listening_on_all: BTreeSet<String>,
+}
+
+impl Checked {
+    fn add_obstacle(&mut self, found: &Found, finding: Finding) {
+        self.inoperable.insert(found.name.clone());
+        self.findings.push(finding.on(&found.name));
+    }
 }
 
 pub(super) async fn check(
@@ -40,6 +56,19 @@ pub(super) async fn check(
         if user != "root" && !hosts.any(|seen| seen.report.login == *user) {
             out.accounts.insert(found.name.clone(), user.clone());
         }
+        let login = login_at(found, server, asked).filter(|login| *login != "root");
+        if let Some(login) = login {
+            match base_without_root(fleet, &target(&found.host), server, login).await {
+                Ok(base) => drop(out.unprivileged.insert(found.name.clone(), base)),
+                Err(why) => {
+                    let what = format!("zkctl cannot stop, start or migrate the server as {login}: {why}");
+                    out.add_obstacle(found, Finding::error(what, WITH_ROOT));
+                }
+            }
+        }
+        if listens_on_all(fleet, &target(&found.host), found, server).await {
+            out.listening_on_all.insert(found.name.clone());
+        }
         let mut files = HostFiles::new(fleet, target(&found.host));
         files.directory = Some(server.process.cwd.clone());
         let mut jobs = Vec::new();
@@ -48,7 +77,9 @@ pub(super) async fn check(
             let launcher = launcher::ask(fleet, &target(&found.host), query).await.unwrap_or_default();
             jobs.extend(launcher.job_warnings());
             if server.process.unit.is_none() {
-                out.findings.extend(of_launcher(server, &launcher).map(|finding| finding.on(&found.name)));
+                if let Some(finding) = of_launcher(server, &launcher) {
+                    out.add_obstacle(found, finding);
+                }
                 out.supervised.extend(launcher.supervisor.map(|_| (found.name.clone(), launcher.commands)));
             }
         }
@@ -67,6 +98,47 @@ pub(super) async fn check(
         }
     }
     out
+}
+
+const WITH_ROOT: &str = "import again with --sudo, or with --user root";
+
+/// The user as whom commands run on a server's host. `None` if zkctl has deployed the node, and has recorded how to log in.
+fn login_at<'a>(found: &Found, server: &Server, asked: &'a [Asked]) -> Option<&'a str> {
+    let host = asked.iter().find(|host| host.host == found.host).filter(|_| server.contact().is_none())?;
+    Some(&host.answer.as_ref().ok()?.report.login)
+}
+
+/// The directory for zkctl's files if `login`, who is not root, can operate the server. Otherwise, why that user cannot.
+async fn base_without_root(
+    fleet: &Fleet,
+    target: &Target,
+    server: &Server,
+    login: &str,
+) -> Result<String, String> {
+    let process = &server.process;
+    if process.user != login {
+        return Err(format!("the server runs as {}", process.user));
+    }
+    if let Some(unit) = process.unit.as_ref().filter(|_| !process.user_unit) {
+        return Err(format!("only root may stop and start {unit}"));
+    }
+    let said =
+        fleet.run_on(target, Command::host_script(include_str!("login.sh"), [""; 0])).await?.into_text()?;
+    let base = keyed_lines(&said).find(|(key, _)| *key == "base").map(|(_, base)| normal(base));
+    base.ok_or_else(|| "that user has no home directory in which zkctl can keep its files".to_owned())
+}
+
+/// Whether a server's own `server.N` line stands for `quorumListenOnAllIPs`. A wildcard needs no look at the host.
+async fn listens_on_all(fleet: &Fleet, target: &Target, found: &Found, server: &Server) -> bool {
+    let called = &found.member.address().host;
+    let Some(own) = server.listens_at().filter(|own| own != called && !is_wildcard(own)) else {
+        return false;
+    };
+    let names = BTreeSet::from([own.to_owned(), called.clone()]);
+    let said = fleet.run_on(target, search::command(false, &names, &[], &BTreeSet::new())).await;
+    let lookup =
+        SearchReport::read(&found.host, &said.and_then(Output::into_text).unwrap_or_default()).lookup;
+    OwnLine::of(own, called, &lookup).is_some_and(|line| line.stands_for_all_addresses(&lookup))
 }
 
 /// The finding if the servers run as different users. One of them may be an imitation, which would get the ensemble's secrets.

@@ -7,7 +7,7 @@ use super::{Found, Imported, Server, client_port, deployed_login};
 use crate::inventory::jvm_settings;
 use crate::inventory::secrets::literal;
 use crate::inventory::tls::own_authority;
-use crate::inventory::{Destination, StartMethod, kerberos, quoted, secrets};
+use crate::inventory::{Destination, LISTEN_ON_ALL, StartMethod, is_wildcard, kerberos, quoted, secrets};
 use zkctl_proto::config::{DEFAULTS, Role, names_members};
 use zkctl_proto::ids::Sid;
 
@@ -33,6 +33,7 @@ struct Node<'a> {
     found: &'a Found,
     /// Empty if nothing is known of the server.
     paths: Map,
+    ssh: Map,
     service: Map,
     config: Map,
     ports: Map,
@@ -58,6 +59,12 @@ pub(super) fn text_with(
             checked.accounts.get(&node.found.name).filter(|_| !node.service.contains_key("scope"))
         {
             node.service.insert("user".into(), user.clone());
+        }
+        if let Some(base) = checked.unprivileged.get(&node.found.name) {
+            node.without_root(base);
+        }
+        if checked.listening_on_all.contains(&node.found.name) {
+            node.config.insert(LISTEN_ON_ALL.into(), "true".into());
         }
         let Some(commands) = checked.supervised.get(&node.found.name) else { continue };
         node.service.retain(|key, _| !["unit", "script"].contains(&key.as_str()));
@@ -89,7 +96,9 @@ pub(super) fn text_with(
         out.push_str("\nkerberos:\n");
         entries.iter().for_each(|entry| line(&mut out, 1, entry, ""));
     }
-    section(&mut out, "", "ssh", &ssh(imported, login));
+    let mut ssh = ssh(imported, login);
+    ssh.extend(shared(&mut nodes, Part::Ssh));
+    section(&mut out, "", "ssh", &ssh);
     for (key, part) in [("service", Part::Service), ("paths", Part::Paths), ("defaults", Part::Ports)] {
         section(&mut out, "", key, &shared(&mut nodes, part));
     }
@@ -204,6 +213,8 @@ fn remark(key: &str, value: &str) -> &'static str {
         ("zoo_cfg", _) => "zkctl edits only the settings that you change here",
         ("script" | "unit", _) => "starts the server",
         ("disable", _) => "`zkctl migrate` runs it, so that the host does not start the server at boot",
+        ("manager", "process") => "zkctl's server gets no systemd unit, and does not start at boot",
+        (LISTEN_ON_ALL, "true") => "a server accepts the other servers on all addresses of its host",
         ("become", _) => "commands run as `sudo -n`",
         ("tickTime", _) => "ms; a session expires after 2 to 20 of these",
         ("autopurge.purgeInterval", "0") => "nothing is ever deleted; set it to 1 to purge every hour",
@@ -247,6 +258,7 @@ fn map(values: &Map) -> String {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Part {
+    Ssh,
     Service,
     Paths,
     Ports,
@@ -304,8 +316,14 @@ fn guess(nodes: &mut [Node<'_>]) {
 impl<'a> Node<'a> {
     fn of(found: &'a Found) -> Node<'a> {
         let at = found.member.address();
-        let mut node =
-            Node { found, paths: Map::new(), service: Map::new(), config: Map::new(), ports: Map::new() };
+        let mut node = Node {
+            found,
+            paths: Map::new(),
+            ssh: Map::new(),
+            service: Map::new(),
+            config: Map::new(),
+            ports: Map::new(),
+        };
         node.ports.insert("quorum_port".into(), at.quorum_port.to_string());
         node.ports.insert("election_port".into(), at.election_port.to_string());
         let listed = found.member.client.as_ref().map(|client| client.port);
@@ -316,12 +334,28 @@ impl<'a> Node<'a> {
             node.paths = paths(&found.name, server);
             node.service = service(server);
             node.config = config(server, found.member.sid);
+            if server.listens_at().is_some_and(|own| is_wildcard(own) && own != at.host) {
+                node.config.insert(LISTEN_ON_ALL.into(), "true".into());
+            }
         }
         node
     }
 
+    /// Describes a node so that its server's own user can operate it, with zkctl's files in `base`.
+    fn without_root(&mut self, base: &str) {
+        let Ok(server) = &self.found.server else { return };
+        self.ssh.insert("user".into(), server.process.user.clone());
+        if server.own_dir().is_none() {
+            self.paths.insert("base".into(), base.to_owned());
+        }
+        if server.process.systemd && !server.process.user_unit {
+            self.service.insert("manager".into(), "process".into());
+        }
+    }
+
     fn part(&self, part: Part) -> &Map {
         match part {
+            Part::Ssh => &self.ssh,
             Part::Service => &self.service,
             Part::Paths => &self.paths,
             Part::Ports => &self.ports,
@@ -331,6 +365,7 @@ impl<'a> Node<'a> {
 
     fn part_mut(&mut self, part: Part) -> &mut Map {
         match part {
+            Part::Ssh => &mut self.ssh,
             Part::Service => &mut self.service,
             Part::Paths => &mut self.paths,
             Part::Ports => &mut self.ports,
@@ -367,7 +402,12 @@ impl<'a> Node<'a> {
             line(out, 1, &format!("# {name} is not known: {reason}."), "");
             line(out, 1, "# It is taken to be like the others. Import again when it can be asked.", "");
         }
-        let maps = [("service", &self.service), ("paths", &self.paths), ("config", &self.config)];
+        let maps = [
+            ("ssh", &self.ssh),
+            ("service", &self.service),
+            ("paths", &self.paths),
+            ("config", &self.config),
+        ];
         let maps: Vec<_> = maps.into_iter().filter(|(_, values)| !values.is_empty()).collect();
         if maps.is_empty() {
             let words: Vec<String> = words.iter().map(|(key, value)| format!("{key}: {value}")).collect();

@@ -5,6 +5,7 @@ mod findings;
 mod host_checks;
 mod host_scripts;
 mod inventory_text;
+mod origins;
 mod run;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,9 +20,11 @@ pub use run::{Import, ImportOptions, import};
 
 use crate::hosts::agent::protocol::Answer;
 use crate::hosts::agent::srvr_answer;
+use crate::hosts::facts::own_line::with_host;
 use crate::hosts::facts::{ClusterFile, Contact};
 use crate::inventory::jvm_settings;
-use crate::inventory::{Destination, normal};
+use crate::inventory::node_names::{UnnamedNode, named_by_host};
+use crate::inventory::{Destination, is_wildcard, normal};
 use zkctl_proto::config::{
     Cause, ClientAddress, Draft, DynamicFile, Entry, Member, MemberList, MyId, PeerAddress, Problem,
     Properties, Role, ServerConfig, escaped, finish_with_causes, is_loopback,
@@ -182,6 +185,11 @@ impl Server {
         own_dir(&self.process, &self.zoo_cfg, self.settings.get(KEY_STORE).map(String::as_str))
     }
 
+    /// The host in its own `server.N` line.
+    fn listens_at(&self) -> Option<&str> {
+        Some(&self.config.members.get(self.sid()?)?.address().host)
+    }
+
     /// The client port; the one for TLS if there is no other.
     fn client(&self) -> Option<&ClientAddress> {
         self.config.client.as_ref().or(self.config.secure_client.as_ref())
@@ -290,7 +298,7 @@ pub fn assemble(asked: &[Asked], port: Option<u16>) -> Option<(Imported, BTreeSe
     let alike: Vec<Located<'_>> = all().filter(|at| is_same_ensemble((home, first), *at)).collect();
     let (ours, others): (Vec<Located<'_>>, Vec<Located<'_>>) =
         all().partition(|at| is_same_ensemble((home, first), *at) && !is_imitation(first, *at, &alike));
-    let lists: Vec<MemberList> = ours.iter().map(|(host, server)| server.members(host)).collect();
+    let lists: Vec<MemberList> = ours.iter().map(|at| members_as_called(*at, &ours)).collect();
     let mut unasked = BTreeSet::new();
     let list = &most_frequent(&lists, member_lines)?.members;
     let mut members: Vec<Found> =
@@ -307,6 +315,26 @@ pub fn assemble(asked: &[Asked], port: Option<u16>) -> Option<(Imported, BTreeSe
     name_hosts_as_deployed(&mut members);
     let others = others.iter().map(|(host, server)| (host.host.clone(), client_port(server))).collect();
     Some((Imported { name: deployed.map(|file| file.name), members, others, cron }, unasked))
+}
+
+/// A server's member list, with the address that the other servers have for it. Its own line may only say where it listens.
+fn members_as_called((host, server): Located<'_>, ours: &[Located<'_>]) -> MemberList {
+    let list = server.members(host);
+    let Some(own) = server.sid().and_then(|sid| list.get(sid)) else { return list };
+    let others = ours.iter().filter(|(_, other)| other.sid() != Some(own.sid));
+    let lines = others.filter_map(|(_, other)| other.config.members.get(own.sid));
+    let called: Vec<&String> = lines.map(|member| &member.address().host).collect();
+    let listens_at = &own.address().host;
+    match most_frequent(&called, |host| (*host).clone()) {
+        Some(host) if !called.contains(&listens_at) => with_host(&list, own.sid, host),
+        None if is_wildcard(listens_at) => with_host(&list, own.sid, &Destination::of(&host.host).host),
+        _ => list,
+    }
+}
+
+/// Whether an address means on every host that host itself.
+fn is_local(address: &str) -> bool {
+    is_loopback(address) || is_wildcard(address)
 }
 
 /// Orders the servers that claim one place, most credible first: those of `user`, those in root's units, and then the oldest.
@@ -364,7 +392,7 @@ fn is_same_ensemble((home, first): Located<'_>, (host, server): Located<'_>) -> 
     let (own, list) = (&first.config.members, &server.config.members);
     let is_shared = |member: &Member| {
         let at = member.address();
-        let same_host = host.host == home.host || !is_loopback(&at.host);
+        let same_host = host.host == home.host || !is_local(&at.host);
         same_host && own.get(member.sid).is_some_and(|known| known.address() == at)
     };
     let is_there = |member: &Member| {
@@ -392,7 +420,7 @@ fn find(
     if let Some((host, server)) = there {
         return found(&host.host, Ok((*server).clone()));
     }
-    let local = is_loopback(address).then_some(home);
+    let local = is_local(address).then_some(home);
     if let Some(host) = asked.iter().find(|host| host.is_at(address)).or(local) {
         return found(&host.host, Err(why_not_found(host, member.sid)));
     }
@@ -414,29 +442,19 @@ fn why_not_found(host: &Asked, sid: Sid) -> String {
     }
 }
 
-/// Names each node: as zkctl deployed it, else by its host's short name if that is unique, else `zkN`.
+/// Names each node as zkctl has deployed it, else like its host.
 fn name_members(members: &mut [Found], asked: &[Asked], deployed: Option<&ClusterFile>) {
-    let of_host = |found: &Found| {
+    let unnamed = |found: &Found| {
         let seen =
             asked.iter().find(|host| host.host == found.host).and_then(|host| host.answer.as_ref().ok());
-        let full = seen.map_or(found.member.address().host.clone(), |seen| seen.report.name.clone());
-        let short = full.split('.').next().unwrap_or_default().to_owned();
-        let is_name = full.parse::<IpAddr>().is_err() && crate::inventory::refuse_name(&short).is_ok();
-        is_name.then_some(short)
+        let own_name = seen.map(|seen| seen.report.name.clone());
+        let hosts = own_name.into_iter().chain([found.member.address().host.clone(), found.host.clone()]);
+        UnnamedNode { id: found.member.sid.to_string(), hosts: hosts.collect() }
     };
-    let names: Vec<Option<String>> = members.iter().map(of_host).collect();
-    let by_id = |found: &Found| format!("zk{}", found.member.sid);
-    let ids: Vec<String> = members.iter().map(by_id).collect();
-    for (i, found) in members.iter_mut().enumerate() {
-        let is_free = |name: &&String| {
-            let others = (0..ids.len()).filter(|other| *other != i);
-            others.clone().all(|other| names[other].as_ref() != Some(*name) && ids[other] != **name)
-        };
-        let known =
-            deployed.and_then(|file| file.nodes.get(&found.member.sid.0)).map(|node| node.spec.name.clone());
-        found.name = known
-            .or_else(|| names[i].clone().filter(|name| is_free(&name)))
-            .unwrap_or_else(|| ids[i].clone());
+    let names = named_by_host(&Vec::from_iter(members.iter().map(unnamed)));
+    for (found, name) in members.iter_mut().zip(names) {
+        let known = deployed.and_then(|file| file.nodes.get(&found.member.sid.0));
+        found.name = known.map_or(name, |node| node.spec.name.clone());
     }
 }
 
@@ -538,10 +556,43 @@ pub(super) mod tests {
             host(3, "zk1", vec![apache(3, THREE)]),
         ];
         let (imported, _) = assemble(&asked, None).unwrap();
-        // The third host is called zk1, which is the first node's fallback name.
+        // The third host is called zk1, so no other node is.
         assert_eq!(
             summary(&imported),
-            [("zk1", "10.0.0.1", true), ("zk2", "10.0.0.2", true), ("zk3", "10.0.0.3", true)]
+            [("node1", "10.0.0.1", true), ("node2", "10.0.0.2", true), ("zk1", "10.0.0.3", true)]
         );
+    }
+
+    #[test]
+    fn hosts_that_count_from_zero_give_their_nodes_their_names() {
+        let asked = [1, 2, 3].map(|id| host(id, &format!("zk{}", id - 1), vec![apache(id.into(), THREE)]));
+        let (imported, _) = assemble(&asked, None).unwrap();
+        assert_eq!(
+            summary(&imported),
+            [("zk0", "10.0.0.1", true), ("zk1", "10.0.0.2", true), ("zk2", "10.0.0.3", true)]
+        );
+    }
+
+    #[test]
+    fn a_member_s_address_is_what_the_others_call_it() {
+        for own in ["0.0.0.0", "[::]", "172.31.0.5"] {
+            let server = |id: u8| apache(id.into(), &THREE.replace(&format!("10.0.0.{id}"), own));
+            let asked = [1, 2, 3].map(|id| host(id, "x", vec![server(id)]));
+            let (imported, unasked) = assemble(&asked, None).unwrap();
+            let addresses = imported.members.iter().map(|found| found.member.address().host.as_str());
+            assert_eq!(Vec::from_iter(addresses), ["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
+            assert!(unasked.is_empty() && imported.servers().count() == 3);
+            let all = findings(&imported);
+            assert!(all.iter().all(|finding| !finding.what.contains("member list")), "{all:?}");
+        }
+    }
+
+    #[test]
+    fn a_wildcard_does_not_join_two_ensembles() {
+        let list = |other: &str| format!("server.1=0.0.0.0:2182:2183\nserver.2={other}:2182:2183\n");
+        let asked = [host(1, "a", vec![apache(1, &list("b"))]), host(7, "x", vec![apache(1, &list("y"))])];
+        let (imported, _) = assemble(&asked, None).unwrap();
+        assert_eq!(imported.members[0].member.address().host, "10.0.0.1");
+        assert_eq!(imported.others, [("10.0.0.7".to_owned(), 2181)]);
     }
 }

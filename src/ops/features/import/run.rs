@@ -11,18 +11,24 @@ use super::findings::findings_with;
 use super::host_scripts::read_listeners;
 use super::inventory_text::text_with;
 use super::{
-    Asked, Imported, Login, Seen, Server, assemble, client_port, files, host_checks, read_files,
+    Asked, Imported, Login, Seen, Server, assemble, client_port, files, host_checks, origins, read_files,
     read_servers, servers, shared_by_all, wanted,
 };
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Finding;
+use crate::hosts::facts::NodeView;
 use crate::hosts::transport::{Fleet, Output, Target};
-use crate::inventory::{Become, Destination, Ssh, of_text};
+use crate::inventory::{Become, Destination, InventoryError, Ssh, of_text};
 use crate::planner::goal::AllowedChanges;
+use crate::planner::model::Effect;
+use crate::planner::step::Update;
 use crate::planner::view::Plan;
+use crate::planner::{self, Action, Step};
 use crate::rules::plans::converge;
 use crate::runner::event::Event;
 use crate::runner::job::{Context, Job, goal, in_order, program, renderer};
+use crate::runner::other_users::{self, Extent};
+use crate::runner::restartable;
 
 #[derive(Clone, Debug, Default)]
 pub struct ImportOptions {
@@ -71,14 +77,18 @@ pub async fn import(context: &Context, options: &ImportOptions) -> Result<Import
     let cluster = options.name.clone().or(imported.name.clone()).unwrap_or_else(|| "zookeeper".into());
     let dir = if context.directory.ends_with("inventories") { "" } else { "inventories/" };
     let file = options.file.clone().unwrap_or_else(|| format!("{dir}{cluster}.yaml").into());
-    let checked = host_checks::check(&fleet, &imported, &asked, |host| target(host, &options.login)).await;
+    let mut checked =
+        host_checks::check(&fleet, &imported, &asked, |host| target(host, &options.login)).await;
     let text = text_with(&imported, &cluster, &file.display().to_string(), &options.login, &checked);
     working("comparing the inventory with the hosts".into());
-    let plan = plan(context, &fleet, &file, &text).await;
+    let trial = try_out(context, &fleet, &imported, &file, &text).await;
     fleet.close().await;
     context.reporter.report(&Event::Done { node: "import".into(), text: String::new() });
+    let Trial { plan, mut obstacles } = trial?;
+    obstacles.retain(|finding| !finding.nodes.iter().all(|node| checked.inoperable.contains(node)));
+    checked.findings.extend(obstacles);
     let findings = findings_with(&imported, checked);
-    Ok(Import { cluster, imported, findings, file, text, plan: plan? })
+    Ok(Import { cluster, imported, findings, file, text, plan })
 }
 
 /// A member's address, with the user and the port that were typed for every named host.
@@ -89,21 +99,44 @@ fn like_named(address: String, named: &[String]) -> String {
     Destination { user, host: address, port }.to_string()
 }
 
-/// What `deploy` would do with this inventory.
-async fn plan(context: &Context, fleet: &Arc<Fleet>, file: &Path, text: &str) -> Result<Plan, Failure> {
-    let invalid = |why: String| {
-        let what = format!("this ensemble cannot be described by an inventory:\n{why}");
-        Failure::new(exit::INVALID, what).state("nothing was changed or written")
-    };
-    let inventory =
-        of_text(file, text.to_owned(), &context.directory).map_err(|error| invalid(error.to_string()))?;
+/// What the next commands would do with an inventory.
+struct Trial {
+    /// That of `deploy`.
+    plan: Plan,
+    /// Why a command that restarts the servers would refuse.
+    obstacles: Vec<Finding>,
+}
+
+async fn try_out(
+    context: &Context,
+    fleet: &Arc<Fleet>,
+    imported: &Imported,
+    file: &Path,
+    text: &str,
+) -> Result<Trial, Failure> {
+    let inventory = of_text(file, text.to_owned(), &context.directory).map_err(|error| match error {
+        InventoryError::Invalid(problems) => origins::failure(imported, text, &problems),
+        unreadable => Failure::new(exit::INVALID, unreadable.to_string()),
+    })?;
     let mut ensemble = inventory.ensemble.clone();
-    let renderer = renderer(&mut ensemble, None).map_err(|failure| invalid(failure.what.clone()))?;
+    let renderer =
+        renderer(&mut ensemble, None).map_err(|failure| failure.state("nothing was changed or written"))?;
     let mut job = Job::for_ensemble(context, &inventory, ensemble);
     job.fleet = Arc::clone(fleet);
     let views = job.facts().await;
     let goal = goal(&job, Arc::new(renderer), program(None)?, AllowedChanges::default(), &views);
-    Ok(converge(&goal, &views).view())
+    Ok(Trial { plan: converge(&goal, &views).view(), obstacles: obstacles_to_restarts(&job, &views).await })
+}
+
+/// The refusals of the checks that every restart goes through.
+async fn obstacles_to_restarts(job: &Job<'_>, views: &[NodeView]) -> Vec<Finding> {
+    let nodes = views.iter().filter(|view| view.is_running()).map(|view| view.node.name.clone()).collect();
+    let step = Step { action: Action::Restart(Update::default()), nodes, writes: Effect::None, serves: true };
+    let plan = planner::Plan { steps: vec![step], ..planner::Plan::default() };
+    let mut verdict = restartable::check(job, &plan, views).await;
+    verdict.append(other_users::check(job, &plan, views, Extent::Plan).await);
+    let refusals = verdict.findings().filter(|(_, exit)| exit.is_some());
+    refusals.map(|(finding, _)| finding.clone().prefixed("`zkctl restart` would refuse: ")).collect()
 }
 
 fn target(host: &str, login: &Login) -> Target {

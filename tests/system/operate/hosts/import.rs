@@ -1,5 +1,8 @@
 //! `zkctl import` of ensembles that run, and what it leaves on their hosts: nothing.
 
+mod layouts;
+mod own_lines;
+
 use crate::operate::hosts::{HOSTS, prod};
 use crate::rigs::manual_apache::{ManualApache, members};
 use crate::rigs::ssh_hosts::SshHosts;

@@ -4,6 +4,7 @@
 mod init_scripts;
 mod obstacles;
 mod old_installation;
+mod without_root;
 
 use std::collections::BTreeSet;
 
