@@ -30,7 +30,6 @@ const CORE_LAYERS: &[&[&str]] = &[
     &["zab"],
     &["storage"],
     &["server", "shadow"],
-    &["compat"],
     &["simulator"],
 ];
 
@@ -45,7 +44,6 @@ const OPS_LAYERS: &[&[&str]] = &[
     &["rules"],
     &["runner"],
     &["features"],
-    &["compat"],
     &["simulator"],
 ];
 

@@ -11,7 +11,6 @@
 //! | `compat` | flags and JSON keys of earlier releases |
 
 mod commands;
-mod compat;
 mod help;
 mod invocation;
 mod option_hints;

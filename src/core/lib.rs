@@ -13,7 +13,6 @@
 //! (`clippy.toml` lists what is banned), so the simulator runs the same code as `zkctl-runtime`.
 
 pub mod auth;
-mod compat;
 mod failover;
 mod keeper;
 pub mod pipeline;

@@ -3,7 +3,6 @@
 //! | layer | owns |
 //! |---|---|
 //! | `simulator` | tests only: modelled hosts, and searches over the operator's days |
-//! | `compat` | released functions and types that the code no longer works with |
 //! | `features` | one folder for each feature: `deploy`, `members`, `migrate`, `backup`, `check`, `certificates` and others |
 //! | `runner` | consent, locks, the loop over the steps, their execution, the final check and the audit log |
 //! | `rules` | the one table of what a command may not do to an ensemble |
@@ -17,7 +16,6 @@
 //! This crate neither prints nor prompts. docs/internals/architecture.md follows one `deploy` through these layers.
 
 pub mod base;
-pub mod compat;
 mod engine;
 pub mod features;
 pub mod hosts;

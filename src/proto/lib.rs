@@ -2,7 +2,6 @@
 //!
 //! This crate converts between bytes and typed values. It opens no file or socket and reads no clock.
 
-mod compat;
 pub mod config;
 #[doc(hidden)]
 pub mod container;
@@ -15,7 +14,6 @@ pub mod memory;
 pub mod mutants;
 pub mod optional_calls;
 pub mod prng;
-pub mod released_mutants;
 pub mod text;
 pub mod time;
 pub mod top;

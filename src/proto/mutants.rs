@@ -6,8 +6,6 @@
 //! Only the feature `mutants` makes this possible: `choose` then puts a bug back in the current thread. Without the
 //! feature, `on` is the constant `false`, and the binary contains neither the bugs nor their names. Deliberately
 //! absent: the tests that detect them.
-//!
-//! The library exports `released_mutants` in place of this list, so a new mutant adds no public path.
 
 #[cfg(feature = "mutants")]
 use std::cell::Cell;
@@ -16,13 +14,11 @@ macro_rules! mutants {
     (
         $($(#[doc = $doc:literal])+ $variant:ident = $name:literal from $origin:literal,)+
         ; $($(#[doc = $term_doc:literal])+ $term:ident = $term_name:literal,)+
-        ; $($retired:ident = $retired_name:literal from $retired_origin:literal,)*
     ) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Mutant {
             $($(#[doc = $doc])+ $variant,)+
             $($(#[doc = $term_doc])+ $term,)+
-            $($retired,)*
         }
 
         #[cfg(feature = "mutants")]
@@ -38,7 +34,6 @@ macro_rules! mutants {
                 match self {
                     $(Mutant::$variant => $name,)+
                     $(Mutant::$term => $term_name,)+
-                    $(Mutant::$retired => $retired_name,)*
                 }
             }
 
@@ -47,7 +42,6 @@ macro_rules! mutants {
                 match self {
                     $(Mutant::$variant => $origin,)+
                     $(Mutant::$term => "failover, a term of the lock rules",)+
-                    $(Mutant::$retired => $retired_origin,)*
                 }
             }
         }
@@ -411,10 +405,6 @@ mutants! {
     NoReportedRenewal = "no_reported_renewal",
     /// The old leases are counted from the renewals of fewer members than a majority.
     NoMajorityOfRenewals = "no_majority_of_renewals",
-    ;
-    // Retired: the code that they broke is gone, and only `released_mutants` names them.
-    RefusingMembersAreDown = "refusing_members_are_down" from "failover, one holder of a lock",
-    CutOffSessionNotRenewed = "cut_off_session_not_renewed" from "sessions, a whole timeout",
 }
 
 #[cfg(feature = "mutants")]

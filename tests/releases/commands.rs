@@ -1,24 +1,16 @@
-//! Every command, flag and enumerated value of each release is still accepted.
-
-use std::collections::BTreeMap;
-use std::sync::Mutex;
+//! Every command, flag and enumerated value of the last release is still accepted.
 
 use harness::project::Project;
 
 use crate::record::{Record, nothing_is_lost};
 
-/// The lines that have been tried, and whether each parses. The releases have most of their lines in common.
-static VERDICTS: Mutex<BTreeMap<String, bool>> = Mutex::new(BTreeMap::new());
-
 /// Whether the arguments parse. With `--help` at their end, nothing is executed.
 fn parses(project: &Project, command: &str, spellings: &[&str]) -> bool {
     let words = command.split(' ').skip(1).chain(spellings.iter().flat_map(|spelling| spelling.split(' ')));
     let line = words.chain(["--help"]).collect::<Vec<_>>().join(" ");
-    *VERDICTS.lock().unwrap().entry(line).or_insert_with_key(|line| {
-        let output = project.command(line).env("ZKCTL_INVENTORY", "missing.yaml").output().unwrap();
-        // A subcommand that is gone can pass for an operand; the help is then that of its parent.
-        output.status.success() && String::from_utf8_lossy(&output.stdout).contains(command)
-    })
+    let output = project.command(&line).env("ZKCTL_INVENTORY", "missing.yaml").output().unwrap();
+    // A subcommand that is gone can pass for an operand; the help is then that of its parent.
+    output.status.success() && String::from_utf8_lossy(&output.stdout).contains(command)
 }
 
 /// The lines of one command that no longer parse. All flags go into one run, once for each of their spellings.
@@ -40,7 +32,7 @@ fn lost(project: &Project, lines: &[Vec<&str>]) -> Vec<String> {
 
 #[test]
 fn commands_and_flags_still_parse() {
-    nothing_is_lost(&Record::all(), |record| {
+    nothing_is_lost(&Record::having("commands.txt"), |record| {
         let (project, text) = (Project::empty("commands"), record.lines("commands.txt"));
         let lines: Vec<Vec<&str>> = text.iter().map(|line| line.split(" | ").collect()).collect();
         lines.chunk_by(|a, b| a[0] == b[0]).flat_map(|lines| lost(&project, lines)).collect()

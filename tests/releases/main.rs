@@ -5,18 +5,16 @@
 //!
 //! | file of a record | holds | checked by |
 //! |---|---|---|
-//! | `commands.txt` | commands, flags, enumerated values | `commands` |
+//! | `commands.txt` | commands, flags, enumerated values; last release only | `commands` |
 //! | `settings.txt` | keys of zoo.cfg and inventories, environment variables | `settings` |
-//! | `session.txt` | exit codes, JSON keys, metrics and HTTP routes of a local ensemble | `session` |
-//! | `library.rs` | the library's public items | `library` |
-//! | `paths.txt` | their paths, beyond which the library may not grow | `growth.py`, which `growth` tests |
+//! | `session.txt` | exit codes, JSON keys, metrics and HTTP routes of a local ensemble; last release only | `session` |
 //! | `project.tar.gz` `znodes.txt` `backup.tar.gz` `export.zk` | data directories, host state, inventory, a backup, an export | `stored` |
 //! | `history.tar.gz` | a backup with history | `stored` |
 //! | `truncated.tar.gz` `truncated.txt` | a copy of truncated transactions, and its znodes | `stored` |
 //! | `recovered.tar.gz` | a project with a recovery record | `stored` |
 //! | `image/` `chart/` | volumes of the container image; volumes and ConfigMaps of the Helm chart | `containers` |
 //!
-//! `operated` runs this build's commands on the releases' own binaries.
+//! `operated` runs this build's commands on the releases' own binaries, and `library` holds the documented names.
 
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 #![allow(clippy::too_many_lines, reason = "a scenario reads best in one piece")]
@@ -24,7 +22,6 @@
 mod breaks;
 mod commands;
 mod containers;
-mod growth;
 mod library;
 mod operated;
 mod record;

@@ -8,16 +8,7 @@ import argparse
 import subprocess
 from pathlib import Path
 
-from recorder import (
-    commands,
-    containers,
-    library,
-    project,
-    session,
-    settings,
-    stored,
-    surface,
-)
+from recorder import commands, containers, project, session, settings, stored
 
 HERE = Path(__file__).resolve().parent
 
@@ -26,7 +17,6 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("commit", help="the release, as the abbreviated hash that names its record")
     parser.add_argument("--binary", type=Path, help="its binary; built from git unless given")
-    parser.add_argument("--rustdoc", type=Path, help="a directory with its rustdoc JSON; made unless given")
     arguments = parser.parse_args()
 
     def build(mode: str) -> Path:
@@ -42,12 +32,8 @@ def main() -> None:
     directory = HERE / arguments.commit
     directory.mkdir(exist_ok=True)
 
-    items = library.Library(arguments.rustdoc or library.document(sources))
-    (directory / "library.rs").write_text(library.record(items))
-    (directory / "paths.txt").write_text(surface.record(items))
-    others = [file.read_text() for file in sorted(HERE.glob("*/commands.txt")) if file.parent != directory]
     with project.temporary(binary) as empty:
-        known_commands = commands.record(empty, sources, others)
+        known_commands = commands.record(empty)
         known_settings = settings.record(empty, sources)
     (directory / "commands.txt").write_text(known_commands)
     (directory / "settings.txt").write_text(known_settings)
@@ -58,7 +44,7 @@ def main() -> None:
         stored.record(empty, inventory, known_commands, directory)
     if (sources / "packaging/helm").is_dir():
         containers.record(binary, sources, HERE.parent.parent / "target", directory)
-    print(f"Recorded in {directory}. A new record needs its line in {HERE / 'library.rs'}, and empties additions.txt.")
+    print(f"Recorded in {directory}. Delete commands.txt and session.txt of the release before it.")
 
 
 if __name__ == "__main__":

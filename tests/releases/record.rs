@@ -61,7 +61,7 @@ impl Record {
 pub(crate) fn nothing_is_lost(records: &[Record], lost: impl Fn(&Record) -> Vec<String> + Sync) {
     let unlisted = |record: &Record| -> Vec<String> {
         let lines = lost(record).into_iter().map(|line| format!("{}: {line}", record.commit));
-        lines.filter(|line| !BEHAVIOUR.contains(&line.as_str())).collect()
+        lines.filter(|line| !BEHAVIOUR.iter().any(|part| line.contains(part))).collect()
     };
     let lines: Vec<String> = thread::scope(|scope| {
         let threads: Vec<_> = records.iter().map(|record| scope.spawn(|| unlisted(record))).collect();

@@ -205,14 +205,6 @@ fn exit_codes_json_keys_metrics_and_routes_are_still_there() {
 }
 
 #[test]
-#[ignore = "runs an ensemble for each release: make gate-slow"]
-fn the_sessions_of_earlier_releases_still_work() {
-    let mut earlier = Record::all();
-    earlier.pop();
-    nothing_is_lost(&earlier, |record| lost(&record.lines("session.txt")));
-}
-
-#[test]
 fn a_missing_key_another_type_or_another_exit_code_is_noticed() {
     let text = "zkctl schema\n\t.title: string\n\t.type: number\n\t.gone\n\texit 0\nzkctl lint\n\texit 0";
     let lost = lost(&text.lines().map(Into::into).collect::<Vec<_>>());

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use harness::project::Project;
 use serde_json::json;
-use zkctl::ops::inventory;
+use zkctl_ops::inventory;
 
 use crate::record::{Record, nothing_is_lost};
 

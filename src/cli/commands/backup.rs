@@ -9,7 +9,7 @@ use zkctl_ops::features::backup::manifest::Manifest;
 use zkctl_ops::features::backup::manifest::Provenance;
 use zkctl_ops::features::backup::retention::{Present, Purged, purge_beside};
 use zkctl_ops::features::backup::store::{self, Stage, oldest_snapshot};
-use zkctl_ops::features::backup::{Copied, backup_here_with, backup_with};
+use zkctl_ops::features::backup::{Copied, backup, backup_here};
 use zkctl_ops::features::kubernetes::Release;
 use zkctl_ops::runner::event::Event;
 use zkctl_proto::format::contents::{Contents, Digest};
@@ -70,13 +70,13 @@ impl Run for Backup {
     fn run(self, cli: Invocation) -> u8 {
         match (&self.verify, &self.to) {
             (Some(Verify::Verify { files }), _) => verify(files, cli.screen),
-            (None, Some(to)) => cli.operate(async |context, screen| backup(context, &self, to, screen).await),
+            (None, Some(to)) => cli.operate(async |context, screen| take(context, &self, to, screen).await),
             (None, None) => exit::USAGE,
         }
     }
 }
 
-async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -> Result<u8, Failure> {
+async fn take(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -> Result<u8, Failure> {
     let to_stdout = to.as_os_str() == "-";
     if to_stdout && wanted.keep.is_some() {
         let why =
@@ -104,12 +104,11 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
     let Copied { manifest, provenance, present } = match container(context).filter(|_| wanted.node.is_none())
     {
         Some((zoo_cfg, cluster)) => {
-            let (manifest, doubt) =
-                backup_here_with(&zoo_cfg, &cluster, (&stage.0, read), wanted.history).await?;
+            let (manifest, doubt) = backup_here(&zoo_cfg, &cluster, (&stage.0, read), wanted.history).await?;
             doubt.into_iter().for_each(|text| context.reporter.report(&Event::Warning(text)));
             Copied { manifest, provenance: Provenance::default(), present: Present::All }
         }
-        None => backup_with(context, wanted.node.as_deref(), (&stage.0, read), wanted.history).await?,
+        None => backup(context, wanted.node.as_deref(), (&stage.0, read), wanted.history).await?,
     };
     let summary = summary(&manifest, oldest_snapshot(&stage.0));
     let archive = store::pack_stage(&stage, &manifest, provenance).await?;

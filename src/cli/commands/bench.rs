@@ -259,7 +259,7 @@ impl Run for Bench {
         if lacks_servers
             && cli.globals.inventory.is_none()
             && let Some(server) =
-                super::container::own_server(&cli, given.is_some()).or_else(compat::local_server)
+                super::container::own_server(&cli, given.is_some()).or_else(default_inventory::local_server)
         {
             err(&format!("no inventory is selected, so the load goes to {server}\n"));
             options.servers.push(server);

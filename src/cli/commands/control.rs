@@ -99,16 +99,13 @@ struct Control {
     nodes: Nodes,
     #[command(flatten)]
     dry: DryRun,
-    #[command(flatten)]
-    old: compat::Limit,
 }
 
 impl Control {
     fn run(self, cli: Invocation, verb: Verb, force: bool) -> u8 {
-        let (inventories, mut nodes) = self.nodes.split();
-        nodes.extend_from_slice(&self.old.limit);
+        let (inventories, nodes) = self.nodes.split();
         let options = ControlOptions { nodes, force, dry_run: self.dry.dry_run };
         let work = async |context: &Context| features::control(context, verb, &options).await;
-        self.old.exit_code(cli.on(inventories).change(&self.dry, work))
+        cli.on(inventories).change(&self.dry, work)
     }
 }

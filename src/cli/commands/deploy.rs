@@ -33,8 +33,6 @@ pub(super) struct Deploy {
     /// With --adopt: confirm with the cluster's name, to skip the prompt
     #[arg(long, value_name = "NAME", requires = "adopt")]
     confirm: Option<String>,
-    #[command(flatten)]
-    forget: compat::Forget,
 }
 
 impl Run for Deploy {
@@ -47,8 +45,8 @@ impl Run for Deploy {
         };
         let cli = cli.on(self.file).allowing(&self.converge.older);
         cli.change(&self.converge.dry, async |context| {
-            let options = self.forget.allow(self.converge.options(context, None).await?);
-            features::deploy_with(context, &options, &choices).await
+            let options = self.converge.options(context, None).await?;
+            features::deploy(context, &options, &choices).await
         })
     }
 }

@@ -7,7 +7,6 @@ use super::prelude::*;
 use crate::cli::output::{plan, table};
 use zkctl_ops::base::finding::{Finding, Severity};
 use zkctl_ops::base::git_ignore;
-use zkctl_ops::compat::import::weighted;
 use zkctl_ops::features::import::{self, Found, ImportOptions, Login, has_secrets, version};
 use zkctl_ops::hosts::agent::protocol::Answer;
 use zkctl_proto::text::Kind;
@@ -63,7 +62,7 @@ impl Run for Import {
         print_json(&json!({
             "schema": 1, "cluster": import.cluster, "file": (!to_stdout).then(|| shown.to_string()),
             "inventory": import.text, "nodes": import.imported.members.iter().map(node_json).collect::<Vec<_>>(),
-            "findings": weighted(findings), "plan": import.plan,
+            "findings": findings.iter().map(finding_json).collect::<Vec<_>>(), "plan": import.plan,
         }));
     } else {
         let told =
@@ -99,7 +98,7 @@ fn next(import: &import::Import) -> String {
         let file = import.file.display();
         return format!("`zkctl deploy {file}` would change nothing either\nnext: zkctl status {file}\n");
     }
-    let refusals: String = plan.refusals.iter().map(|refusal| format!("{}\n", refusal.message)).collect();
+    let refusals: String = plan.refusals.iter().map(|refusal| format!("{}\n", refusal.message())).collect();
     if plan.is_empty() {
         return format!("`zkctl deploy` cannot say yet what it would change:\n{refusals}");
     }
@@ -162,6 +161,11 @@ fn others(import: &import::Import) -> String {
         ));
     }
     out
+}
+
+fn finding_json(Finding { severity, nodes, what, fix, .. }: &Finding) -> serde_json::Value {
+    let weight = if *severity == Severity::Error { "danger" } else { "advice" };
+    json!({ "weight": weight, "nodes": nodes, "what": what, "fix": fix })
 }
 
 /// The findings, the most serious first.

@@ -115,7 +115,7 @@ impl Run for Logs {
                     out(&format!("{} {} {}\n", line.time, line.node, line.text));
                 }
             };
-            let failed = features::logs_where(context, &self.nodes.names(), how, passes, line).await?;
+            let failed = features::logs(context, &self.nodes.names(), how, passes, line).await?;
             if let Some(id) = session.filter(|_| !is_found && self.level.is_none()) {
                 err(&format!(
                     "no log line mentions session {id}: the session may be older than these logs, or log \

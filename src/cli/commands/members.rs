@@ -83,8 +83,6 @@ pub(super) struct AddObserver {
     converge: Converge,
     #[command(flatten)]
     set_aside: SetAside,
-    #[command(flatten)]
-    forget: compat::Forget,
 }
 
 impl Run for AddObserver {
@@ -99,7 +97,7 @@ impl Run for AddObserver {
         change(
             &cli.allowing(&self.converge.older),
             &self.converge.dry,
-            async |context| Ok(self.forget.allow(self.converge.options(context, None).await?)),
+            async |context| self.converge.options(context, None).await,
             &self.set_aside.choices(),
             &wanted,
         )
@@ -119,8 +117,6 @@ pub(super) struct Promote {
     node: String,
     #[command(flatten)]
     converge: Converge,
-    #[command(flatten)]
-    forget: compat::Forget,
 }
 
 impl Run for Promote {
@@ -129,7 +125,7 @@ impl Run for Promote {
         change(
             &cli.allowing(&self.converge.older),
             &self.converge.dry,
-            async |context| Ok(self.forget.allow(self.converge.options(context, None).await?)),
+            async |context| self.converge.options(context, None).await,
             &DatabaseChoices::default(),
             &wanted,
         )
@@ -246,6 +242,6 @@ fn change(
 ) -> u8 {
     cli.change(dry, async |context| {
         let options = ConvergeOptions { dry_run: dry.dry_run, ..options(context).await? };
-        features::change_members_with(context, &options, choices, wanted).await
+        features::change_members(context, &options, choices, wanted).await
     })
 }

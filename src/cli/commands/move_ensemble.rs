@@ -42,7 +42,7 @@ impl Run for Move {
         cli.change(&self.converge.dry, async |context| {
             let mut options = self.converge.options(context, Some(&self.from)).await?;
             options.allowed.keep_old = self.keep_old;
-            features::move_ensemble_with(context, &options, &choices, &self.from).await
+            features::move_ensemble(context, &options, &choices, &self.from).await
         })
     }
 }

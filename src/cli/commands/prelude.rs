@@ -5,10 +5,9 @@ pub(super) use std::path::{Path, PathBuf};
 pub(super) use clap::{Args, Parser, Subcommand};
 pub(super) use serde_json::json;
 
-pub(super) use crate::cli::compat;
 pub(super) use crate::cli::invocation::client_flags::ClientFlags;
 pub(super) use crate::cli::invocation::flags::{Converge, DryRun, EngineName, Nodes, ignores, ignores_all};
-pub(super) use crate::cli::invocation::{Invocation, Run, block_on, complete};
+pub(super) use crate::cli::invocation::{Invocation, Run, block_on, complete, default_inventory};
 pub(super) use crate::cli::output::{
     Screen, can_redraw, err, failure_json, missing, out, paint, print_json, refuse,
 };

@@ -8,7 +8,7 @@ use crate::cli::invocation::time;
 use zkctl_ops::features::backup::history::{Moment, missed};
 use zkctl_ops::features::backup::restorable::{self, Restorable};
 use zkctl_ops::features::backup::store::Stage;
-use zkctl_ops::features::backup::{refuse_directory_of_backups, restore_named};
+use zkctl_ops::features::backup::{refuse_directory_of_backups, restore};
 use zkctl_ops::runner::event::Event;
 use zkctl_proto::zxid::Zxid;
 use zkctl_runtime::Database;
@@ -89,14 +89,13 @@ impl Run for Restore {
             let source = (self.file.as_path(), self.log_dir.as_deref());
             let mut warnings = Vec::new();
             let Restorable { manifest, database, name } =
-                restorable::open_with_warnings(source, moment, &stage.0, (rebuild, load), &mut warnings)
-                    .await?;
+                restorable::open(source, moment, &stage.0, (rebuild, load), &mut warnings).await?;
             for text in warnings.into_iter().chain(missed(moment, manifest.contents.last_zxid)) {
                 context.reporter.report(&Event::Warning(text));
             }
             let dir = stage.0.clone();
             let write = move |epoch| database.write_beginning(epoch, &dir).map_err(|e| e.to_string());
-            restore_named(context, (&manifest, name.as_deref()), self.dry.dry_run, Box::new(write)).await
+            restore(context, (&manifest, name.as_deref()), self.dry.dry_run, Box::new(write)).await
         })
     }
 }

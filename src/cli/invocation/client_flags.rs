@@ -2,9 +2,9 @@
 
 use clap::Args;
 
+use super::default_inventory;
 use super::flags::{Globals, TlsFiles};
 use super::sasl::SaslUser;
-use crate::cli::compat;
 use crate::cli::output::err;
 use zkctl_client::ServerList;
 use zkctl_ops::base::failure::{Failure, exit};
@@ -90,7 +90,9 @@ impl ClientFlags {
         match &self.server {
             Some(_) if is_named => Err(named_twice()),
             Some(list) => Ok(Some(list.clone())),
-            None if variable().is_none() || is_named || !compat::lacks_default_inventory() => Ok(None),
+            None if variable().is_none() || is_named || !default_inventory::lacks_default_inventory() => {
+                Ok(None)
+            }
             None => servers_of_variable(),
         }
     }

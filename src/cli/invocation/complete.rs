@@ -8,7 +8,7 @@ use clap_complete::engine::{
 };
 use clap_complete::env::CompleteEnv;
 
-use crate::cli::compat::default_inventory;
+use super::default_inventory::default_inventory;
 use zkctl_ops::inventory::{load, locate};
 use zkctl_proto::wire::words;
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::{Arg, ArgMatches, Args, Command, ValueEnum};
 
 use super::complete;
-use crate::cli::compat;
+use super::default_inventory;
 use zkctl_client::Tls;
 use zkctl_ops::base::failure::Failure;
 use zkctl_ops::features::{self, Context, ConvergeOptions};
@@ -115,7 +115,7 @@ impl Nodes {
     /// The inventories and the names, for commands whose only argument may be an inventory with any file name.
     pub(crate) fn split(&self) -> (Vec<PathBuf>, Vec<String>) {
         match self.nodes.as_slice() {
-            [only] if compat::is_inventory(only) => (vec![only.into()], Vec::new()),
+            [only] if default_inventory::is_inventory(only) => (vec![only.into()], Vec::new()),
             _ => (self.inventories(), self.names()),
         }
     }

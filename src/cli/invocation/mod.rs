@@ -3,6 +3,7 @@
 pub(crate) mod client_flags;
 pub(super) mod command_line;
 pub(crate) mod complete;
+pub(crate) mod default_inventory;
 pub(crate) mod flags;
 mod kerberos;
 pub(crate) mod sasl;
@@ -19,7 +20,6 @@ use clap::{ArgMatches, FromArgMatches as _};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::cli::compat;
 use crate::cli::output::progress::{Plans, Progress};
 use crate::cli::output::prompt::Prompt;
 use crate::cli::output::terminal::LoginTerminal;
@@ -177,7 +177,7 @@ impl Invocation {
         // `recover` reads files on the hosts, and refuses `--server`.
         let takes_server = self.matches.subcommand_name() != Some("recover");
         let offer_server = |failure: Failure| if takes_server { failure.next(OR_SERVER) } else { failure };
-        let (_, inventory) = context.load().map_err(offer_server)?;
+        let (_, inventory) = context.inventory().map_err(offer_server)?;
         if let Some(question) = question(&inventory.ensemble.name) {
             features::confirm(&context, &question)?;
         }
@@ -259,7 +259,7 @@ impl Invocation {
     fn note_on_default_inventory(&self) -> Option<String> {
         let [argument] = self.inventories.as_slice() else { return None };
         let (given, _) = locate(&std::env::current_dir().ok()?, Some(argument), None).ok()?;
-        let default = compat::default_inventory()?;
+        let default = default_inventory::default_inventory()?;
         (given.canonicalize().ok()? != default.canonicalize().ok()?).then(|| {
             format!(
                 "note: this command used the inventory {}, but a command without -i uses {}\n",
@@ -284,9 +284,7 @@ impl Invocation {
     /// Prints the outcome of a change. Returns the exit code.
     fn print_outcome(&self, outcome: &Outcome, dry: &DryRun) -> u8 {
         let (screen, Outcome { plan, done, status, refused }) = (self.screen, outcome);
-        let name = self.matches.subcommand_name().unwrap_or_default();
         if screen.json {
-            let plan = compat::plan_json(plan, name);
             let mut all = json!({ "schema": 1, "plan": plan, "done": done, "status": status });
             if let Some(failure) = refused {
                 all["error"] = error_json(failure);
@@ -311,6 +309,7 @@ impl Invocation {
         // The final check has observed the goal, so a change succeeds even if the ensemble is degraded for other reasons. But it
         // must have a quorum, unless servers were to stop.
         let status = status.as_ref().map_or(0, Status::exit);
+        let name = self.matches.subcommand_name().unwrap_or_default();
         let needs_quorum = (*done && name != "stop") || matches!(name, "start" | "upgrade" | "rollback");
         let is_result = (status == exit::NO_QUORUM && needs_quorum) || (!done && !plan.nodes.is_empty());
         if is_result { status } else { 0 }

@@ -1,8 +1,7 @@
 //! A plan as text.
 
 use super::streams::paint;
-use zkctl_ops::planner::view::Plan;
-use zkctl_ops::planner::{FileChange, Need, NodePlan};
+use zkctl_ops::planner::{FileChange, Need, NodePlan, Plan};
 
 /// What differs on each node, the changed files, the notes and the steps.
 pub(crate) fn plan(plan: &Plan, colour: bool) -> String {
@@ -99,14 +98,23 @@ fn describe(node: &NodePlan) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use zkctl_ops::planner::view::Refusal;
+    use zkctl_ops::base::finding::{Finding, Refusal, Severity};
 
     #[test]
     fn what_is_refused_is_not_still_to_do_as_well() {
-        let message = "zk1: its host cannot be reached".to_owned();
-        let later = Plan { later: vec![message.clone()], ..Plan::default() };
-        assert_eq!(plan(&later, false), "still to do: zk1: its host cannot be reached\n");
-        let refused = Plan { refusals: vec![Refusal { exit: 1, message }], ..later };
-        assert_eq!(plan(&refused, false), "");
+        let what = "zk1: its host cannot be reached".to_owned();
+        let mut shown = Plan::default();
+        shown.later.push(what.clone());
+        assert_eq!(plan(&shown, false), "still to do: zk1: its host cannot be reached\n");
+        let finding = Finding {
+            severity: Severity::Error,
+            nodes: vec![],
+            hosts: vec![],
+            from: vec![],
+            what,
+            fix: "".into(),
+        };
+        shown.refusals.push(Refusal { exit: 1, finding });
+        assert_eq!(plan(&shown, false), "");
     }
 }

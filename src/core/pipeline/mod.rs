@@ -9,14 +9,11 @@ mod growth;
 mod outstanding;
 pub mod prepare;
 pub mod read;
-mod released_reads;
 pub mod reply;
 
 pub(crate) use growth::RESERVE_PART;
 pub use prepare::{Prepare, WriteRequest};
-pub(crate) use read::Reading;
-pub use read::{AddWatch, ReadRequest, is_plain_read};
-pub use released_reads::Reads;
+pub use read::{AddWatch, ReadRequest, Reading, is_plain_read};
 pub use reply::{After, AnsweredRequest, answer};
 
 #[cfg(test)]

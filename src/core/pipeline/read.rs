@@ -62,12 +62,12 @@ impl<'a> Deref for ReadJob<'a> {
     }
 }
 
-pub(crate) struct Reading<'a, W> {
+pub struct Reading<'a, W> {
     pub(crate) tree: &'a Tree,
     pub(crate) watches: &'a mut W,
     pub(crate) rules: &'a AuthRules,
     /// How many znodes were visited to count, filter or measure them. The length of the answers does not show that work.
-    pub(crate) visited: usize,
+    pub visited: usize,
     /// How many bytes were copied or measured for multiReads and lists, and are not in the answer's buffer.
     pub(crate) discarded: usize,
     /// A multiRead fails when its answer has grown beyond so many bytes.
@@ -88,7 +88,7 @@ pub(crate) struct Reading<'a, W> {
 }
 
 impl<'a, W> Reading<'a, W> {
-    pub(crate) fn new(tree: &'a Tree, watches: &'a mut W, rules: &'a AuthRules) -> Reading<'a, W> {
+    pub fn new(tree: &'a Tree, watches: &'a mut W, rules: &'a AuthRules) -> Reading<'a, W> {
         Reading {
             tree,
             watches,
@@ -185,7 +185,7 @@ impl Reading<'_, WatchTable> {
     /// Appends the reply to `out` as one frame; events that setWatches causes come before it, each in a frame of its
     /// own. An operation that is no read is answered with UNIMPLEMENTED, and the connection must be closed; so it must after the
     /// closeSession of a local session.
-    pub(crate) fn answer(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> After {
+    pub fn answer(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> After {
         if is_plain_read(request.op) {
             self.answer_plain(request, out);
             return After::Keep;

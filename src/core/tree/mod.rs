@@ -247,13 +247,8 @@ impl Tree {
         self.arena.find(path.as_bytes()).map(|index| self.znode(index))
     }
 
-    /// Whether `later` can be a later state of this tree, from the same ensemble: one of the persistent znodes below `/`
-    /// is still there, or there are none to compare.
-    pub fn can_become(&self, later: &Tree) -> bool {
-        later.can_follow(&self.top_znodes())
-    }
-
-    /// The same, for the later tree and the `top_znodes` of the earlier one.
+    /// Whether this tree can be a later state of one with these `top_znodes`, from the same ensemble: one of those znodes is still
+    /// there, or there are none to compare.
     pub(crate) fn can_follow(&self, earlier: &BTreeSet<(Vec<u8>, i64, i64)>) -> bool {
         earlier.is_empty() || !earlier.is_disjoint(&self.top_znodes())
     }

@@ -128,10 +128,6 @@ impl Zab {
         }
     }
 
-    pub fn is_backing_off(&self) -> bool {
-        self.backoff.is_running()
-    }
-
     pub fn disk_space(&self) -> DiskSpace {
         self.shared.disk_space
     }

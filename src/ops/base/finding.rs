@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use serde::Serialize;
+use serde::ser::SerializeMap as _;
+use serde::{Serialize, Serializer};
 
 use crate::base::advice::Advice;
 use crate::base::failure::{Failure, exit};
@@ -112,9 +113,9 @@ impl fmt::Display for Finding {
 
 /// A finding that keeps a plan from running, with the command's exit code.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Refusal {
-    pub(crate) exit: u8,
-    pub(crate) finding: Finding,
+pub struct Refusal {
+    pub exit: u8,
+    pub finding: Finding,
 }
 
 impl Refusal {
@@ -123,8 +124,17 @@ impl Refusal {
     }
 
     /// The problem and its fix.
-    pub(crate) fn message(&self) -> String {
+    pub fn message(&self) -> String {
         self.finding.to_string()
+    }
+}
+
+impl Serialize for Refusal {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut keys = serializer.serialize_map(None)?;
+        keys.serialize_entry("exit", &self.exit)?;
+        keys.serialize_entry("message", &self.message())?;
+        keys.end()
     }
 }
 

@@ -48,12 +48,7 @@ impl<'a> GoalInputs<'a> {
     }
 
     /// The goal for these facts. Nothing is written.
-    pub(crate) fn goal(&self, mut allowed: AllowedChanges, views: &[NodeView]) -> DeployGoal {
-        // A forgotten member that can be reached leaves like any other, and is stopped.
-        let is_known =
-            |sid| views.iter().any(|view| view.node.sid == sid && (view.in_inventory || view.facts.is_ok()));
-        allowed.gone.extend(allowed.forget.iter().filter(|sid| !is_known(**sid)));
-
+    pub(crate) fn goal(&self, allowed: AllowedChanges, views: &[NodeView]) -> DeployGoal {
         let issued = certificates::issue(&self.job.ensemble, views, &self.addresses);
         let certificate_failure = issued.as_ref().err().cloned();
         let issued = issued.unwrap_or_default();

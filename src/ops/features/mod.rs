@@ -23,11 +23,9 @@ pub mod top;
 
 pub use client_ports::{ClientPorts, ServerPrincipals, cluster_of, ensemble_check, hard_quotas};
 pub use deploy::gone_names::gone_ids;
-pub use deploy::{ConvergeOptions, deploy, deploy_with};
+pub use deploy::{ConvergeOptions, deploy};
 pub use inspect::audit::audit;
-pub use inspect::fan_out::{
-    LogFilter, LogLine, bring_agents, connections, exec, logs, logs_where, order, words,
-};
+pub use inspect::fan_out::{LogFilter, LogLine, connections, exec, logs, order, words};
 pub(crate) use inspect::fan_out::{WITH_UPLOAD, glance, lag_of};
 pub use inspect::{
     Builds, Examination, Linted, Rendering, examine, facts_without_project, lint, render, render_monitoring,
@@ -36,8 +34,8 @@ pub use inspect::{
 pub use lifecycle::control::{ControlOptions, control};
 pub use lifecycle::destroy::destroy;
 pub use lifecycle::upgrade::{rollback, upgrade};
-pub use members::relocate::{move_ensemble, move_ensemble_with};
-pub use members::{MemberChange, NewMember, Ports, change_members, change_members_with};
+pub use members::relocate::move_ensemble;
+pub use members::{MemberChange, NewMember, Ports, change_members};
 pub use migrate::finish::finish_migration;
 pub use migrate::migrate;
 pub use migrate::session_key::random_digits;

@@ -25,8 +25,6 @@ pub struct AllowedChanges {
     pub moves: BTreeSet<String>,
     /// Members whose hosts are permanently lost.
     pub gone: BTreeSet<Sid>,
-    /// Members outside the inventory that are removed although they may still run. The others never give up a majority for it.
-    pub forget: BTreeSet<Sid>,
     /// Servers that leave keep serving clients, without a vote.
     pub keep_old: bool,
 }
@@ -259,7 +257,7 @@ pub(crate) fn new_paths(view: &NodeView) -> Vec<String> {
 
 /// The advice to declare one more server lost.
 fn deploy_without(goal: Wanted<'_>, lost: Sid) -> Advice {
-    let mut gone = &goal.allowed.gone - &goal.allowed.forget;
+    let mut gone = goal.allowed.gone.clone();
     gone.insert(lost);
     let flags = gone_flags(gone);
     zkctl!("deploy").args(&flags).worded(format!("deploy with {}", flags.join(" ")))

@@ -88,11 +88,6 @@ pub(crate) fn was_deployed(directory: &Path, cluster: &str, node: Option<&str>) 
 }
 
 /// The reason to refuse a new, empty ensemble if this cluster was deployed before; `None` if it was not.
-pub fn refuse_second(directory: &Path, ensemble: &Ensemble) -> Option<String> {
-    earlier_deploy(directory, ensemble).map(|finding| finding.to_string())
-}
-
-/// Like `refuse_second`.
 pub(crate) fn earlier_deploy(directory: &Path, ensemble: &Ensemble) -> Option<Finding> {
     let deployed = deployed_nodes(directory, &ensemble.name);
     if deployed.is_empty() {

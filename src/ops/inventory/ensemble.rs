@@ -371,11 +371,6 @@ impl Node {
         self.installation() == Installation::Foreign
     }
 
-    /// Whether zkctl installs Apache ZooKeeper on this node, from the inventory's archive.
-    pub fn gets_apache(&self) -> bool {
-        self.needs_archive()
-    }
-
     /// Whether zkctl installs the server from the inventory's archive.
     pub(crate) fn needs_archive(&self) -> bool {
         self.installation() == Installation::Archive

@@ -45,7 +45,7 @@ pub use crate::engine::{APACHE_RELEASE, Engine};
 pub(crate) use check::SETTINGS;
 pub(crate) use deployed::{deployed_host, earlier_deploy, may_be_renamed_copy, move_target, was_deployed};
 pub(crate) use deployed::{deployed_hosts, has_other_deployed_nodes};
-pub use deployed::{forget_nodes, refuse_second, remember_nodes};
+pub use deployed::{forget_nodes, remember_nodes};
 pub(crate) use destination::Destination;
 pub(crate) use draft::quoted;
 pub use draft::{Draft, DraftOptions, Login, refuse_host, refuse_name, refuse_path, refuse_user};

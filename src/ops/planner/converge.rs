@@ -132,8 +132,6 @@ struct Draft<'a> {
     seen: Observation,
     /// The ensemble as it will be after the steps that are planned so far.
     predicted: Change,
-    /// The members of `--forget` that cannot be reached.
-    forgotten: Set,
     plan: Plan,
     verdict: Verdict,
 }
@@ -141,11 +139,8 @@ struct Draft<'a> {
 impl<'a> Draft<'a> {
     /// Builds the model of the ensemble, and marks the servers that must restart or may keep running.
     fn observe(goal: &'a Goal, views: &'a [NodeView], verdict: Verdict) -> Draft<'a> {
-        let AllowedChanges { gone, forget, keep_old, .. } = &goal.allowed;
-        // A forgotten member leaves like one that is gone, but until then it may lead.
-        let mut seen = Observation::new(views, &desired_members(goal, views), &(gone - forget));
-        let forgotten = set_of((gone & forget).iter().filter_map(|sid| seen.registry.index(*sid)));
-        seen.change.gone |= forgotten;
+        let AllowedChanges { gone, keep_old, .. } = &goal.allowed;
+        let mut seen = Observation::new(views, &desired_members(goal, views), gone);
         let waiting = behind::waiting_for_lost_voters(views);
         let is_outdated = |view: &&NodeView| must_restart(goal, view) || waiting.contains(&view.node.sid);
         seen.change.outdated |= seen.set_of(views.iter().filter(is_outdated));
@@ -154,7 +149,7 @@ impl<'a> Draft<'a> {
         }
         let leaderless = seen.change.model.leader().is_none();
         let plan = Plan { leaderless, readdresses: seen.readdresses, ..Plan::default() };
-        Draft { goal, views, predicted: seen.change.clone(), seen, forgotten, plan, verdict }
+        Draft { goal, views, predicted: seen.change.clone(), seen, plan, verdict }
     }
 
     /// Servers that serve without a leader in sight follow the one that is being replaced. They elect another when it stops.
@@ -394,9 +389,6 @@ impl<'a> Draft<'a> {
     }
 
     fn list_postponed_changes(&mut self) {
-        for server in each(self.forgotten) {
-            self.predicted.model.forget(server);
-        }
         notes::add_postponed(self.goal, self.views, &self.predicted, &mut self.plan);
     }
 

@@ -44,9 +44,6 @@ pub struct NodePlan {
     pub why: Vec<String>,
     /// The release it gets, if it has another one.
     pub release: Option<String>,
-    /// The release that `release` replaces.
-    #[serde(skip)]
-    pub replaces: Option<String>,
     pub files: Vec<FileChange>,
 }
 
@@ -104,8 +101,7 @@ pub(super) fn of(
         why.push("bin points to another release".into());
     }
     let release = release.filter(|_| other_release).map(str::to_owned);
-    let replaces = facts.release.clone().filter(|_| other_release);
-    Some(NodePlan { node: view.node.name.clone(), need, why, release, replaces, files: changes })
+    Some(NodePlan { node: view.node.name.clone(), need, why, release, files: changes })
 }
 
 /// The plan for a server that `--keep-old` leaves running. It gets the new cluster file, so that the new nodes can be found
@@ -118,7 +114,6 @@ pub(super) fn of_kept(view: &NodeView, cluster_file: &str) -> Option<NodePlan> {
         need: Need::Files,
         why,
         release: None,
-        replaces: None,
         files: Vec::new(),
     })
 }

@@ -24,7 +24,6 @@ pub mod render;
 pub(crate) mod service_user;
 pub mod status;
 pub(crate) mod step;
-pub mod view;
 mod zoo_cfg_edit;
 
 #[cfg(test)]
@@ -32,12 +31,15 @@ pub(crate) mod tests;
 
 use std::collections::BTreeSet;
 
+use serde::Serialize;
+
 pub use differences::{FileChange, Need, NodePlan};
 use model::{Effect, bit};
 use observation::Observation;
 pub use preparation::DatabaseChoices;
+pub(crate) use step::Action;
+pub use step::Step;
 use step::voters;
-pub(crate) use step::{Action, Step};
 
 use crate::base::finding::{Finding, Refusal, Verdict};
 use crate::hosts::facts::NodeView;
@@ -50,32 +52,36 @@ pub(crate) fn refusals(obstacles: impl IntoIterator<Item = Finding>, exit: u8) -
 }
 
 /// What will be done, why, and what it does to the ensemble.
-#[derive(Clone, Default)]
-pub(crate) struct Plan {
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Plan {
     /// What differs, by node; empty for commands that change no files.
-    pub(crate) nodes: Vec<NodePlan>,
-    pub(crate) steps: Vec<Step>,
+    pub nodes: Vec<NodePlan>,
+    pub steps: Vec<Step>,
     /// What the operator should know before agreeing.
-    pub(crate) notes: Vec<String>,
+    pub notes: Vec<String>,
     /// Changes that cannot be made now, each with the reason.
-    pub(crate) later: Vec<String>,
-    pub(crate) refusals: Vec<Refusal>,
+    pub later: Vec<String>,
+    pub refusals: Vec<Refusal>,
     /// Why there are no steps: with the databases that are left, no leader can be elected.
+    #[serde(skip)]
     pub(crate) dead_end: Option<Finding>,
     /// Whether this is the first start of a new ensemble.
     pub(crate) initialize: bool,
     /// Whether acknowledged writes may be lost, because the quorum is permanently lost.
     pub(crate) may_lose_writes: bool,
     /// Client connections to the old servers that a move stops. These clients may know no other addresses.
+    #[serde(skip)]
     pub(crate) stranded_clients: u64,
     /// Whether the servers start with new addresses in their member lists, which no reconfig has committed.
+    #[serde(skip)]
     pub(crate) readdresses: bool,
     /// Whether no server leads before the first step.
+    #[serde(skip)]
     pub(crate) leaderless: bool,
 }
 
 impl Plan {
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.steps.is_empty()
     }
 

@@ -1,11 +1,15 @@
 //! The steps that a plan can have. A step holds the data that its execution needs, and its title is derived from that data.
 //!
-//! Steps have no `Debug`, because some hold private keys.
+//! Some steps hold private keys, so `Debug` and the JSON show none of that data.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::mem::discriminant;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
+
+use serde::ser::SerializeMap as _;
+use serde::{Serialize, Serializer};
 
 use super::model::Effect;
 use crate::hosts::facts::NodeView;
@@ -16,7 +20,7 @@ use zkctl_proto::zxid::Epoch;
 
 /// One step of a plan.
 #[derive(Clone)]
-pub(crate) struct Step {
+pub struct Step {
     pub(crate) action: Action,
     /// The nodes that the step changes. Empty for a step on the operator's machine.
     pub(crate) nodes: Vec<String>,
@@ -98,7 +102,7 @@ pub(crate) struct Reconfig {
 /// Writes the snapshot from which the ensemble starts in an epoch, and returns its path.
 pub type WriteSnapshot = Box<dyn FnOnce(Epoch) -> Result<PathBuf, String> + Send>;
 
-/// The backup that the steps of one restore share. The default has no snapshot, so its steps fail before they change a host.
+/// The backup that the steps of one restore share.
 #[derive(Default)]
 pub(crate) struct Backup {
     /// The highest epoch in the backup.
@@ -146,6 +150,49 @@ pub(crate) struct PasswordSwitch {
 }
 
 impl Action {
+    /// The value of the JSON key `operation`.
+    pub(crate) fn name(&self) -> &'static str {
+        match self {
+            Action::Upload => "upload",
+            Action::CreateUsers(_) => "create-users",
+            Action::Configure(_) => "configure",
+            Action::Start(_) => "start",
+            Action::Restart(_) => "restart",
+            Action::Lead => "lead",
+            Action::Reconfigure(_) => "reconfigure",
+            Action::Stop => "stop",
+            Action::Retire => "retire",
+            Action::RetireReplaced(_) => "retire-replaced",
+            Action::Destroy => "destroy",
+            Action::DestroyData => "destroy-data",
+            Action::SetAside => "set-aside",
+            Action::Adopt => "adopt",
+            Action::CopyBackup(_) => "copy-backup",
+            Action::Restore(_) => "restore",
+            Action::CreateAuthority(_) => "create-authority",
+            Action::AddAuthority(_) => "add-authority",
+            Action::RemoveAuthority(_) => "remove-authority",
+            Action::WriteCertificates { .. } => "write-certificates",
+            Action::SwitchPasswords(_) => "switch-passwords",
+        }
+    }
+
+    /// The value of the JSON key `action`, which groups the rarer actions with a common one.
+    fn group(&self) -> &'static str {
+        match self {
+            Action::RetireReplaced(_) => "retire",
+            Action::CreateUsers(_)
+            | Action::SetAside
+            | Action::Adopt
+            | Action::CreateAuthority(_)
+            | Action::AddAuthority(_)
+            | Action::RemoveAuthority(_)
+            | Action::WriteCertificates { .. }
+            | Action::SwitchPasswords(_) => "configure",
+            _ => self.name(),
+        }
+    }
+
     /// Whether the operator's consent to this action extends to `later`, which was planned from newer facts.
     pub(super) fn covers(&self, later: &Action) -> bool {
         match self {
@@ -237,7 +284,7 @@ impl Step {
     }
 
     /// The step's description for the operator.
-    pub(crate) fn title(&self) -> String {
+    pub fn title(&self) -> String {
         self.task() + self.effect_on_writes()
     }
 
@@ -300,7 +347,7 @@ impl Step {
     }
 
     /// The end of the title, which says what happens to writes.
-    pub(super) fn effect_on_writes(&self) -> &'static str {
+    fn effect_on_writes(&self) -> &'static str {
         let stays_down = self.stops() || matches!(self.action, Action::RetireReplaced(_));
         match self.writes {
             Effect::None => "",
@@ -308,6 +355,26 @@ impl Step {
             Effect::Gap | Effect::LongGap | Effect::Stuck if stays_down => ": no majority is left",
             Effect::Gap | Effect::LongGap | Effect::Stuck => ": writes wait until this step is done",
         }
+    }
+}
+
+impl fmt::Debug for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.title())
+    }
+}
+
+impl Serialize for Step {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut keys = serializer.serialize_map(None)?;
+        keys.serialize_entry("action", self.action.group())?;
+        keys.serialize_entry("operation", self.action.name())?;
+        keys.serialize_entry("nodes", &self.nodes)?;
+        if let Some(release) = self.update().and_then(|update| update.release.as_ref()) {
+            keys.serialize_entry("release", release)?;
+        }
+        keys.serialize_entry("writes", &self.writes)?;
+        keys.end()
     }
 }
 

@@ -106,7 +106,7 @@ fn facts_mut<'a>(views: &'a mut [NodeView], name: &str) -> &'a mut NodeFacts {
 
 fn shown(plan: &Plan) -> Vec<String> {
     let step = |step: &Step| {
-        let action = format!("{:?}", step.view().action).to_lowercase();
+        let action = step.action.name();
         let gap = if step.writes >= Effect::Gap { " gap" } else { "" };
         format!("{action} {}{gap}", step.nodes.join(" "))
     };
@@ -158,8 +158,7 @@ fn a_second_deploy_does_nothing() {
     let plan = converge(&goal, &running(&goal, "zk2"));
     assert!(
         plan.is_empty() && plan.refusals.is_empty() && plan.later.is_empty() && !plan.initialize,
-        "{:?}",
-        plan.view()
+        "{plan:?}"
     );
 }
 
@@ -350,7 +349,8 @@ fn consent_to_one_step_covers_no_step_of_another_kind_or_with_other_data() {
         let plan = Plan { steps: vec![agreed.clone()], ..Plan::default() };
         let allowed: Vec<String> = steps.iter().filter(|step| plan.allows(step)).map(Step::title).collect();
         assert_eq!(allowed, [agreed.title()]);
-        assert_eq!((agreed.view().action, agreed.view().title()), (view::Action::Configure, agreed.title()));
+        let json = serde_json::to_value(agreed).unwrap();
+        assert_eq!([&json["action"], &json["operation"]], ["configure", agreed.action.name()]);
     }
 }
 

@@ -23,7 +23,6 @@ pub(super) async fn unfinished_move(situation: &Situation<'_>) -> Result<Vec<Fin
     let (Deploy { goal, recovery, .. }, views) = (situation.deploy(), situation.gathered);
     // A move cannot be completed after its hosts or its data are lost.
     let is_lost = !goal.allowed.gone.is_empty()
-        || !goal.allowed.forget.is_empty()
         || (views.iter().any(|view| view.facts.is_ok()) && !views.iter().any(NodeView::has_data));
     if recovery.allows_older || is_lost || !goal.ensemble.leaving.is_empty() {
         return Ok(Vec::new());
@@ -37,8 +36,8 @@ pub(super) async fn older_inventory(situation: &Situation<'_>) -> Result<Vec<Fin
     if recovery.allows_older {
         return Ok(Vec::new());
     }
-    let gone = &goal.allowed.gone | &goal.allowed.forget;
-    let outdated = situation.ask().outdated(situation.gathered, situation.invocation().origin, &gone);
+    let outdated =
+        situation.ask().outdated(situation.gathered, situation.invocation().origin, &goal.allowed.gone);
     Ok(Vec::from_iter(outdated.map(|outdated| outdated.finding())))
 }
 

@@ -3,13 +3,12 @@
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
-use super::{Deploy, Depth, Ruling, Situation, apply, standings};
-use crate::base::finding::Finding;
+use super::{Deploy, Depth, Ruling, Situation, apply};
 use crate::hosts::facts::NodeView;
-use crate::identity::{Intent, attributes};
+use crate::identity::Intent;
 use crate::planner::Plan;
 use crate::planner::control::{self, Control};
-use crate::planner::converge::{self, OtherSteps, Recovery, judged};
+use crate::planner::converge::{OtherSteps, Recovery, judged};
 use crate::planner::goal::Goal;
 
 /// The situation's plan, with the refusals of the rules before those of the planner.
@@ -27,23 +26,6 @@ pub(crate) fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
     let recovery = &Recovery::default();
     let situation = Situation::of_deploy(Deploy { goal, recovery, invocation: None }, views);
     of(situation.planned_by(|| judged(goal, OtherSteps::default(), recovery, views).into_plan()))
-}
-
-/// Every reason to refuse a deploy on the reachable hosts, including nodes that it would not change now.
-pub(crate) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
-    let recovery = &Recovery::default();
-    let situation = Situation::of_deploy(Deploy { goal, recovery, invocation: None }, views);
-    let wanted = goal.wanted();
-    let mut findings = standings::against_deploy(&situation);
-    findings.extend(attributes::other_identities(wanted, views));
-    findings.extend(attributes::unstoppable_members(wanted, views));
-    findings.extend(attributes::unallowed_moves(wanted, views));
-    findings.extend(attributes::foreign_old_nodes(wanted, views));
-    findings.extend(attributes::retired_with_data(wanted, views));
-    findings.extend(attributes::only_successors(views));
-    findings.extend(attributes::taken_address(wanted, views));
-    findings.extend(converge::obstacles(goal, views));
-    findings
 }
 
 /// Plans `start`, `stop`, `restart`, `upgrade`, `rollback` or `lead`.

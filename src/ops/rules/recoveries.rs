@@ -101,28 +101,8 @@ pub(super) fn dead_end_of_a_restore(situation: &Situation<'_>) -> Vec<Finding> {
     Vec::from_iter(situation.plan().dead_end.clone().filter(|_| is_interrupted))
 }
 
-/// Whether the plan gives up a majority with members of `--forget` that cannot be reached.
-fn forgets_a_majority(situation: &Situation<'_>) -> bool {
-    let allowed = &situation.deploy().goal.allowed;
-    let is_member = |sid: &Sid| {
-        let knows_it = |view: &NodeView| {
-            view.node.sid == *sid || view.members().is_some_and(|list| list.get(*sid).is_some())
-        };
-        situation.views.iter().any(knows_it)
-    };
-    situation.plan().may_lose_writes && allowed.gone.intersection(&allowed.forget).any(is_member)
-}
-
-/// Only `--gone` may give up a majority. Forgotten members may hold acknowledged writes, and may go on as an ensemble of their own.
-pub(super) fn forgotten_majority(situation: &Situation<'_>) -> Vec<Finding> {
-    let what =
-        "the members named by --forget may still be running, and the remaining voters are not a majority";
-    let fix = "start those members, or use --gone if they are permanently lost";
-    Vec::from_iter(forgets_a_majority(situation).then(|| Finding::error(what, fix)))
-}
-
 pub(super) fn unasked_survivors(situation: &Situation<'_>) -> Vec<Finding> {
-    if !situation.plan().may_lose_writes || forgets_a_majority(situation) {
+    if !situation.plan().may_lose_writes {
         return Vec::new();
     }
     let Deploy { goal, .. } = situation.deploy();

@@ -170,8 +170,6 @@ pub(super) const RULES: &[Rule] = &[
         Facts(deploys::missing_disks)),
     rule("a move has no data to move", &[Deploy], &[PREFLIGHT], Detail,
         Facts(deploys::nothing_to_move)),
-    rule("`--forget` would give up a majority", &[Deploy], &[QUORUM], Detail,
-        Facts(recoveries::forgotten_majority)),
     rule("a recovery leaves out a server that is not declared lost", &[Deploy], &[QUORUM], Detail,
         Facts(recoveries::unasked_survivors)),
     rule("the directories of a new node cannot be read", &[Deploy], &[PREFLIGHT], Detail,

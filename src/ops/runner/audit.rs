@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::hosts::facts::new_id;
 use crate::inventory::{create_state_dir, state_dir};
-use crate::planner::view::Plan;
+use crate::planner::Plan;
 use crate::planner::{Need, NodePlan};
 
 /// File name of the log in the project's state directory.

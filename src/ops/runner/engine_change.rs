@@ -143,8 +143,7 @@ impl EngineChange {
 async fn check_release(executor: &Executor, old: &NodeView, view: &NodeView) -> Result<(), Failure> {
     let release = view.srvr().filter(|_| view.runs_apache()).and_then(|srvr| release_numbers(&srvr.version));
     let Some([major, minor, _]) = release.filter(|release| *release < [3, 10, 0]) else { return Ok(()) };
-    let is_accepted =
-        |key: &str| executor.approver.as_ref().is_some_and(|approver| approver.accepts_setting(key));
+    let is_accepted = |key: &str| executor.approver.accepts_setting(key);
     let is_set = |key: &str| view.node.config.get(key).is_some_and(|value| !value.trim().is_empty());
     let Some(key) = DIRECTED_STORES.into_iter().find(|key| is_set(key) && !is_accepted(key)) else {
         return Ok(());

@@ -1,6 +1,6 @@
 //! Progress events and confirmation prompts of operations. `cli` displays the events and answers the prompts.
 
-use crate::planner::view::Plan;
+use crate::planner::Plan;
 
 #[derive(Clone, Debug)]
 pub enum Event<'a> {

@@ -34,9 +34,9 @@ use crate::base::failure::{Failure, exit};
 use crate::base::finding::Verdict;
 use crate::hosts::facts::NodeView;
 use crate::identity::Intent;
+use crate::planner::Plan;
 use crate::planner::causes::add_danger;
 use crate::planner::status::status;
-use crate::planner::{Plan, view};
 use crate::rules::{self, Depth, Ruling};
 use crate::runner::event::{Event, Question};
 use crate::runner::executor::Executor;
@@ -75,7 +75,7 @@ async fn stages<O: Operation>(
     let is_refused = !plan.refusals.is_empty();
     let question = if is_refused { None } else { operation.question(&plan, &facts) };
     if question.is_some() {
-        job.context.reporter.report(&Event::Plan(&plan.view()));
+        job.context.reporter.report(&Event::Plan(&plan));
     } else if !dry_run {
         operation.announce(job.context, &plan);
     }
@@ -111,7 +111,7 @@ async fn stages<O: Operation>(
     add_danger(&mut status, job.inquiry().second_ensemble(&completion.views).await);
     Ok(Outcome {
         done: !plan.is_empty(),
-        plan: Plan { later: completion.postponed, ..plan }.view(),
+        plan: Plan { later: completion.postponed, ..plan },
         status: Some(status),
         refused: None,
     })
@@ -184,13 +184,13 @@ fn executor(job: &Job<'_>) -> Result<Executor, Failure> {
         archive: None,
         agent,
         reporter: Arc::clone(&job.context.reporter),
-        approver: Some(Arc::clone(&job.context.approver)),
+        approver: Arc::clone(&job.context.approver),
         interrupted: Arc::clone(&job.context.interrupted),
     })
 }
 
 /// A failure for the changes that the plan had to postpone, such as those on unreachable hosts.
-pub fn left_over(plan: &view::Plan) -> Option<Failure> {
+pub fn left_over(plan: &Plan) -> Option<Failure> {
     let failure = Failure::new(exit::PARTIAL, plan.later.join("\n"));
     (!plan.later.is_empty()).then(|| failure.next("run the same command again when these nodes answer"))
 }

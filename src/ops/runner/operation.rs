@@ -57,7 +57,7 @@ pub(crate) trait Operation: Sync {
 
     /// Shows a plan about which no question is asked.
     fn announce(&self, context: &Context, plan: &Plan) {
-        let mut shown = plan.view();
+        let mut shown = plan.clone();
         if !plan.refusals.is_empty() {
             // A refusal leads with its cause. `--dry-run` shows the differences too.
             shown.nodes.clear();

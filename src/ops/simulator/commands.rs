@@ -19,7 +19,7 @@ use crate::base::{git, scratch};
 use crate::features::backup::manifest::Manifest;
 use crate::features::backup::retention::purge_beside;
 use crate::features::backup::store::{Stage, pack_stage};
-use crate::features::backup::{Copied, backup_with, restore};
+use crate::features::backup::{Copied, backup, restore};
 use crate::features::check::{check, exit_code};
 use crate::features::{
     self, Context, ControlOptions, ConvergeOptions, MemberChange, NewMember, Outcome, Verb,
@@ -31,7 +31,6 @@ use crate::planner::status::Status;
 use crate::runner::event::{Approval, Approver, Event, Question, Reporter};
 use zkctl_proto::config::Role;
 use zkctl_proto::format::contents::Contents;
-use zkctl_proto::ids::Sid;
 
 /// The flags that take no value.
 const SWITCHES: [&str; 5] = ["--allow-older", "--adopt", "--keep-old", "--data", "--force"];
@@ -285,8 +284,7 @@ async fn change(line: &Line, context: &Context) -> Result<Outcome, Failure> {
     let gone: Vec<String> = line.values("--gone").filter(|value| !value.is_empty()).collect();
     let gone = features::gone_ids(context, &gone, from.as_deref()).await?;
     let (moves, keep_old) = (line.values("--allow-move").collect(), line.has("--keep-old"));
-    let forget = line.values("--forget").map(|id| Sid(id.parse().unwrap())).collect();
-    let allowed = AllowedChanges { moves, gone, keep_old, forget };
+    let allowed = AllowedChanges { moves, gone, keep_old };
     let options = &ConvergeOptions { allowed, ..ConvergeOptions::default() };
     let choices = &DatabaseChoices {
         set_aside: Some(line.values("--set-aside").collect()),
@@ -297,7 +295,7 @@ async fn change(line: &Line, context: &Context) -> Result<Outcome, Failure> {
     let host = line.values("--host").next().unwrap_or_default();
     let nodes = ControlOptions { nodes: line.operands.clone(), force: line.has("--force"), dry_run: false };
     let change = match line.verb.as_str() {
-        "deploy" => return features::deploy_with(context, options, choices).await,
+        "deploy" => return features::deploy(context, options, choices).await,
         "start" => return features::control(context, Verb::Start, &nodes).await,
         "stop" => return features::control(context, Verb::Stop, &nodes).await,
         "restart" => return features::control(context, Verb::Restart, &nodes).await,
@@ -310,7 +308,7 @@ async fn change(line: &Line, context: &Context) -> Result<Outcome, Failure> {
                 if line.values("--to").any(|to| to == "apache") { Engine::Apache } else { Engine::Zkctl };
             return features::migrate(context, options, engine, &line.operands).await;
         }
-        "move" => return features::move_ensemble_with(context, options, choices, &from.unwrap()).await,
+        "move" => return features::move_ensemble(context, options, choices, &from.unwrap()).await,
         "add" => MemberChange::Add {
             new: NewMember { name, host, ..NewMember::default() },
             role: Role::Participant,
@@ -321,7 +319,7 @@ async fn change(line: &Line, context: &Context) -> Result<Outcome, Failure> {
         "replace" => MemberChange::Replace { name, host, address: None, ports: [None; 3] },
         other => panic!("the simulator has no command {other}"),
     };
-    features::change_members_with(context, options, choices, &change).await
+    features::change_members(context, options, choices, &change).await
 }
 
 /// A file that counts as another zkctl binary.
@@ -351,7 +349,7 @@ async fn back_up(line: &Line, context: &Context, backups: &mut Vec<Backup>) -> R
     let stage = Stage::new(&dir)?;
     let node = line.operands.first().map(String::as_str);
     let Copied { manifest, provenance, present } =
-        backup_with(context, node, (&stage.0, contents_of), false).await?;
+        backup(context, node, (&stage.0, contents_of), false).await?;
     let (txns, archive) = (staged_txns(&stage.0).into(), pack_stage(&stage, &manifest, provenance).await?);
     let file = stage.publish(&archive, &dir)?;
     if let Some(keep) = line.values("--keep").next() {
@@ -376,5 +374,5 @@ async fn restore_newest(context: &Context, backups: &[Backup]) -> Result<Outcome
     let backup = backups.last().unwrap();
     let (file, bytes) = (context.directory.join("snapshot.1"), encode_snapshot(&backup.txns));
     let write = Box::new(move |_| fs::write(&file, bytes).map(|()| file).map_err(|error| error.to_string()));
-    restore(context, &backup.manifest, false, write).await
+    restore(context, (&backup.manifest, None), false, write).await
 }

@@ -125,8 +125,6 @@ const STORIES: &[Story] = &[
         || after(Healthy, &[Happens(MoveFiles("/data", "/unmounted")), FreshClone])),
     ("a move has no data to move", MOVE,
         || after(Healthy, &[Runs("destroy --data")])),
-    ("`--forget` would give up a majority", "deploy --forget 2 --forget 3",
-        || after(Healthy, &[Happens(Away(&[2, 3])), Edits(RemoveLast), Edits(RemoveLast)])),
     ("a recovery leaves out a server that is not declared lost", RECOVERY,
         with_an_unreachable_observer),
     ("the directories of a new node cannot be read", ADD,

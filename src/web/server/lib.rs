@@ -114,7 +114,7 @@ impl Servers {
         mut login: Login,
         user: impl FnOnce(&ClientPorts) -> Result<Option<(String, Sasl)>, Failure>,
     ) -> Result<Servers, Failure> {
-        let (file, inventory) = context.load()?;
+        let (file, inventory) = context.inventory()?;
         let ports = ClientPorts::reach(context, &inventory.ensemble).await;
         login.sasl = user(&ports)?.map(|(name, sasl)| (Some(name), sasl));
         if login.tls.is_none() {

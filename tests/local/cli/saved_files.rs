@@ -11,9 +11,9 @@ use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::process::{Command, Output};
-use zkctl::auth::digest_md5::{CLIENTS, respond};
 use zkctl::jute;
 use zkctl::wire::opcode::OpCode;
+use zkctl_core::auth::digest_md5::{CLIENTS, respond};
 
 const MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
 const MEMBERS: &str = "initLimit=10\nsyncLimit=5\nserver.1=127.0.0.1:2888:3888\nserver.2=127.0.0.2:2888:3888\n\

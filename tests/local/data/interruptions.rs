@@ -16,9 +16,9 @@ use harness::wait::{SetWhenDropped, setting, until};
 use rustix::process::Signal;
 use serde_json::Value;
 use zkctl::client::CreateMode;
-use zkctl::prng::Prng;
 use zkctl::wire::opcode::OpCode;
 use zkctl_core::auth::digest_id;
+use zkctl_proto::prng::Prng;
 
 /// The requests that count towards a cut.
 #[derive(Clone, Copy, Debug, PartialEq)]

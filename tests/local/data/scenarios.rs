@@ -24,8 +24,8 @@ use harness::server::Server;
 use harness::wait::{DEADLINE, setting, until};
 use tokio::runtime::Runtime;
 use zkctl::client::{AclItem, Client, CreateMode, NewZnode, Options, ServerList};
-use zkctl::prng::Prng;
 use zkctl_core::auth::digest_id;
+use zkctl_proto::prng::Prng;
 
 const SUPER: &str = "--auth digest:super:secret";
 

@@ -5,12 +5,8 @@ use harness::paths;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-/// Only the messages of release 0.1.0 lead to this page.
-const FORWARDING_PAGE: &str = "docs/operations.md";
-
-/// The pages and headings that messages name. Released binaries go on printing them, so no entry is ever removed.
+/// The pages and headings that messages name. The last release's binary goes on printing them.
 const NAMED_BY_MESSAGES: &[(&str, &str)] = &[
-    (FORWARDING_PAGE, "One server becomes three"),
     ("docs/operating/disaster-recovery.md", "A server's data has diverged"),
     ("docs/operating/disaster-recovery.md", "Writes that a leader lacks"),
     ("docs/operating/membership.md", "Grow a standalone server by hand"),
@@ -41,7 +37,7 @@ fn resolve<'a>(page: &Page, link: &'a str) -> (Option<PathBuf>, &'a str) {
 #[test]
 fn every_link_and_anchor_exists_and_every_page_is_linked() {
     let pages = pages_and_test_tables();
-    let (mut problems, mut linked) = (Vec::new(), BTreeSet::from(["README.md", FORWARDING_PAGE]));
+    let (mut problems, mut linked) = (Vec::new(), BTreeSet::from(["README.md"]));
     for page in &pages {
         for link in links(page) {
             let (file, fragment) = resolve(page, &link);
@@ -61,7 +57,7 @@ fn every_link_and_anchor_exists_and_every_page_is_linked() {
 /// mdBook leaves out a page that the table of contents lacks.
 #[test]
 fn every_page_is_on_the_site() {
-    let not_on_the_site = ["README.md", "docs/SUMMARY.md", FORWARDING_PAGE];
+    let not_on_the_site = ["README.md", "docs/SUMMARY.md"];
     let mut expected: Vec<String> = pages().into_iter().map(|page| page.path).collect();
     expected.retain(|path| !not_on_the_site.contains(&path.as_str()));
     let mut listed = contents();

@@ -6,7 +6,7 @@ use harness::server::Server;
 use harness::trees::assert_equal;
 use harness::wait::{until, within};
 use std::time::Duration;
-use zkctl::limits;
+use zkctl_proto::limits;
 
 /// What the leader's log says about the last synchronization of the server with this index.
 fn last_sync(ensemble: &Ensemble, index: usize) -> Option<String> {

@@ -10,7 +10,7 @@ use harness::wait::{setting, until};
 use harness::writers::Writers;
 use std::thread;
 use std::time::{Duration, Instant};
-use zkctl::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 /// Acknowledged writes per client between two faults.
 const BETWEEN: u64 = 20;

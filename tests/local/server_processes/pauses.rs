@@ -9,9 +9,9 @@ use rustix::process::Signal;
 use std::fs;
 use std::time::{Duration, Instant};
 use zkctl::format::snapshot;
-use zkctl::tree::{Tree, TreeOptions};
 use zkctl::wire::opcode::OpCode;
 use zkctl::zxid::Zxid;
+use zkctl_core::tree::{Tree, TreeOptions};
 
 /// The shortest session that these servers give.
 const SESSION: Duration = Duration::from_secs(4);

@@ -11,9 +11,9 @@ use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 use zkctl::ids::SessionId;
-use zkctl::session::password;
 use zkctl::wire::connect::ConnectRequest;
 use zkctl::wire::frame;
+use zkctl_core::session::password;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 /// How long a server is listened to that should say nothing.

@@ -82,7 +82,7 @@ fn corpus() {
         let dir = Path::new(&root).join(target.name);
         fs::create_dir_all(&dir).unwrap();
         for n in 0..64 {
-            let bytes = (target.sample)(&mut zkctl::prng::Prng::new(n));
+            let bytes = (target.sample)(&mut zkctl_proto::prng::Prng::new(n));
             fs::write(dir.join(format!("sample{n}")), bytes).unwrap();
         }
     }

@@ -1,6 +1,6 @@
 //! Changing a valid input a little: what gets past the framing and is wrong further in.
 
-use zkctl::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 /// Lengths and counts at which decoders break.
 const INTERESTING: [i32; 12] =

@@ -6,7 +6,7 @@ use harness::ledger;
 use std::env;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Instant;
-use zkctl::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 /// An execution that takes longer was not bounded by its input: the inputs are some hundred bytes. Far above
 /// what a busy machine adds.

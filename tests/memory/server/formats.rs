@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
 use zkctl_core::auth::{AuthRules, digest_id, identities_of};
-use zkctl_core::pipeline::{After, AnsweredRequest, Prepare, ReadRequest, Reads, WriteRequest, answer};
+use zkctl_core::pipeline::{After, AnsweredRequest, Prepare, ReadRequest, Reading, WriteRequest, answer};
 use zkctl_core::session::password::Passwords;
 use zkctl_core::session::{SessionTable, SessionTracker};
 use zkctl_core::tree::{
@@ -445,7 +445,7 @@ impl Replayed {
             let logged = self.write(session, header.xid, op, body, &ids);
             self.apply(&logged, Some((id, AnsweredRequest { xid: header.xid, op, body })));
         } else {
-            let mut reads = Reads::new(&self.tree, &mut self.watches, &self.rules);
+            let mut reads = Reading::new(&self.tree, &mut self.watches, &self.rules);
             let conn = ConnId(id);
             let request = ReadRequest { xid: header.xid, op, body, session, conn, identities: &ids };
             let out = &mut self.conns.get_mut(&id).unwrap().out;
@@ -565,7 +565,7 @@ proptest! {
         let rules = AuthRules::default();
         for op in (0..110).filter_map(OpCode::from_wire) {
             let mut watches = WatchTable::new(1);
-let mut reads = Reads::new(&tree, &mut watches, &rules);
+let mut reads = Reading::new(&tree, &mut watches, &rules);
             let (session, conn) = (SessionId(1), ConnId(1));
             let request = ReadRequest { xid: 1, op, body: &bytes, session, conn, identities: &[] };
             let mut out = Vec::new();

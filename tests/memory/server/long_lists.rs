@@ -1,7 +1,7 @@
 //! The memory and the work that long lists of children take in the answer to a multiRead.
 
 use zkctl_core::auth::AuthRules;
-use zkctl_core::pipeline::{ReadRequest, Reads};
+use zkctl_core::pipeline::{ReadRequest, Reading};
 use zkctl_core::tree::{Tree, TreeOptions, WatchTable};
 use zkctl_proto::ids::{ConnId, SessionId};
 use zkctl_proto::wire::acl::AclList;
@@ -28,7 +28,7 @@ fn list(times: usize) -> (Vec<u8>, usize) {
     }
     put_multi_end(&mut body);
     let (mut watches, rules, mut out) = (WatchTable::new(1), AuthRules::default(), Vec::new());
-    let mut reads = Reads::new(&tree, &mut watches, &rules);
+    let mut reads = Reading::new(&tree, &mut watches, &rules);
     let (op, conn) = (OpCode::MultiRead, ConnId(1));
     reads.answer(&ReadRequest { xid: 1, op, body: &body, session: SESSION, conn, identities: &[] }, &mut out);
     (out, reads.visited)

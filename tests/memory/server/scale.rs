@@ -6,7 +6,7 @@ use harness::client::get_body;
 use harness::memory::cluster::MemoryCluster;
 use std::time::Instant;
 use zkctl_core::auth::AuthRules;
-use zkctl_core::pipeline::{Prepare, ReadRequest, Reads, WriteRequest};
+use zkctl_core::pipeline::{Prepare, ReadRequest, Reading, WriteRequest};
 use zkctl_core::server::{Event, MemoryLimit, Server, ServerParts, limit_memory};
 use zkctl_core::session::{SessionTable, SessionTracker};
 use zkctl_core::tree::{Loader, Tree, TreeOptions, WatchMode, WatchTable};
@@ -164,7 +164,7 @@ fn writes_of_a_kilobyte() {
         if out.len() > 2 << 20 {
             out.clear();
         }
-        let mut reads = Reads::new(&tree, &mut watches, &rules);
+        let mut reads = Reading::new(&tree, &mut watches, &rules);
         let request = ReadRequest {
             xid,
             op: OpCode::GetData,

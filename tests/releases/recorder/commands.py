@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Iterator
-from pathlib import Path
 
 from .project import Project
 
@@ -14,21 +13,11 @@ HEADER = """\
 """
 
 
-def hidden_names(sources: Path) -> set[str]:
-    """Every name near a `hide` or `alias` in the sources, as it would be spelled on the command line."""
-    names: set[str] = set()
-    for file in sources.glob("src/cli/**/*.rs"):
-        for near in re.findall(r"(?:hide = true|\.hide\(true\)|alias).*\n.*", file.read_text()):
-            names.update(re.sub(r"\B([A-Z])", r"-\1", word).lower() for word in re.findall(r"[A-Za-z_-]{3,}", near))
-    return {name.replace("_", "-") for name in names}
-
-
 class Parser:
     """Asks a release what it accepts. With `--help` at the end, nothing is executed."""
 
-    def __init__(self, project: Project, hidden: set[str]) -> None:
+    def __init__(self, project: Project) -> None:
         self.project = project
-        self.hidden = hidden
 
     def help(self, *arguments: str) -> str | None:
         done = self.project.run(*arguments, "--help", environment={"ZKCTL_INVENTORY": "missing.yaml"})
@@ -39,7 +28,7 @@ class Parser:
         yield parent, text
         if parent and "\nCommands:" not in text:
             return
-        for name in sorted((set(re.findall(r"^  ([a-z][a-z-]+)  ", text, re.MULTILINE)) | self.hidden) - {"help"}):
+        for name in sorted(set(re.findall(r"^  ([a-z][a-z-]+)  ", text, re.MULTILINE)) - {"help"}):
             # An operand also gets help, but that of the parent.
             if self.help(*parent, name) not in (None, text):
                 yield from self.commands((*parent, name))
@@ -80,18 +69,14 @@ def flags(text: str) -> Iterator[tuple[list[str], list[str]]]:
                 yield found, enumerated(entry)
 
 
-def record(project: Project, sources: Path, earlier: list[str]) -> str:
-    """`earlier` are the texts of other records, whose flags this release may have hidden."""
-    parser = Parser(project, hidden_names(sources))
+def record(project: Project) -> str:
+    parser = Parser(project)
     commands = list(parser.commands())
-    candidates = [([f"--{name}"], list[str]()) for name in sorted(parser.hidden)] + list(flags(commands[0][1]))
+    candidates = list(flags(commands[0][1]))
     lines = []
     for command, text in commands:
         name = " ".join(["zkctl", *command])
         shown = {names[0]: (names, values) for names, values in [*candidates, *flags(text)]}
-        for line in (line for record in earlier for line in record.splitlines() if line.startswith(name + " | -")):
-            names = list(dict.fromkeys(re.split("[= ]", spelling)[0] for spelling in line.split(" | ")[1:]))
-            shown.setdefault(names[0], (names, []))
         found = [parser.spellings(command, names, values) for _, (names, values) in sorted(shown.items())]
         lines += [name] + [" | ".join([name, *each]) for each in [*found, parser.operands(command, text)] if each]
     return HEADER + "\n".join(lines) + "\n"

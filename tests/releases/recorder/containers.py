@@ -9,10 +9,11 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 from subprocess import PIPE, Popen
+from typing import Any
 
-from .library import Json
 from .stored import list_znodes, write_znodes
 
+Json = Any
 # Small log files, and a snapshot within a few hundred txns.
 SMALL = {"preAllocSize": 64, "snapCount": 100}
 # The variables and the mount points of a container in each dialect.

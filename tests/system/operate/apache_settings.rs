@@ -6,11 +6,11 @@ use std::time::Duration;
 use harness::client::{Client, create_body};
 use harness::project::Project;
 use harness::wait::{until, within};
-use zkctl::auth::digest_md5::{CLIENTS, respond};
 use zkctl::jute::{self, Reader};
 use zkctl::wire::acl::AclList;
 use zkctl::wire::opcode::OpCode;
 use zkctl::wire::request::CreateRequest;
+use zkctl_core::auth::digest_md5::{CLIENTS, respond};
 
 /// More than Apache ZooKeeper reads from its files by default.
 pub(super) const LARGE: usize = 2_200_000;

@@ -14,7 +14,7 @@ use harness::project::Project;
 use harness::writer::{PACE, Writer, Znodes};
 use tokio::runtime::Runtime;
 use zkctl::client::{Client, ClientError, CreateMode, ErrorCode, Options, ServerList};
-use zkctl::ops::backup::replace;
+use zkctl_ops::hosts::database as replace;
 
 /// A client that goes on whatever happens to its sessions.
 fn client(project: &Project) -> Client {
@@ -205,7 +205,7 @@ fn an_interrupted_restore_is_completed_and_nothing_serves_before() {
     // As it is when the databases of some nodes are exchanged, and those of others not.
     let inventory = fs::read_to_string(project.path.join("inventories/local.yaml")).unwrap();
     let (ensemble, _) =
-        zkctl::ops::inventory::parse("local.yaml", &inventory, &project.path.join("inventories")).unwrap();
+        zkctl_ops::inventory::parse("local.yaml", &inventory, &project.path.join("inventories")).unwrap();
     for node in &ensemble.nodes {
         let bar = replace::bar(node);
         assert!(Command::new(&bar.words[0]).args(&bar.words[1..]).status().unwrap().success());

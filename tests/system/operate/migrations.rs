@@ -16,7 +16,7 @@ use harness::ledger;
 use harness::project::Project;
 use harness::wait::setting;
 use zkctl::client::Options;
-use zkctl::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 /// Longer than a migration takes when nothing else runs.
 const LONGEST_MS: u64 = 12_000;

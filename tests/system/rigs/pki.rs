@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 use zkctl::config::{Store, StoreKind, TlsSettings};
-use zkctl::tls::{Secrets, explain};
+use zkctl_security::{Secrets, explain};
 
 pub(crate) struct Pki {
     dir: PathBuf,

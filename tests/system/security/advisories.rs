@@ -11,7 +11,6 @@ use harness::server::Server;
 use std::fs;
 use std::process::Command;
 use std::time::Duration;
-use zkctl::auth::digest_md5::{CLIENTS, respond};
 use zkctl::jute::{self, Reader};
 use zkctl::wire::acl::{AclBuf, AclEntry, AclList};
 use zkctl::wire::connect::ConnectRequest;
@@ -20,6 +19,7 @@ use zkctl::wire::frame;
 use zkctl::wire::opcode::{OpCode, xid};
 use zkctl::wire::reply::ReplyHeader;
 use zkctl::wire::request::{AuthPacket, CreateRequest, RequestHeader, SetDataRequest, WatchedRequest};
+use zkctl_core::auth::digest_md5::{CLIENTS, respond};
 
 /// One connection with a session, and the watch events that came on it.
 struct Connection {

@@ -7,7 +7,7 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use std::sync::Arc;
 use zkctl::config::{TlsSettings, TlsVersion};
-use zkctl::tls::pem_certificates;
+use zkctl_security::pem_certificates;
 
 /// A text is part of zkctl's reason.
 #[derive(Clone, Copy)]

@@ -2,11 +2,11 @@
 
 use crate::rigs::pki::Pki;
 use rustls::pki_types::CertificateDer;
-use zkctl::auth::AuthRules;
 use zkctl::config::Tls;
-use zkctl::tls::{check_names, member_name_problem, pem_certificates, subject};
 use zkctl::wire::acl::{AclBuf, AclEntry};
 use zkctl::wire::errcode::ErrorCode;
+use zkctl_core::auth::AuthRules;
+use zkctl_security::{check_names, member_name_problem, pem_certificates, subject};
 
 const CN: &[u8] = &[85, 4, 3];
 const O: &[u8] = &[85, 4, 10];

@@ -15,9 +15,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 use zkctl::config::{Store, TlsSettings};
-use zkctl::tls::Secrets;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
+use zkctl_security::Secrets;
 
 /// A server that takes clients with TLS at the port that is returned.
 fn locked(name: &str, kind: &str, more: &str) -> (Ensemble, PathBuf, u16) {

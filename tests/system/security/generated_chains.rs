@@ -14,7 +14,7 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::sign::{CertifiedKey, SigningKey, SingleCertAndKey};
 use std::sync::Arc;
 use zkctl::config::TlsSettings;
-use zkctl::tls::Secrets;
+use zkctl_security::Secrets;
 
 type Der = Vec<u8>;
 

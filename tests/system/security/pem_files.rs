@@ -2,7 +2,7 @@
 
 use crate::rigs::pki::{Pki, handshake, load};
 use zkctl::config::TlsSettings;
-use zkctl::tls::plain_pem;
+use zkctl_security::plain_pem;
 
 fn utf16(text: &str) -> Vec<u8> {
     format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect()

@@ -18,7 +18,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
-use zkctl::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 /// What nmap tries at each port, besides finding out what serves there. None of these looks at other hosts.
 const SCRIPTS: &str = "banner,fingerprint-strings,http-headers,http-methods,rpcinfo,ssl-ccs-injection,ssl-cert,ssl-enum-ciphers,\

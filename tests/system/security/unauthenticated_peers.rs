@@ -16,8 +16,8 @@ use zkctl::ids::Sid;
 use zkctl::wire::quorum::LearnerInfo;
 use zkctl::wire::vote::{Hello, Notification, PeerState};
 use zkctl::wire::words::Mode;
-use zkctl::zab::Message;
 use zkctl::zxid::Epoch;
+use zkctl_core::zab::Message;
 
 /// The epoch that three such packets once made every server store.
 const LATE: Epoch = Epoch(0x7fff_ffff);

@@ -4,7 +4,7 @@
 use std::fmt;
 use std::fs;
 use std::path::{Path, PathBuf};
-use zkctl::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 /// A part of a server's files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

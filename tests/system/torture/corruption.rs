@@ -16,8 +16,8 @@ use harness::writers::Writers;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use zkctl::prng::Prng;
 use zkctl::runtime::exit_code;
+use zkctl_proto::prng::Prng;
 
 /// What the files hold at least: acknowledged writes.
 const WRITES: u64 = 700;

@@ -38,8 +38,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 use workloads::{Shared, Worker};
 use zkctl::jute::Reader;
-use zkctl::prng::Prng;
 use zkctl::wire::reply::Stat;
+use zkctl_proto::prng::Prng;
 
 /// Answers in a second below which a run proves nothing.
 const RATE_MIN: u64 = 20;

@@ -17,7 +17,7 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::thread;
 use std::time::{Duration, Instant};
-use zkctl::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 const WRITERS: u64 = 4;
 /// Acknowledged writes between two cuts, at least, and a drawn number more.

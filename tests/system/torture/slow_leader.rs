@@ -3,7 +3,7 @@
 use harness::client::Client;
 use harness::ensemble::Ensemble;
 use harness::strace::Strace;
-use zkctl::limits::SNAPSHOT_SLICE;
+use zkctl_proto::limits::SNAPSHOT_SLICE;
 
 const ZNODES: usize = 24;
 const VALUE_BYTES: usize = 1_000_000;

@@ -78,7 +78,8 @@ impl Run for Container {
 
 /// The client address of this container's server, for commands that are given neither a server nor an inventory.
 pub(super) fn own_server(cli: &Invocation, uses_tls: bool) -> Option<String> {
-    let lacks_inventory = |_: &PathBuf| cli.globals.inventory.is_none() && compat::lacks_default_inventory();
+    let lacks_inventory =
+        |_: &PathBuf| cli.globals.inventory.is_none() && default_inventory::lacks_default_inventory();
     let config = run_dir().filter(lacks_inventory)?.join("zoo.cfg");
     if uses_tls { agent::secure_client_address_of(&config) } else { agent::client_address_of(&config) }
 }

@@ -70,7 +70,7 @@ pub(crate) struct Recover {
 
 impl Run for Recover {
     fn run(self, cli: Invocation) -> u8 {
-        let lacks_inventory = cli.globals.inventory.is_none() && compat::lacks_default_inventory();
+        let lacks_inventory = cli.globals.inventory.is_none() && default_inventory::lacks_default_inventory();
         if lacks_inventory || self.connect.client.server.is_some() {
             let failure = Failure::new(
                 exit::USAGE,

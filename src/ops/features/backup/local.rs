@@ -29,17 +29,8 @@ fn port_in_own_line(zoo_cfg: &Path) -> Option<ClientAddress> {
 
 /// Copies the database of the server with this zoo.cfg into `stage`, and verifies it with `read`. Also returns why the copy
 /// may lack acknowledged writes, if it may.
+/// `with_history` adds the older snapshots and logs that the server keeps.
 pub async fn backup_here(
-    zoo_cfg: &Path,
-    cluster: &str,
-    stage: &Path,
-    read: Read,
-) -> Result<(Manifest, Option<String>), Failure> {
-    backup_here_with(zoo_cfg, cluster, (stage, read), false).await
-}
-
-/// Like `backup_here`. `with_history` adds the older snapshots and logs that the server keeps.
-pub async fn backup_here_with(
     zoo_cfg: &Path,
     cluster: &str,
     (stage, read): (&Path, Read),

@@ -22,7 +22,7 @@ mod take;
 mod tests;
 
 pub use crate::planner::step::WriteSnapshot as Write;
-pub use local::{backup_here, backup_here_with};
-pub use restore::{restore, restore_named};
+pub use local::backup_here;
+pub use restore::restore;
 pub use shelf::refuse_directory_of_backups;
-pub use take::{Copied, Read, backup, backup_with};
+pub use take::{Copied, Read, backup};

@@ -28,17 +28,8 @@ pub struct Restorable<D> {
 }
 
 /// `stage` is an empty directory. `log_dir` is the `dataLogDir` of a data directory.
+/// Adds to `warnings` why the database may not be that of the moment.
 pub async fn open<D: Send + 'static>(
-    (file, log_dir): (&Path, Option<&Path>),
-    moment: Option<Moment>,
-    stage: &Path,
-    functions: (Rebuild, Load<D>),
-) -> Result<Restorable<D>, Failure> {
-    open_with_warnings((file, log_dir), moment, stage, functions, &mut Vec::new()).await
-}
-
-/// Like `open`. Adds to `warnings` why the database may not be that of the moment.
-pub async fn open_with_warnings<D: Send + 'static>(
     (file, log_dir): (&Path, Option<&Path>),
     moment: Option<Moment>,
     stage: &Path,

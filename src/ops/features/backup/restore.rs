@@ -25,17 +25,8 @@ const BUILT_IN_ZNODES: u64 = 5;
 const BYTES_OF_ZNODE: u64 = 100;
 
 /// Restores the backup that `manifest` describes to all nodes.
+/// `name` is that of a snapshot or data directory, which has no manifest of its own.
 pub async fn restore(
-    context: &Context,
-    manifest: &Manifest,
-    dry_run: bool,
-    write: WriteSnapshot,
-) -> Result<Outcome, Failure> {
-    restore_named(context, (manifest, None), dry_run, write).await
-}
-
-/// Like `restore`. `name` is that of a snapshot or data directory, which has no manifest of its own.
-pub async fn restore_named(
     context: &Context,
     (manifest, name): (&Manifest, Option<&str>),
     dry_run: bool,

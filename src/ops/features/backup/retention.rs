@@ -131,12 +131,8 @@ pub struct Purged {
     pub spared: BTreeMap<PathBuf, Spared>,
 }
 
-/// Deletes all but the newest `keep` backups of a cluster.
-pub fn purge(dir: &Path, cluster: &str, keep: usize) -> Result<Vec<PathBuf>, Failure> {
-    purge_up_to(dir, cluster, keep, None, &Present::All).map(|purged| purged.removed)
-}
-
-/// Like `purge`, after the backup `new` was written. Files that are dated later neither count nor are deleted: a clock was wrong.
+/// Deletes all but the newest `keep` backups of a cluster, after the backup `new` was written.
+/// Files that are dated later neither count nor are deleted: a clock was wrong.
 pub fn purge_beside(new: &Path, cluster: &str, keep: usize, present: &Present) -> Result<Purged, Failure> {
     let name = new.file_name().unwrap_or_default().to_string_lossy();
     purge_up_to(durable::directory(new), cluster, keep.max(1), Some(&name), present)
@@ -188,8 +184,11 @@ mod tests {
             "prod-keep-this.tar.gz",
         ];
         names.iter().for_each(|name| fs::write(dir.join(name), "").unwrap());
-        assert_eq!(purge(&dir, "prod", 3).unwrap(), [""; 0].map(PathBuf::from));
-        assert_eq!(purge(&dir, "prod", 2).unwrap(), [dir.join(names[0])]);
+        assert_eq!(
+            purge_up_to(&dir, "prod", 3, None, &Present::All).unwrap().removed,
+            [""; 0].map(PathBuf::from)
+        );
+        assert_eq!(purge_up_to(&dir, "prod", 2, None, &Present::All).unwrap().removed, [dir.join(names[0])]);
         assert_eq!(fs::read_dir(&*dir).unwrap().count(), 4);
     }
 

@@ -27,17 +27,6 @@ pub(super) const WAIT: Duration = Duration::from_millis(100);
 /// Reads the database below a directory.
 pub type Read = fn(&Path) -> Result<Contents, String>;
 
-/// Copies the database of `node`, or else of a serving follower or observer, into `stage`, and verifies it with `read`. The
-/// copy holds every write that was acknowledged before the call. The manifest lists no files yet.
-pub async fn backup(
-    context: &Context,
-    node: Option<&str>,
-    stage: &Path,
-    read: Read,
-) -> Result<Manifest, Failure> {
-    backup_with(context, node, (stage, read), false).await.map(|copied| copied.manifest)
-}
-
 /// Describes a database that was copied into a stage.
 pub struct Copied {
     pub manifest: Manifest,
@@ -45,8 +34,10 @@ pub struct Copied {
     pub present: Present,
 }
 
-/// Like `backup`. `with_history` adds the older snapshots and logs that the host keeps.
-pub async fn backup_with(
+/// Copies the database of `node`, or else of a serving follower or observer, into `stage`, and verifies it with `read`. The
+/// copy holds every write that was acknowledged before the call. The manifest lists no files yet.
+/// `with_history` adds the older snapshots and logs that the host keeps.
+pub async fn backup(
     context: &Context,
     node: Option<&str>,
     (stage, read): (&Path, Read),

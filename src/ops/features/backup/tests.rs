@@ -65,7 +65,7 @@ fn restored(world: &World) -> Result<Outcome, Failure> {
     let write = Box::new(move |_| {
         fs::write(&snapshot, Hosts::empty_snapshot()).map(|()| snapshot).map_err(|e| e.to_string())
     });
-    world.block_on(restore(&world.context(), &Manifest::example(), false, write))
+    world.block_on(restore(&world.context(), (&Manifest::example(), None), false, write))
 }
 
 /// For each server that can start, whether it would start with the restored data.

@@ -128,18 +128,6 @@ impl Findings<'_> {
     }
 }
 
-/// All findings, most severe first.
-pub fn findings(goal: &Goal, views: &[NodeView], hosts: &[CheckedHost]) -> Vec<Finding> {
-    let mut out = Findings { goal, all: Vec::new(), blocked: Vec::new() };
-    for mut obstacle in crate::rules::plans::obstacles(goal, views) {
-        let nodes = std::mem::take(&mut obstacle.nodes);
-        out.merge(&nodes, obstacle);
-    }
-    of_hosts(&mut out, views, hosts, &Conditions::default());
-    out.all.sort_by_key(|finding| finding.severity);
-    out.all
-}
-
 /// Adds the findings that follow from the output of the hosts' scripts.
 fn of_hosts(out: &mut Findings<'_>, views: &[NodeView], hosts: &[CheckedHost], conditions: &Conditions) {
     if lacks_quorum(views) {

@@ -72,9 +72,21 @@ impl World {
         World { hosts: hosts.collect(), views: goal.ensemble.nodes.iter().map(view).collect(), goal }
     }
 
+    /// The findings of the planner and of the hosts, most severe first.
+    fn findings(&self) -> Vec<Finding> {
+        let mut out = Findings { goal: &self.goal, all: Vec::new(), blocked: Vec::new() };
+        for mut obstacle in crate::planner::converge::obstacles(&self.goal, &self.views) {
+            let nodes = std::mem::take(&mut obstacle.nodes);
+            out.merge(&nodes, obstacle);
+        }
+        of_hosts(&mut out, &self.views, &self.hosts, &Conditions::default());
+        out.all.sort_by_key(|finding| finding.severity);
+        out.all
+    }
+
     fn shown(&self) -> Vec<String> {
         let line = |f: Finding| format!("{:?} {}: {} | {}", f.severity, f.nodes.join(","), f.what, f.fix);
-        findings(&self.goal, &self.views, &self.hosts).into_iter().map(line).collect()
+        self.findings().into_iter().map(line).collect()
     }
 }
 
@@ -229,13 +241,13 @@ fn a_host_that_does_not_answer_is_one_finding() {
         world.shown(),
         ["Unreachable zk1: no answer within 5 s | when `ssh me@10.0.0.1` works from here, check again"]
     );
-    assert_eq!(exit_code(&findings(&world.goal, &world.views, &world.hosts)), 4);
+    assert_eq!(exit_code(&world.findings()), 4);
     world.hosts[1].report = Err(Trouble::NoCommands("sudo: a password is required (exit code 1)".into()));
     let found = world.shown();
     assert_eq!(found.len(), 2, "{found:#?}");
     assert!(found[0].starts_with("Error zk2: commands cannot run as root: sudo: a password"), "{found:#?}");
     assert!(found[0].contains("`me ALL=(ALL) NOPASSWD: ALL`"), "{found:#?}");
-    assert_eq!(exit_code(&findings(&world.goal, &world.views, &world.hosts)), 8);
+    assert_eq!(exit_code(&world.findings()), 8);
 }
 
 #[test]

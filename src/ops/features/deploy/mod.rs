@@ -80,11 +80,7 @@ pub(super) struct Deployment {
 pub(super) type EngineCorrection =
     Box<dyn Fn(&Inventory, &[NodeView]) -> Result<Option<String>, Failure> + Send + Sync>;
 
-pub async fn deploy(context: &Context, options: &ConvergeOptions) -> Result<Outcome, Failure> {
-    deploy_with(context, options, &DatabaseChoices::default()).await
-}
-
-pub async fn deploy_with(
+pub async fn deploy(
     context: &Context,
     options: &ConvergeOptions,
     choices: &DatabaseChoices,

@@ -22,8 +22,7 @@ use crate::inventory::{Become, Destination, InventoryError, Ssh, of_text};
 use crate::planner::goal::AllowedChanges;
 use crate::planner::model::Effect;
 use crate::planner::step::Update;
-use crate::planner::view::Plan;
-use crate::planner::{self, Action, Step};
+use crate::planner::{Action, Plan, Step};
 use crate::rules::plans::converge;
 use crate::runner::event::Event;
 use crate::runner::job::{Context, Job, goal, in_order, program, renderer};
@@ -125,14 +124,14 @@ async fn try_out(
     job.fleet = Arc::clone(fleet);
     let views = job.facts().await;
     let goal = goal(&job, Arc::new(renderer), program(None)?, AllowedChanges::default(), &views);
-    Ok(Trial { plan: converge(&goal, &views).view(), obstacles: obstacles_to_restarts(&job, &views).await })
+    Ok(Trial { plan: converge(&goal, &views), obstacles: obstacles_to_restarts(&job, &views).await })
 }
 
 /// The refusals of the checks that every restart goes through.
 async fn obstacles_to_restarts(job: &Job<'_>, views: &[NodeView]) -> Vec<Finding> {
     let nodes = views.iter().filter(|view| view.is_running()).map(|view| view.node.name.clone()).collect();
     let step = Step { action: Action::Restart(Update::default()), nodes, writes: Effect::None, serves: true };
-    let plan = planner::Plan { steps: vec![step], ..planner::Plan::default() };
+    let plan = Plan { steps: vec![step], ..Plan::default() };
     let mut verdict = restartable::check(job, &plan, views).await;
     verdict.append(other_users::check(job, &plan, views, Extent::Plan).await);
     let refusals = verdict.findings().filter(|(_, exit)| exit.is_some());

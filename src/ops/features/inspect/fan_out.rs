@@ -179,11 +179,6 @@ pub async fn order(
     end(&job, failures).await
 }
 
-/// Gathers facts so that `fleet` learns where the agents are. It copies one to a host that lacks it when that is first asked.
-pub async fn bring_agents(_: &Context, fleet: &Arc<Fleet>, ensemble: &Arc<Ensemble>) {
-    glance(fleet, ensemble).await;
-}
-
 /// The facts for a command that only reads: it waits no longer for a silent host than `status` does.
 pub(crate) async fn glance(fleet: &Arc<Fleet>, ensemble: &Ensemble) -> Vec<NodeView> {
     Inquiry { fleet, ensemble, project: &Project::default() }.gather(false, FactsTimeout::InAll(GLANCE)).await
@@ -245,22 +240,13 @@ pub struct LogLine {
     pub text: String,
 }
 
-/// Shows the nodes' logs merged by time: the last `lines` of each, none before `since`. With `follow` it continues until
-/// interrupted.
-pub async fn logs(
-    context: &Context,
-    names: &[String],
-    how: (usize, Option<&str>, bool),
-    show: impl FnMut(&LogLine),
-) -> Result<Vec<NodeReply<()>>, Failure> {
-    logs_where(context, names, how, None, show).await
-}
-
 /// Decides whether a line is shown, given the node's name and the line. It sees each node's lines in their order.
 pub type LogFilter<'a> = &'a mut (dyn FnMut(&str, &str) -> bool + Send);
 
-/// Like `logs`. With a `filter`, `lines` counts only the lines that pass it.
-pub async fn logs_where(
+/// Shows the nodes' logs merged by time: the last `lines` of each, none before `since`. With `follow` it continues until
+/// interrupted.
+/// With a `filter`, `lines` counts only the lines that pass it.
+pub async fn logs(
     context: &Context,
     names: &[String],
     (lines, since, follow): (usize, Option<&str>, bool),

@@ -68,14 +68,6 @@ pub enum MemberChange {
 pub async fn change_members(
     context: &Context,
     options: &ConvergeOptions,
-    change: &MemberChange,
-) -> Result<Outcome, Failure> {
-    change_members_with(context, options, &DatabaseChoices::default(), change).await
-}
-
-pub async fn change_members_with(
-    context: &Context,
-    options: &ConvergeOptions,
     choices: &DatabaseChoices,
     change: &MemberChange,
 ) -> Result<Outcome, Failure> {

@@ -13,14 +13,6 @@ use crate::runner::job::{Context, Outcome, read, stem};
 pub async fn move_ensemble(
     context: &Context,
     options: &ConvergeOptions,
-    from: &Path,
-) -> Result<Outcome, Failure> {
-    move_ensemble_with(context, options, &DatabaseChoices::default(), from).await
-}
-
-pub async fn move_ensemble_with(
-    context: &Context,
-    options: &ConvergeOptions,
     choices: &DatabaseChoices,
     from: &Path,
 ) -> Result<Outcome, Failure> {

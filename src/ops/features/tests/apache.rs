@@ -49,22 +49,17 @@ fn apache_is_installed_and_upgraded_after_any_fault() {
 
 #[test]
 fn apache_servers_with_kerberos_learn_of_a_new_host_before_its_server_starts() {
-    use crate::planner::view::Action;
     let world = World::new("apache-kerberos", "zk1 zk2 zk3");
     with(&world, "3.9.6");
     world.write(&(std::fs::read_to_string(world.file()).unwrap() + "kerberos: { keytab: /keytab }\n"));
     deployed(&world);
     let plan = world.run(&add("zk4", 4, Role::Observer)).unwrap().plan;
-    let starts =
-        plan.steps.iter().map(|step| step.action).filter(|it| matches!(it, Action::Start | Action::Restart));
-    assert_eq!(
-        starts.collect::<Vec<_>>(),
-        [Action::Restart, Action::Restart, Action::Restart, Action::Start]
-    );
+    let starts = plan.steps.iter().filter(|step| step.starts()).map(|step| step.action.name());
+    assert_eq!(starts.collect::<Vec<_>>(), ["restart", "restart", "restart", "start"]);
     // One of them leads.
     for (name, host) in [("zk3", "10.0.0.5"), ("zk2", "10.0.0.6"), ("zk1", "10.0.0.7")] {
         let plan = world.run(&replace(name, host)).unwrap().plan;
-        assert_eq!(plan.steps.last().map(|step| step.action), Some(Action::Start), "{name}");
+        assert_eq!(plan.steps.last().map(|step| step.action.name()), Some("start"), "{name}");
     }
 }
 

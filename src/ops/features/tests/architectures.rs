@@ -98,7 +98,7 @@ fn the_flag_wins_over_the_inventory() {
     world.refuses(&Invocation::Deploy, "inventories/missing: there is no such file");
     let expected = [OWN_ARCH, OTHER_ARCH].map(|arch| release(&dir, VERSION, arch));
     let options = ConvergeOptions { binary: Some(dir.clone()), ..ConvergeOptions::default() };
-    assert!(world.block_on(deploy(&world.context(), &options)).unwrap().done);
+    assert!(world.block_on(deploy(&world.context(), &options, &DatabaseChoices::default())).unwrap().done);
     assert_eq!(["zk1", "zk3"].map(|node| runs(&world, node)), expected);
     let expected = [OWN_ARCH, OTHER_ARCH].map(|arch| release(&dir, "99.0.0", arch));
     world.run(&Invocation::Upgrade(Some(dir))).unwrap();

@@ -29,6 +29,7 @@ use crate::hosts::agent::Mode;
 use crate::hosts::agent::protocol::Answer;
 use crate::hosts::transport::{Command, Output, Program};
 use crate::inventory::Engine;
+use crate::planner::DatabaseChoices;
 use crate::planner::goal::AllowedChanges;
 use crate::runner::event::{Approval, Approver, Event, Question, Reporter};
 use crate::runner::job::read;
@@ -211,20 +212,22 @@ impl Invocation {
                         .map(|()| snapshot)
                         .map_err(|e| e.to_string())
                 });
-                restore(context, &Manifest::example(), dry_run, write).await
+                restore(context, (&Manifest::example(), None), dry_run, write).await
             }
             Invocation::Rotate(finish) => {
                 rotate(context, RotateOptions { finish: *finish, force: false, dry_run }).await
             }
             Invocation::Revoke => revoke(context, "app", dry_run).await,
-            Invocation::Deploy => deploy(context, &options).await,
+            Invocation::Deploy => deploy(context, &options, &DatabaseChoices::default()).await,
             Invocation::DeployWithout(gone) => {
                 let gone = gone.iter().map(|id| Sid(*id)).collect();
                 let allowed = AllowedChanges { gone, ..AllowedChanges::default() };
-                deploy(context, &ConvergeOptions { allowed, ..options }).await
+                deploy(context, &ConvergeOptions { allowed, ..options }, &DatabaseChoices::default()).await
             }
             Invocation::Destroy => destroy(context, false, dry_run).await,
-            Invocation::Members(change) => change_members(context, &options, change).await,
+            Invocation::Members(change) => {
+                change_members(context, &options, &DatabaseChoices::default(), change).await
+            }
             Invocation::Control(verb, nodes) => {
                 control(context, *verb, &ControlOptions { nodes: owned(nodes), dry_run, force: false }).await
             }
@@ -239,7 +242,7 @@ impl Invocation {
             Invocation::Move(keep_old) => {
                 let allowed = AllowedChanges { keep_old: *keep_old, ..AllowedChanges::default() };
                 let options = ConvergeOptions { allowed, ..options };
-                move_ensemble(context, &options, Path::new("old.yaml")).await
+                move_ensemble(context, &options, &DatabaseChoices::default(), Path::new("old.yaml")).await
             }
         }
     }
@@ -455,7 +458,7 @@ fn members_change_and_no_server_is_restarted() {
     assert_eq!(["zk1", "zk2"].map(process), before);
     // After a full restart, all use the committed list.
     world.run(&Invocation::Control(Verb::Restart, &[])).unwrap();
-    assert_eq!(world.run(&Invocation::Deploy).unwrap().plan.steps, Vec::new());
+    assert!(world.run(&Invocation::Deploy).unwrap().plan.is_empty());
 }
 
 #[test]
@@ -621,7 +624,10 @@ fn hosts_that_were_installed_anew_join_the_server_that_is_left() {
     let world = World::running("anew", "zk1 zk2 zk3");
     ["10.0.0.2", "10.0.0.3"].into_iter().for_each(|host| world.hosts.reinstall(host));
     let outcome = world.run(&Invocation::DeployWithout(&[2, 3])).unwrap();
-    let voters = |step: &crate::planner::view::Step| step.members.as_ref().map(|list| list.voters().count());
+    let voters = |step: &crate::planner::Step| match &step.action {
+        crate::planner::Action::Reconfigure(reconfig) => Some(reconfig.members.voters().count()),
+        _ => Some(step.update()?.members.as_ref()?.voters().count()),
+    };
     assert_eq!(outcome.plan.steps.iter().map(voters).collect::<Vec<_>>(), [None, Some(1), Some(3), Some(3)]);
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
     assert!(!world.run(&Invocation::Deploy).unwrap().done);

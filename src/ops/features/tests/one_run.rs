@@ -7,7 +7,6 @@ use super::lost::Begun;
 use super::pipeline::titles;
 use super::*;
 use crate::inventory::session_key::KEY_FROM;
-use crate::planner::view::Action;
 use crate::runner::job::apache_archive::example;
 
 /// zkctl's servers, with an inventory that names an archive of Apache ZooKeeper.
@@ -26,8 +25,8 @@ impl World {
         self.block_on(verb.run_as(&self.context(), true)).unwrap()
     }
 
-    fn planned_actions(&self, verb: &Invocation) -> Vec<Action> {
-        self.dry_run(verb).plan.steps.iter().map(|step| step.action).collect()
+    fn planned_actions(&self, verb: &Invocation) -> Vec<&'static str> {
+        self.dry_run(verb).plan.steps.iter().map(|step| step.action.name()).collect()
     }
 
     /// Runs a command, and interrupts it after this many steps.
@@ -43,11 +42,11 @@ impl World {
     }
 }
 
-const ROLLING_RESTART: &[Action] = &[Action::Restart; 3];
+const ROLLING_RESTART: &[&str] = &["restart"; 3];
 
 #[test]
 fn the_plan_of_a_finish_has_the_restarts_that_are_left() {
-    let all = [ROLLING_RESTART, &[Action::Configure], ROLLING_RESTART].concat();
+    let all = [ROLLING_RESTART, &["switch-passwords"], ROLLING_RESTART].concat();
     for done in 1..all.len() {
         let world = World::running("finish-rest", "zk1 zk2 zk3");
         assert_eq!(world.planned_actions(&FinishMigration), all);

@@ -10,7 +10,7 @@ use super::*;
 use crate::hosts::agent::Srvr;
 use crate::hosts::agent::protocol::{ProcessFacts, TakenPort};
 use crate::planner::model::Effect;
-use crate::planner::view::{Action, Plan, Step};
+use crate::planner::{Action, Plan, Step};
 use crate::simulator::{Distortion, NodeFiles};
 
 /// The commands that change no server or file on a host by a plan.
@@ -338,7 +338,9 @@ fn no_server_is_stopped_that_cannot_be_started(row: &Row) {
         result.unwrap();
         assert_eq!(
             told.contains("cannot start its server again"),
-            plan.steps.iter().any(|step| matches!(step.action, Action::Stop | Action::Retire)),
+            plan.steps
+                .iter()
+                .any(|step| matches!(step.action, Action::Stop | Action::Retire | Action::RetireReplaced(_))),
             "{told}"
         );
     }
@@ -398,7 +400,7 @@ fn a_server_without_a_known_start_is_stopped_only_after_a_warning() {
     assert!(world.told().starts_with("zk1: zkctl cannot start its server again once it is stopped"));
     let follower = if world.hosts.leader() == Some(Sid(2)) { &["zk3"] } else { &["zk2"] };
     let plan = world.block_on(Control(Verb::Lead, follower).run_as(&world.context(), true)).unwrap().plan;
-    assert!(plan.refusals[0].message.contains("takes no admin commands"), "{plan:?}");
+    assert!(plan.refusals[0].message().contains("takes no admin commands"), "{plan:?}");
 }
 
 #[test]

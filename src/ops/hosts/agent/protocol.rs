@@ -257,10 +257,6 @@ pub struct NodeFacts {
     /// `tls`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer_identity: Option<(String, String)>,
-    /// Always empty.
-    #[deprecated(note = "checks return findings: see `check::check`")]
-    #[serde(skip)]
-    pub named_files: Vec<(String, String)>,
     pub my_id: Option<String>,
     /// The content of the unit file.
     pub unit: Option<String>,

@@ -49,10 +49,6 @@ impl Facts {
         self.decoded.get_or_init(|| self.decode())
     }
 
-    pub(crate) fn into_sent(self) -> NodeFacts {
-        self.sent
-    }
-
     fn text(&self, file: NodeFile) -> Fact<&str> {
         match self.unreadable.get(&file) {
             Some(why) => Fact::Unreadable(why.clone()),

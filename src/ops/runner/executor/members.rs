@@ -225,6 +225,6 @@ fn leader(views: &[NodeView]) -> Option<&Node> {
 }
 
 /// Whether the leader has no control socket, so that a reconfig must be requested as a client.
-pub(crate) fn needs_client_reconfig(views: &[NodeView]) -> bool {
+fn needs_client_reconfig(views: &[NodeView]) -> bool {
     views.iter().any(|view| leads(view) && view.runs(|engine| !engine.takes_admin_commands))
 }

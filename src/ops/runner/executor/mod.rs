@@ -7,8 +7,6 @@ mod members;
 mod owners;
 mod servers;
 
-pub(crate) use members::needs_client_reconfig;
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -51,8 +49,7 @@ pub(crate) struct Executor {
     /// The archive of Apache ZooKeeper, if zkctl installs it somewhere.
     pub(crate) archive: Option<Arc<Program>>,
     pub(crate) reporter: Arc<dyn Reporter>,
-    /// Absent if a program runs steps through the library, without an operator.
-    pub(crate) approver: Option<Arc<dyn super::event::Approver>>,
+    pub(crate) approver: Arc<dyn super::event::Approver>,
     /// Set when the operator wants to stop after the present step.
     pub(crate) interrupted: Arc<AtomicBool>,
 }

@@ -54,7 +54,7 @@ impl Job<'_> {
     }
 
     pub(crate) fn entry(&self, plan: &Plan) -> Entry {
-        let entry = Entry::new(&self.ensemble.name, &operator_here(), &self.context.command, &plan.view());
+        let entry = Entry::new(&self.ensemble.name, &operator_here(), &self.context.command, plan);
         Entry { begun: utc_now(), ..entry }
     }
 

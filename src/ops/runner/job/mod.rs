@@ -18,8 +18,8 @@ use crate::hosts::facts::{ANSWER, NodeView, Standing};
 use crate::hosts::transport::{FactsTimeout, Fleet, Transport};
 use crate::identity::{self, Inquiry, Intent, MemberHistory, Project};
 use crate::inventory::{self, Ensemble, Inventory, InventoryError, InventoryProblem, Node, locate};
+use crate::planner::Plan;
 use crate::planner::status::Status;
-use crate::planner::{Plan, view};
 use crate::rules::{self, Depth, Ruling, Situation, plans};
 use zkctl_proto::config::nearest;
 
@@ -48,7 +48,7 @@ pub struct Context {
 /// The result of a command that changes an ensemble.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    pub plan: view::Plan,
+    pub plan: Plan,
     /// Whether the plan was executed.
     pub done: bool,
     /// The status afterwards; absent after `--dry-run` and refusals.
@@ -59,7 +59,7 @@ pub struct Outcome {
 impl Outcome {
     /// The outcome of a plan that was refused, or only shown.
     pub(crate) fn not_run(plan: &Plan) -> Outcome {
-        Outcome { refused: Failure::refused(&plan.refusals), plan: plan.view(), done: false, status: None }
+        Outcome { refused: Failure::refused(&plan.refusals), plan: plan.clone(), done: false, status: None }
     }
 }
 
@@ -103,7 +103,7 @@ pub const NOT_BEGUN: &str = "interrupted; nothing was changed";
 
 impl Context {
     /// Locates and reads the inventory, and reports which one it is.
-    pub(crate) fn inventory(&self) -> Result<(PathBuf, Inventory), Failure> {
+    pub fn inventory(&self) -> Result<(PathBuf, Inventory), Failure> {
         let (path, why) = locate(&self.directory, self.argument.as_deref(), self.environment.as_deref())
             .map_err(|e| Failure::new(exit::USAGE, e.to_string()))?;
         self.reporter.report(&Event::Inventory { file: path.display().to_string(), why: why.remark() });

@@ -5,15 +5,15 @@ use super::Target;
 use harness::generate;
 use harness::memory::cluster::{MemoryCluster, hello, recovery_options};
 use zkctl::jute::Reader;
-use zkctl::prng::Prng;
-use zkctl::server::Event;
-use zkctl::storage;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::frame;
 use zkctl::wire::opcode::{OpCode, xid};
 use zkctl::wire::reply::ReplyHeader;
 use zkctl::wire::request::RequestHeader;
 use zkctl::wire::words;
+use zkctl_core::server::Event;
+use zkctl_core::storage;
+use zkctl_proto::prng::Prng;
 
 /// The constant is that of a server with its buffers of a megabyte; a few bytes may ask for the same data
 /// again and again.

@@ -5,9 +5,9 @@ use harness::memory::cluster;
 use harness::memory::cluster::MemoryCluster;
 use harness::memory::disk::SimDisk;
 use std::collections::BTreeMap;
-use zkctl::prng::Prng;
-use zkctl::server::Event;
-use zkctl::storage::{Dir, Disk, FileRef, read_all};
+use zkctl_core::server::Event;
+use zkctl_core::storage::{Dir, Disk, FileRef, read_all};
+use zkctl_proto::prng::Prng;
 
 /// Files with their bytes, and the digest of the tree behind each zxid that it went through.
 #[derive(Clone)]

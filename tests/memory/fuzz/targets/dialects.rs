@@ -7,8 +7,8 @@ use super::Target;
 use harness::generate;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use zkctl::prng::Prng;
 use zkctl_proto::container::{Choice, Config, Database, Files, Mounts, Variables, decide};
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target =
     Target { name: "dialects", run, sample, memory: (2048, 1 << 18), runs: 500 };

@@ -2,8 +2,8 @@
 
 use super::Target;
 use harness::generate;
-use zkctl::auth::digest_md5::{Accounts, CLIENTS, Login, Reply, respond};
-use zkctl::prng::Prng;
+use zkctl_core::auth::digest_md5::{Accounts, CLIENTS, Login, Reply, respond};
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target =
     Target { name: "digest_md5", run, sample, memory: (256, 1 << 16), runs: 2000 };

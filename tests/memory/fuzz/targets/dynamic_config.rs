@@ -3,7 +3,7 @@
 use super::Target;
 use harness::generate;
 use zkctl::config::{MemberList, text_of, version_of_file_name};
-use zkctl::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target =
     Target { name: "dynamic_config", run, sample, memory: (4096, 1 << 16), runs: 15_000 };

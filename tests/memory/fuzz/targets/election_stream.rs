@@ -3,8 +3,8 @@
 use super::client_stream::in_pieces;
 use super::leader_stream::{goes_on, serving};
 use super::{Target, votes};
-use zkctl::prng::Prng;
-use zkctl::server::PeerPort;
+use zkctl_core::server::PeerPort;
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target =
     Target { name: "election_stream", run, sample, memory: (8192, 96 << 20), runs: 75 };

@@ -2,8 +2,8 @@
 
 use super::Target;
 use harness::generate;
-use zkctl::prng::Prng;
 use zkctl_ops::features::data::reformat_export;
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target = Target { name: "export", run, sample, memory: (256, 1 << 19), runs: 2000 };
 

@@ -5,8 +5,8 @@ use harness::generate;
 use std::path::Path;
 use zkctl::config::Role;
 use zkctl::ids::Sid;
-use zkctl::ops::inventory::{self, EditError, Engine, NewNode};
-use zkctl::prng::Prng;
+use zkctl_ops::inventory::{self, EditError, Engine, NewNode};
+use zkctl_proto::prng::Prng;
 
 /// YAML's values are trees of strings; aliases may repeat them, within the parser's own bound.
 pub(crate) const TARGET: Target =

@@ -6,8 +6,8 @@ use super::Target;
 use std::path::Path;
 use zkctl::config::Role;
 use zkctl::ids::Sid;
-use zkctl::ops::inventory::{self, EditError, Engine, NewNode};
-use zkctl::prng::Prng;
+use zkctl_ops::inventory::{self, EditError, Engine, NewNode};
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target =
     Target { name: "inventory_edits", run, sample, memory: (0, 1 << 21), runs: 100 };

@@ -3,7 +3,7 @@
 use super::Target;
 use harness::generate;
 use zkctl::config::Jaas;
-use zkctl::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target = Target { name: "jaas", run, sample, memory: (1024, 1 << 16), runs: 3000 };
 

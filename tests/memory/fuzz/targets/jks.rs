@@ -3,7 +3,7 @@
 use super::Target;
 use harness::generate;
 use zkctl::config::TlsSettings;
-use zkctl::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target = Target { name: "jks", run, sample, memory: (64, 1 << 16), runs: 4000 };
 
@@ -19,7 +19,7 @@ pub(crate) fn run(data: &[u8]) {
     settings.key_store.password = "secret".into();
     // Without the magic number the file would go to the PKCS12 library.
     let store = [&MAGIC, data].concat();
-    if let Err(message) = zkctl::tls::certificates(&settings, &|_| Ok(store.clone())) {
+    if let Err(message) = zkctl_security::certificates(&settings, &|_| Ok(store.clone())) {
         assert!(message.contains("key.jks") && !message.contains("secret"), "{message}");
     }
 }

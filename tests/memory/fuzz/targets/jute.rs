@@ -2,7 +2,7 @@
 
 use super::Target;
 use zkctl::jute::{self, Error, Reader};
-use zkctl::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target = Target { name: "jute", run, sample, memory: (64, 4096), runs: 50_000 };
 

@@ -6,11 +6,11 @@ use super::peer_messages::message;
 use harness::generate;
 use harness::memory::cluster::MemoryCluster;
 use zkctl::ids::Sid;
-use zkctl::prng::Prng;
-use zkctl::server::PeerPort;
 use zkctl::wire::quorum::{LearnerInfo, PROTOCOL_VERSION};
-use zkctl::zab::{Message, Service};
 use zkctl::zxid::{Epoch, Zxid};
+use zkctl_core::server::PeerPort;
+use zkctl_core::zab::{Message, Service};
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target =
     Target { name: "leader_stream", run, sample, memory: (8192, 96 << 20), runs: 75 };

@@ -6,10 +6,10 @@ use super::peer_messages::message;
 use bytes::Bytes;
 use harness::generate;
 use harness::memory::cluster::{MemoryCluster, recovery_options};
-use zkctl::prng::Prng;
-use zkctl::storage;
-use zkctl::zab::Message;
 use zkctl::zxid::{Epoch, Zxid};
+use zkctl_core::storage;
+use zkctl_core::zab::Message;
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target =
     Target { name: "learner_stream", run, sample, memory: (8192, 96 << 20), runs: 100 };
@@ -51,7 +51,7 @@ fn sample(prng: &mut Prng) -> Vec<u8> {
             let mut bytes = Vec::new();
             // A session first: what follows may belong to it.
             super::txns::record(prng, zxid, &mut bytes);
-            let proposal = zkctl::zab::Proposal { zxid, bytes: bytes.into() };
+            let proposal = zkctl_core::zab::Proposal { zxid, bytes: bytes.into() };
             Message::Propose(proposal).encode(&mut out);
             Message::Commit(generate::of(prng, &[zxid, zxid, zxid, Zxid(zxid.0 + 1)])).encode(&mut out);
             zxid = Zxid(zxid.0 + 1);

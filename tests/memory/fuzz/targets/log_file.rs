@@ -3,10 +3,10 @@
 use super::{Target, txns};
 use harness::memory::disk::SimDisk;
 use zkctl::format::txn_log;
-use zkctl::prng::Prng;
-use zkctl::storage::{self, Disk, FileRef, LogReader};
 use zkctl::wire::txn::TxnRecord;
 use zkctl::zxid::Zxid;
+use zkctl_core::storage::{self, Disk, FileRef, LogReader};
+use zkctl_proto::prng::Prng;
 
 /// The reader on a disk has a buffer of a megabyte.
 pub(crate) const TARGET: Target = Target { name: "log_file", run, sample, memory: (64, 4 << 20), runs: 5000 };

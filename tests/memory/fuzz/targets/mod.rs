@@ -31,7 +31,7 @@ pub(crate) mod votes;
 pub(crate) mod words;
 pub(crate) mod zoo_cfg;
 
-use zkctl::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 /// What is fuzzed.
 pub(crate) struct Target {

@@ -6,12 +6,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use zkctl::client::{Client, Options};
 use zkctl::jute;
-use zkctl::prng::Prng;
 use zkctl::wire::acl::AclList;
 use zkctl::wire::connect::ConnectResponse;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::frame;
 use zkctl::wire::reply::{ReplyHeader, Stat, put_multi_end, put_multi_header};
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target =
     Target { name: "operator_client", run, sample, memory: (64, 1 << 20), runs: 75 };

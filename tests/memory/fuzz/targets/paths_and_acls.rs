@@ -3,11 +3,11 @@
 use super::Target;
 use harness::generate;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use zkctl::auth::{self, AuthRules};
 use zkctl::jute::{self, Reader};
-use zkctl::prng::Prng;
-use zkctl::tree::path;
 use zkctl::wire::acl::{AclList, perms};
+use zkctl_core::auth::{self, AuthRules};
+use zkctl_core::tree::path;
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target =
     Target { name: "paths_and_acls", run, sample, memory: (256, 1 << 16), runs: 15_000 };

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use harness::generate;
 use zkctl::ids::{SessionId, Sid};
 use zkctl::jute::Error;
-use zkctl::prng::Prng;
 use zkctl::wire::quorum::{self, AuthInfo, LearnerInfo, PROTOCOL_VERSION, QuorumPacket};
-use zkctl::zab::{Message, Proposal};
 use zkctl::zxid::{Epoch, Zxid};
+use zkctl_core::zab::{Message, Proposal};
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target =
     Target { name: "peer_messages", run, sample, memory: (64, 4096), runs: 50_000 };

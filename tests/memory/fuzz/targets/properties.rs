@@ -3,7 +3,7 @@
 use super::Target;
 use harness::generate;
 use zkctl::config::{Properties, bytes_like, text_of, without};
-use zkctl::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target =
     Target { name: "properties", run, sample, memory: (512, 1 << 16), runs: 3000 };

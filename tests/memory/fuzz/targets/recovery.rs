@@ -7,9 +7,9 @@ use harness::generate;
 use harness::memory::cluster::recovery_options;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use zkctl::prng::Prng;
-use zkctl::storage::{self, Recovered};
-use zkctl::zab::DatabaseState;
+use zkctl_core::storage::{self, Recovered};
+use zkctl_core::zab::DatabaseState;
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target =
     Target { name: "recovery", run, sample, memory: (1 << 16, 32 << 20), runs: 375 };

@@ -2,9 +2,9 @@
 
 use super::Target;
 use zkctl::jute::{self, Reader};
-use zkctl::prng::Prng;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::reply::{self, EventKind, ReplyFrame, ReplyHeader, Stat, WatcherEvent};
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target = Target { name: "replies", run, sample, memory: (64, 4096), runs: 50_000 };
 

@@ -3,7 +3,6 @@
 use super::Target;
 use harness::generate;
 use zkctl::jute::Error;
-use zkctl::prng::Prng;
 use zkctl::wire::connect::{ConnectRequest, ConnectResponse};
 use zkctl::wire::frame;
 use zkctl::wire::opcode::OpCode;
@@ -11,6 +10,7 @@ use zkctl::wire::request::{
     self, AuthPacket, CreateRequest, MultiOps, PathIntRequest, ReconfigRequest, RequestHeader, SetAclRequest,
     SetDataRequest, SetWatches, WatchedRequest,
 };
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target = Target { name: "requests", run, sample, memory: (200, 4096), runs: 50_000 };
 

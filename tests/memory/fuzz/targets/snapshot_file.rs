@@ -4,10 +4,10 @@
 use super::Target;
 use super::database::Database;
 use zkctl::format::snapshot::{self, Verifier};
-use zkctl::prng::Prng;
-use zkctl::storage::Dir;
-use zkctl::tree::{ExtendedTypes, Loader, Tree, TreeOptions};
 use zkctl::zxid::Zxid;
+use zkctl_core::storage::Dir;
+use zkctl_core::tree::{ExtendedTypes, Loader, Tree, TreeOptions};
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target =
     Target { name: "snapshot_file", run, sample, memory: (2048, 1 << 20), runs: 5000 };
@@ -66,7 +66,7 @@ fn whole(seed: u64) -> Vec<u8> {
     let database = Database::make(seed);
     assert!(database.files.iter().any(|(f, _)| f.dir == Dir::Data && f.name.starts_with("snapshot.")));
     let options = harness::memory::cluster::recovery_options();
-    let recovered = zkctl::storage::recover(&mut database.disk(), &options).unwrap();
+    let recovered = zkctl_core::storage::recover(&mut database.disk(), &options).unwrap();
     let mut tree = recovered.tree;
     let mut out = Vec::new();
     let mut writer = snapshot::Writer::begin(&mut out);

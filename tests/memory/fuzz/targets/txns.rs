@@ -4,11 +4,11 @@ use super::Target;
 use harness::generate;
 use zkctl::ids::SessionId;
 use zkctl::jute;
-use zkctl::prng::Prng;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
 use zkctl::wire::txn::{CreateKind, CreateTxn, Txn, TxnDigest, TxnHeader, TxnRecord};
 use zkctl::zxid::Zxid;
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target = Target { name: "txns", run, sample, memory: (64, 4096), runs: 50_000 };
 

@@ -3,8 +3,8 @@
 use super::Target;
 use harness::generate;
 use zkctl::ids::Sid;
-use zkctl::prng::Prng;
 use zkctl::wire::vote::{self, Hello, Notification, PeerState};
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target = Target { name: "votes", run, sample, memory: (128, 4096), runs: 50_000 };
 

@@ -2,8 +2,8 @@
 
 use super::Target;
 use harness::generate;
-use zkctl::prng::Prng;
 use zkctl::wire::words::{self, Latency, Mode, ServerReport};
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target = Target { name: "words", run, sample, memory: (64, 8192), runs: 25_000 };
 

@@ -3,7 +3,7 @@
 use super::Target;
 use harness::generate;
 use zkctl::config::{Draft, DynamicFile, MyId, my_id_from_text, text_of};
-use zkctl::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target = Target { name: "zoo_cfg", run, sample, memory: (4096, 1 << 16), runs: 375 };
 

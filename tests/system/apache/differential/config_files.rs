@@ -12,7 +12,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 use zkctl::config::{Draft, DynamicFile, Jaas, MyId, text_of};
-use zkctl::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 const JAAS_KEY: &str = "java.security.auth.login.config";
 const PASTED: [&str; 4] = ["\u{a0}", "\u{3000}", "\u{200b}", "\u{a0} "];

@@ -14,7 +14,6 @@ use crate::apache::differential::pair::{Pair, Request};
 use harness::generate;
 use harness::wait::setting;
 use zkctl::jute::Reader;
-use zkctl::prng::Prng;
 use zkctl::wire::acl::AclList;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
@@ -22,6 +21,7 @@ use zkctl::wire::reply::{REPLY_HEADER_LEN, ReplyHeader, put_multi_end};
 use zkctl::wire::request::{
     AuthPacket, CreateRequest, MultiOp, PathIntRequest, SetAclRequest, WatchedRequest,
 };
+use zkctl_proto::prng::Prng;
 
 /// Sessions that take turns.
 const SESSIONS: usize = 4;

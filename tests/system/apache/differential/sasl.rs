@@ -8,13 +8,13 @@ use harness::ports::free_port;
 use harness::run_dir::fresh_dir;
 use harness::server::Server;
 use std::fs;
-use zkctl::auth::digest_md5::{CLIENTS, respond};
 use zkctl::jute::{self, Reader};
 use zkctl::wire::acl::{AclBuf, AclEntry, AclList};
 use zkctl::wire::frame;
 use zkctl::wire::opcode::OpCode;
 use zkctl::wire::reply::ReplyHeader;
 use zkctl::wire::request::{AuthPacket, CreateRequest, RequestHeader, WatchedRequest};
+use zkctl_core::auth::digest_md5::{CLIENTS, respond};
 
 const USERS: &str = r#"
 Server {

@@ -4,7 +4,7 @@ use crate::apache::mixed::setup::{RECONFIGURABLE, start};
 use harness::client::Client;
 use harness::engine::Engine::{Apache38, Apache39, Zkctl};
 use harness::trees::assert_equal;
-use zkctl::limits;
+use zkctl_proto::limits;
 
 #[test]
 #[ignore = "starts an ensemble with JVMs: make gate-slow"]

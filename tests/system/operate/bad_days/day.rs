@@ -121,7 +121,7 @@ impl<'a> Day<'a> {
     /// The nodes of the main inventory, with their client ports.
     fn nodes(&self) -> Vec<(String, SocketAddr)> {
         let file = self.world.hosts.dir.join("main").join(self.current);
-        let ensemble = zkctl::ops::inventory::load(&file).unwrap().ensemble;
+        let ensemble = zkctl_ops::inventory::load(&file).unwrap().ensemble;
         let socket = |host: &str, port| SocketAddr::new(host.parse().unwrap(), port);
         ensemble.nodes.iter().map(|node| (node.name.clone(), socket(&node.host, node.client_port))).collect()
     }

@@ -1,6 +1,6 @@
 //! What can happen on a bad day, and how a seed draws it.
 
-use zkctl::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 /// Hosts by their numbers. The target ensemble begins on 1 to 3, the bystander has its `zk3` on 4, and 5 is a spare.
 pub(super) type Hosts = &'static [usize];

@@ -4,7 +4,7 @@ use super::HICCUP;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
-use zkctl::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Victim {

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::thread;
 use std::time::Duration;
-use zkctl::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 /// Faults by kind.
 pub(crate) type Faults = BTreeMap<&'static str, u64>;

@@ -10,8 +10,8 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
-use zkctl::prng::Prng;
 use zkctl::wire::words::Mode;
+use zkctl_proto::prng::Prng;
 
 static PROGRAM: LazyLock<PathBuf> = LazyLock::new(|| go_program("linearizable"));
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
-use zkctl::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 pub(crate) const ACCOUNTS: u64 = 6;
 const BALANCE: i64 = 100;

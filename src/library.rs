@@ -1,11 +1,7 @@
-//! The modules that the documentation shows.
+//! The library, item by item. What is `pub` in a member crate and not listed here may change freely.
 
 pub mod client {
     //! An async ZooKeeper client. Start with [`Client`].
-    #[doc(hidden)]
-    pub use crate::compat::client::Code;
-    #[doc(hidden)]
-    pub use zkctl_client::Route;
     pub use zkctl_client::{
         AclItem, Client, ClientError, CreateMode, ErrorCode, Event, Events, Link, MultiError, NewZnode, Op,
         OpResult, Options, ReconfigRequest, Sasl, ServerList, Stat, Tls, WatchKind, WatchMode, WordError,
@@ -42,32 +38,12 @@ pub mod client {
             pub use zkctl_client::bench::scaling::{HEAD, Row, Scaling, run};
         }
     }
-
-    #[doc(hidden)]
-    pub mod shell {
-        pub use zkctl_client::shell::{Failure, Next, Output, OutputStyle, Shell, data_json, split};
-        pub mod complete {
-            pub use zkctl_client::shell::complete::{Wanted, hint, paths, wanted};
-        }
-    }
-
-    #[doc(hidden)]
-    pub mod subtree {
-        pub use zkctl_client::subtree::{
-            Answers, Batch, DEFAULT_RATE, Detail, Hidden, Large, Mode, Pace, Size, Sizes, Usage, Walk, Znode,
-            acl_item, acl_items, acl_letters, measure,
-        };
-        pub mod path {
-            pub use zkctl_client::subtree::path::{absolute, check, is_below, order, relative};
-        }
-    }
 }
 
 pub mod config {
     //! Reads zoo.cfg and the dynamic configuration file into typed values, and checks them. Start with [`Draft`].
     //!
-    //! Deliberately absent: reading files (callers pass their texts), resolving host names, and writing zoo.cfg
-    //! (`ops::render`).
+    //! Deliberately absent: reading files (callers pass their texts), resolving host names, and writing zoo.cfg.
     pub use zkctl_proto::config::{
         ALLOW_WEAK_CERTIFICATES, Autopurge, CIPHERS, ClientAddress, ClientAuth, ConfigErrors,
         ContainerSettings, DEFAULTS, Defaults, DigestAlgorithm, Draft, DynamicFile, Entry, FOUR_LETTER_WORDS,
@@ -111,8 +87,6 @@ pub mod format {
 
     pub mod files {
         //! Names of the files in a data directory, and which of them a purge deletes.
-        #[doc(hidden)]
-        pub use crate::compat::format::{snapshot_name, superfluous};
         pub use zkctl_proto::format::files::{
             MEMBERS, RESTORING, RETAIN_MIN, SnapshotName, UNTRUSTED, all, files_to_purge, log_name, parse,
         };
@@ -173,13 +147,6 @@ pub mod runtime {
     //!
     //! [`serve`] runs a server in this process. [`Database`] reads files on which no server runs.
     pub use zkctl_runtime::{Database, Record, ServeFailure, ServeOptions, Until, serve};
-    #[doc(hidden)]
-    pub use zkctl_runtime::{Preflight, Severity, log_line, logs_json, preflight, raise_file_limit};
-
-    #[doc(hidden)]
-    pub mod container {
-        pub use zkctl_runtime::container::{ROOT_ACL_PENDING, Start, claim, is_claimed, prepare};
-    }
 
     pub mod exit_code {
         //! Exit codes of `zkctl serve`. Those below 64 are the same as in Apache ZooKeeper.
@@ -276,8 +243,6 @@ pub mod wire {
 
     pub mod frame {
         //! Length-prefixed frames.
-        #[doc(hidden)]
-        pub use crate::compat::wire::Open;
         pub use zkctl_proto::wire::frame::{OpenFrame, begin, next};
     }
 
