@@ -417,6 +417,7 @@ const LOG_READS_ALLOWED: &[(&str, &str)] = &[
     ("system/containers/group_volumes.rs", "for name in"),
     ("system/operate/bad_days/advice.rs", "READ_ONLY"),
     ("system/operate/hosts/architectures.rs", "\"logs zk3\").expect(0);"),
+    ("system/operate/hosts/import/own_lines.rs", "dir /data/zk1/logs/zkctl.log"),
     ("system/operate/hosts/other_users.rs", "\"logs -n 1\","),
     ("system/operate/hosts/other_users/apache.rs", "[ ! -e"),
     ("system/operate/hosts/other_users/links.rs", "zkctl.log"),

@@ -16,7 +16,6 @@ use crate::base::finding::Finding;
 use crate::base::pinned::{self, Name};
 use crate::base::support::names_in;
 use crate::base::trust;
-use crate::inventory::normal;
 use zkctl_proto::config::{Properties, text_of};
 use zkctl_proto::format::files::{TRUNCATED, UNTRUSTED};
 
@@ -146,7 +145,8 @@ fn working_directory(node: &Layout<'_>) -> Result<Option<String>, String> {
         let unknown =
             || format!("{key} is the relative path {path}; `zkctl deploy` replaces it with {meant}");
         // The end of a path such as `../data` does not show the directory.
-        let saved = saved.filter(|dir| normal(&format!("{dir}/{path}")) == meant);
+        let is_meant = |found: PathBuf| fs::canonicalize(meant).is_ok_and(|meant| meant == found);
+        let saved = saved.filter(|dir| fs::canonicalize(Path::new(dir).join(path)).is_ok_and(is_meant));
         return base_of(meant, path).or(saved).map(Some).ok_or_else(unknown);
     }
     Ok(saved)

@@ -4,6 +4,7 @@ use crate::operate::hosts::HOSTS;
 use crate::rigs::load::Operator as _;
 use crate::rigs::manual_apache::ManualApache;
 use crate::rigs::ssh_hosts::SshHosts;
+use harness::log::Log;
 use harness::wait::until;
 
 const HOME: &str = "/data/zookeeper";
@@ -43,11 +44,12 @@ fn a_user_without_root_operates_the_server_that_it_has_started() {
     let imported = world.zkctl("import 192.168.10.126").expect(0);
     let added = imported.stdout.lines().filter(|line| line.starts_with("  +"));
     assert_eq!(Vec::from_iter(added), ["  +dataDir=/data/zookeeper/data"]);
+    Log::of(|| world.zkctl("logs").expect(0).stdout)
+        .wait_until("lines are shown", |log| log.lines().count() > 1);
     for line in [
         "status",
         "check",
         "create /kept before",
-        "logs",
         "restart --yes",
         "backup --to backups",
         "migrate --to zkctl --yes",

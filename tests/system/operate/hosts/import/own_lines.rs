@@ -39,7 +39,11 @@ fn start(world: &SshHosts, own: impl Fn(usize) -> String) {
     let list = members(&HOSTS.map(|(_, address, _)| address));
     for (id, (name, address, _)) in (1..).zip(HOSTS) {
         let lines = list.replace(address, &own(id));
-        world.on(name, &ManualApache { id, dir: &format!("/data/{name}"), port: 2181 }.commands(&lines));
+        // The database lies outside of the installation, as `migrate --finish` requires.
+        let commands = ManualApache { id, dir: &format!("/data/{name}"), port: 2181 }.commands(&lines);
+        let commands = commands.replace(&format!("Dir=/data/{name}/"), "Dir=/data/database/");
+        world.on(name, &format!("mkdir -p /data/database/data && echo {id} >/data/database/data/myid"));
+        world.on(name, &commands);
         // Apache ZooKeeper answers a lower id by calling the address in that server's own line, so the higher id must call first.
         until(&format!("{name} takes part in elections"), || world.listens(name, 2183));
     }
