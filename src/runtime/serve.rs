@@ -23,10 +23,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
-use zkctl_core::server::{
-    know_keeper_extensions, limit_multi_reads, send_to_peers_in_parts, share_client_ports,
-    watch_needed_files, with_failover,
-};
 use zkctl_core::zab::Failover;
 use zkctl_gssapi::jaas::user_name;
 use zkctl_proto::config::{ExtraSettings, MultiReadLimits, ServerConfig};
@@ -154,12 +150,12 @@ fn run(
     let server =
         if config.is_standalone() { server } else { server.preallocating_from(Millis(PREALLOCATE_AFTER_MS)) };
     let server = server.loaded_in(loaded_in, txns).with_namespace_metrics(config.observation.namespaces());
-    let mut server = with_failover(server, failover(&config));
-    watch_needed_files(&mut server);
-    share_client_ports(&mut server);
-    send_to_peers_in_parts(&mut server);
-    limit_multi_reads(&mut server, MultiReadLimits::of(&config));
-    know_keeper_extensions(&mut server, ExtraSettings::of(&config).keeper_extensions);
+    let mut server = server.with_failover(failover(&config));
+    server.watch_needed_files();
+    server.share_client_ports();
+    server.send_to_peers_in_parts();
+    server.limit_multi_reads(MultiReadLimits::of(&config));
+    server.know_keeper_extensions(ExtraSettings::of(&config).keeper_extensions);
     startup::set_safeguards(&mut server, &config, &dirs)?;
     let (inspector, inspections) = Inspector::new(&waker);
     let is_asked = config.observation.admin().is_some() || run_dir.is_some();

@@ -1,4 +1,4 @@
-//! What the caller tells a server about memory, and what it asks. `Server` is a released type, so these are no methods.
+//! What the caller tells a server about memory, and what it asks.
 
 use super::memory::{CutOff, Fit, MemoryLimit};
 use super::{Action, Server};
@@ -16,51 +16,52 @@ pub struct Unsent {
     pub peers: usize,
 }
 
-/// Limits what clients can make a server keep in memory. It may be called at any time. The caller must handle shared
-/// events, as after `Server::limit_output`.
-pub fn limit_memory(server: &mut Server, limit: MemoryLimit) {
-    server.db.limit_memory(limit);
-    server.connections.share_events(&server.settings);
-    let (budget, (txns, bytes)) = (server.db.budget(), server.settings.zab.window);
-    server.replica.drive(|zab, _| zab.limit_diffs(budget.txns_max(), (txns, bytes.min(budget.window_max()))));
-    server.count_memory();
-}
-
-/// Tells the server what is unsent. Returns the room for the output of clients, for the caller's `OutputLedger`.
-pub fn note_unsent(server: &mut Server, unsent: Unsent) -> usize {
-    server.unsent = unsent;
-    server.count_memory();
-    let budget = server.db.budget();
-    budget.output_max() - server.db.tree().excerpt_bytes().min(budget.excerpts_max())
-}
-
-/// How many bytes the caller should read from a client before it asks `Server::intake` again. `None` stands for any client.
-pub fn read_max(server: &Server, conn: Option<ConnId>) -> usize {
-    server.connections.read_max(server.db.budget(), conn)
-}
-
-/// The memory of the server's tree in bytes, as its limit counts it.
-pub fn tree_bytes(server: &Server) -> u64 {
-    server.db.tree().memory_bytes()
-}
-
-/// Whether a link to another server may stay open with so many unsent bytes.
-pub fn keeps_peer_output(server: &Server, bytes: usize) -> bool {
-    bytes <= server.db.budget().link_max(bytes)
-}
-
-/// Whether the runtime should read from a link to another server now. The others can send faster than this one's disk writes.
-pub fn takes_peer_bytes(server: &Server, link: LinkId) -> bool {
-    mutant!(!server.db.has_too_much_backlog(), PeersReadAheadOfDisk => true)
-        || !server.peers.is_quorum_link(link)
-}
-
-/// The caller has closed a connection for its unsent output. `Event::ClientClosed` must follow.
-pub fn on_cut_off(server: &mut Server, now: Now, conn: ConnId, why: &CutOff, out: &mut Vec<Action>) {
-    server.connections.log_cut_off(ctx!(server, now, out), conn, why);
-}
-
 impl Server {
+    /// Limits what clients can make a server keep in memory. It may be called at any time. The caller must handle shared
+    /// events, as after `Server::limit_output`.
+    pub fn limit_memory(&mut self, limit: MemoryLimit) {
+        self.db.limit_memory(limit);
+        self.connections.share_events(&self.settings);
+        let (budget, (txns, bytes)) = (self.db.budget(), self.settings.zab.window);
+        self.replica
+            .drive(|zab, _| zab.limit_diffs(budget.txns_max(), (txns, bytes.min(budget.window_max()))));
+        self.count_memory();
+    }
+
+    /// Tells the server what is unsent. Returns the room for the output of clients, for the caller's `OutputLedger`.
+    pub fn note_unsent(&mut self, unsent: Unsent) -> usize {
+        self.unsent = unsent;
+        self.count_memory();
+        let budget = self.db.budget();
+        budget.output_max() - self.db.tree().excerpt_bytes().min(budget.excerpts_max())
+    }
+
+    /// How many bytes the caller should read from a client before it asks `Server::intake` again. `None` stands for any client.
+    pub fn read_max(&self, conn: Option<ConnId>) -> usize {
+        self.connections.read_max(self.db.budget(), conn)
+    }
+
+    /// The memory of the server's tree in bytes, as its limit counts it.
+    pub fn tree_bytes(&self) -> u64 {
+        self.db.tree().memory_bytes()
+    }
+
+    /// Whether a link to another server may stay open with so many unsent bytes.
+    pub fn keeps_peer_output(&self, bytes: usize) -> bool {
+        bytes <= self.db.budget().link_max(bytes)
+    }
+
+    /// Whether the runtime should read from a link to another server now. The others can send faster than this one's disk writes.
+    pub fn takes_peer_bytes(&self, link: LinkId) -> bool {
+        mutant!(!self.db.has_too_much_backlog(), PeersReadAheadOfDisk => true)
+            || !self.peers.is_quorum_link(link)
+    }
+
+    /// The caller has closed a connection for its unsent output. `Event::ClientClosed` must follow.
+    pub fn on_cut_off(&mut self, now: Now, conn: ConnId, why: &CutOff, out: &mut Vec<Action>) {
+        self.connections.log_cut_off(ctx!(self, now, out), conn, why);
+    }
+
     /// Finds out whether this member is undersized, and exits if the tree is about to use up its memory.
     pub(super) fn review_fit(&mut self, out: &mut Vec<Action>) {
         if self.db.fit() == Fit::Fits || self.settings.zab.standalone {

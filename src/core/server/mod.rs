@@ -69,9 +69,7 @@ mod top;
 mod writes;
 
 pub use admin::{Listing, Load, VERSION};
-pub use budget::{
-    Unsent, keeps_peer_output, limit_memory, note_unsent, on_cut_off, read_max, takes_peer_bytes, tree_bytes,
-};
+pub use budget::Unsent;
 pub use common::{
     Action, AuditLine, ConfFacts, Event, ExpirySettings, Intake, Level, OrderId, PeerLogins, PeerPort,
     Permit, ProcessFacts, ServerParts, Settings,
@@ -81,13 +79,11 @@ pub use common::{GssAction, GssEvent, GssOutcome, KerberosRoles, Party, PeerPrin
 #[doc(hidden)]
 pub use common::{RareWarning, closed_text, not_logged};
 pub use connections::SharedEvents;
-pub use front::{Front, FrontClient, FrontOutput, last_long_read, limit_answers};
+pub use front::{Front, FrontClient, FrontOutput};
 #[doc(hidden)]
 pub use lock_deadlines::LockDeadlines;
 pub use memory::{AccountId, Cause, CutOff, MemoryLimit, OutputLedger, Usage, client_share};
 pub use metrics::{LoadSample, LoadSamples, Stats};
-pub use queries::log_syncs;
-pub use top::take_highest_latency;
 
 use crate::storage::{AloneMark, DiskSpaceMarks, Storage};
 use crate::zab::{Failover, Input, Service, Zab};
@@ -123,28 +119,6 @@ pub struct Server {
     exited: bool,
 }
 
-/// A client whose connection is not read at present has sent more bytes, or has read some of its answers. That renews its session.
-pub fn on_sign_of_life(server: &mut Server, now: Now, conn: ConnId) {
-    let out = &mut Vec::new();
-    server.connections.on_sign_of_life(ctx!(server, now, out), conn);
-}
-
-/// If the server has logged its last txn as the only voter, it takes only a SNAP from a leader. The other servers may have given
-/// the same zxids to other txns, which neither DIFF nor TRUNC would notice. Must be called before `Server::start`.
-pub fn was_alone(server: &mut Server, mark: AloneMark) {
-    let last = server.replica.zab().durable();
-    if let Some(first) = mark.since(last) {
-        server.db.was_alone_in(last.epoch(), first);
-        server.replica.drive(|zab, _| zab.was_alone_since(first));
-    }
-}
-
-/// Lets a server vote with an untrusted database for which `storage::is_copy` holds, once all voters have shown their databases. Must
-/// be called before `Server::start`.
-pub fn start_from_copy(server: &mut Server) {
-    server.replica.drive(|zab, _| zab.start_from_copy());
-}
-
 impl std::fmt::Debug for Server {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Server")
@@ -152,47 +126,6 @@ impl std::fmt::Debug for Server {
             .field("service", &self.service())
             .finish_non_exhaustive()
     }
-}
-
-/// Makes a server hold its clients through elections, and give up a silent leader early. It then lets no session expire that
-/// another server may still serve. Must be called before `Server::start`.
-#[must_use]
-pub fn with_failover(mut server: Server, failover: Failover) -> Server {
-    server.replica.drive(|zab, _| zab.enable_failover(failover));
-    server
-}
-
-/// Must be called before `Server::add_front`.
-pub fn limit_multi_reads(server: &mut Server, limits: MultiReadLimits) {
-    server.db.limit_multi_reads(limits);
-}
-
-/// Tells the other servers that this one evaluates ClickHouse Keeper's writes when it leads. `are_offered` is `zkctl.keeperExtensions`.
-/// Must be called before `Server::start`.
-pub fn know_keeper_extensions(server: &mut Server, are_offered: bool) {
-    server.replica.drive(|zab, _| zab.know_keeper_writes());
-    server.connections.set_keeper_extensions(are_offered);
-}
-
-/// Lets a server keep the files for its next start few, and replace those that something else deletes.
-pub fn watch_needed_files(server: &mut Server) {
-    server.db.watch_needed_files();
-}
-
-/// Lets a server pass long txns and requests to its peers without copying them. An `Action::PeerSend` without bytes then stands for the
-/// next result of `take_peer_parts`.
-pub fn send_to_peers_in_parts(server: &mut Server) {
-    server.peers.send_in_parts();
-}
-
-/// The bytes to send in the place of an `Action::PeerSend` without bytes. Must be called once for each, in their order.
-pub fn take_peer_parts(server: &mut Server) -> Option<Vec<Bytes>> {
-    server.peers.take_parts()
-}
-
-/// Lets a server exchange client ports with the other members, for `zkctl status --server`.
-pub fn share_client_ports(server: &mut Server) {
-    server.replica.ports.add_own(&server.settings);
 }
 
 impl Server {
@@ -512,5 +445,68 @@ impl Server {
     fn exit(&mut self, code: u8, reason: String, out: &mut Vec<Action>) {
         self.exited = true;
         out.push(Action::Exit { code, reason });
+    }
+
+    /// A client whose connection is not read at present has sent more bytes, or has read some of its answers. That renews its session.
+    pub fn on_sign_of_life(&mut self, now: Now, conn: ConnId) {
+        let out = &mut Vec::new();
+        self.connections.on_sign_of_life(ctx!(self, now, out), conn);
+    }
+
+    /// If the server has logged its last txn as the only voter, it takes only a SNAP from a leader. The other servers may have given
+    /// the same zxids to other txns, which neither DIFF nor TRUNC would notice. Must be called before `Server::start`.
+    pub fn was_alone(&mut self, mark: AloneMark) {
+        let last = self.replica.zab().durable();
+        if let Some(first) = mark.since(last) {
+            self.db.was_alone_in(last.epoch(), first);
+            self.replica.drive(|zab, _| zab.was_alone_since(first));
+        }
+    }
+
+    /// Lets a server vote with an untrusted database for which `storage::is_copy` holds, once all voters have shown their databases. Must
+    /// be called before `Server::start`.
+    pub fn start_from_copy(&mut self) {
+        self.replica.drive(|zab, _| zab.start_from_copy());
+    }
+
+    /// Makes a server hold its clients through elections, and give up a silent leader early. It then lets no session expire that
+    /// another server may still serve. Must be called before `Server::start`.
+    #[must_use]
+    pub fn with_failover(mut self, failover: Failover) -> Server {
+        self.replica.drive(|zab, _| zab.enable_failover(failover));
+        self
+    }
+
+    /// Must be called before `Server::add_front`.
+    pub fn limit_multi_reads(&mut self, limits: MultiReadLimits) {
+        self.db.limit_multi_reads(limits);
+    }
+
+    /// Tells the other servers that this one evaluates ClickHouse Keeper's writes when it leads. `are_offered` is `zkctl.keeperExtensions`.
+    /// Must be called before `Server::start`.
+    pub fn know_keeper_extensions(&mut self, are_offered: bool) {
+        self.replica.drive(|zab, _| zab.know_keeper_writes());
+        self.connections.set_keeper_extensions(are_offered);
+    }
+
+    /// Lets a server keep the files for its next start few, and replace those that something else deletes.
+    pub fn watch_needed_files(&mut self) {
+        self.db.watch_needed_files();
+    }
+
+    /// Lets a server pass long txns and requests to its peers without copying them. An `Action::PeerSend` without bytes then stands for the
+    /// next result of `take_peer_parts`.
+    pub fn send_to_peers_in_parts(&mut self) {
+        self.peers.send_in_parts();
+    }
+
+    /// The bytes to send in the place of an `Action::PeerSend` without bytes. Must be called once for each, in their order.
+    pub fn take_peer_parts(&mut self) -> Option<Vec<Bytes>> {
+        self.peers.take_parts()
+    }
+
+    /// Lets a server exchange client ports with the other members, for `zkctl status --server`.
+    pub fn share_client_ports(&mut self) {
+        self.replica.ports.add_own(&self.settings);
     }
 }

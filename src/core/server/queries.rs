@@ -13,13 +13,13 @@ use zkctl_proto::wire::measure::{KeyedMeasure, Measure};
 use zkctl_proto::wire::words::{ClientLine, ServerReport, Word};
 use zkctl_proto::zxid::Zxid;
 
-/// How often the log was synced since the start or `srst`, and how many microseconds that took.
-pub fn log_syncs(server: &Server) -> (u64, u64) {
-    let syncs = &server.stats().syncs.all;
-    (syncs.count, syncs.sum())
-}
-
 impl Server {
+    /// How often the log was synced since the start or `srst`, and how many microseconds that took.
+    pub fn log_syncs(&self) -> (u64, u64) {
+        let syncs = &self.stats().syncs.all;
+        (syncs.count, syncs.sum())
+    }
+
     fn view(&self) -> View<'_> {
         let Server { settings, metrics, replica, db, sessions, writes, connections, admin, .. } = self;
         View { settings, metrics, replica, db, sessions, writes, connections, admin }

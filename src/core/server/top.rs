@@ -8,12 +8,12 @@ use zkctl_proto::top::ClientName;
 /// Watches or connections that one call visits, about.
 const SLICE: usize = 10_000;
 
-/// The latency of the slowest request since the last call, in microseconds.
-pub fn take_highest_latency(server: &mut Server) -> u64 {
-    std::mem::take(&mut server.metrics.tally().highest_latency)
-}
-
 impl Server {
+    /// The latency of the slowest request since the last call, in microseconds.
+    pub fn take_highest_latency(&mut self) -> u64 {
+        std::mem::take(&mut self.metrics.tally().highest_latency)
+    }
+
     /// The samples of all threads since the last call. Sampling begins with the first call, and ends unless it `goes_on`.
     pub fn take_load_samples(&mut self, now: Now, goes_on: bool) -> Vec<LoadSamples> {
         let mut all = vec![self.metrics.meter().take_samples(now.mono, goes_on)];

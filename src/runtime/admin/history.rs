@@ -11,7 +11,7 @@ use std::num::NonZeroU32;
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
-use zkctl_core::server::{Load, Server, log_syncs, take_highest_latency};
+use zkctl_core::server::{Load, Server};
 
 /// An hour takes 202 KB.
 const SAMPLES_MAX: usize = 3600;
@@ -52,12 +52,12 @@ struct Reading {
 
 impl Reading {
     fn of(server: &mut Server) -> Reading {
-        let highest_latency = take_highest_latency(server);
+        let highest_latency = server.take_highest_latency();
         let tree = server.tree();
         Reading {
             load: server.load(),
             highest_latency,
-            syncs: log_syncs(server),
+            syncs: server.log_syncs(),
             znodes: tree.node_count(),
             data_bytes: tree.data_size(),
             epoch: server.zab().epochs().0.0,

@@ -15,7 +15,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
-use zkctl_core::server::{Event, Intake, Permit, Server, takes_peer_bytes};
+use zkctl_core::server::{Event, Intake, Permit, Server};
 use zkctl_proto::ids::ConnId;
 
 /// Streams read in one turn, and as many by I/O threads, before the disk is looked at again.
@@ -58,7 +58,7 @@ pub(super) struct Clients {
 fn is_admitted(ctx: &Ctx, token: usize) -> bool {
     match ctx.streams.get(token) {
         Some((StreamOwner::Client(conn), _)) => ctx.server.intake(*conn) != Intake::Throttled,
-        Some((StreamOwner::Peer(link), _)) => takes_peer_bytes(&ctx.server, *link),
+        Some((StreamOwner::Peer(link), _)) => ctx.server.takes_peer_bytes(*link),
         _ => true,
     }
 }
@@ -139,7 +139,7 @@ impl Clients {
         let intake = match *owner {
             _ if stream.closing => return true,
             StreamOwner::Client(conn) => ctx.server.intake(conn),
-            StreamOwner::Peer(link) if !takes_peer_bytes(&ctx.server, link) => Intake::Throttled,
+            StreamOwner::Peer(link) if !ctx.server.takes_peer_bytes(link) => Intake::Throttled,
             StreamOwner::Peer(_) | StreamOwner::Dialling(_) => return true,
         };
         match intake {

@@ -7,7 +7,7 @@ use crate::failure::ServeFailure;
 use crate::tls::Session;
 use mio::net::TcpStream;
 use std::time::{Duration, Instant};
-use zkctl_core::server::{Action, CutOff, Event, GssEvent, Server, on_cut_off, on_sign_of_life};
+use zkctl_core::server::{Action, CutOff, Event, GssEvent, Server};
 use zkctl_proto::ids::{ConnId, LinkId};
 use zkctl_proto::time::{Millis, Now};
 
@@ -74,12 +74,12 @@ impl Ctx {
 
     pub(super) fn on_sign_of_life(&mut self, conn: ConnId) {
         let now = self.now();
-        on_sign_of_life(&mut self.server, now, conn);
+        self.server.on_sign_of_life(now, conn);
     }
 
     pub(super) fn on_cut_off(&mut self, conn: ConnId, why: &CutOff) {
         let now = self.now();
-        on_cut_off(&mut self.server, now, conn, why, &mut self.actions);
+        self.server.on_cut_off(now, conn, why, &mut self.actions);
     }
 
     pub(super) fn handle_gss(&mut self, event: GssEvent) {

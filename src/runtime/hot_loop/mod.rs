@@ -39,9 +39,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender};
 use std::time::{Duration, Instant};
-use zkctl_core::server::{
-    Action, Event, MemoryLimit, PeerPort, Server, Unsent, limit_memory, note_unsent, read_max,
-};
+use zkctl_core::server::{Action, Event, MemoryLimit, PeerPort, Server, Unsent};
 use zkctl_core::storage::{Batch, BatchDone, Lane};
 use zkctl_proto::ids::{ConnId, LinkId};
 use zkctl_proto::time::Now;
@@ -117,7 +115,7 @@ pub(crate) struct Parts {
 
 impl HotLoop {
     pub(crate) fn new(mut parts: Parts) -> io::Result<HotLoop> {
-        let ledger = SharedLedger::new(note_unsent(&mut parts.server, Unsent::default()));
+        let ledger = SharedLedger::new(parts.server.note_unsent(Unsent::default()));
         let clients =
             Clients::start(&mut parts.server, parts.io_threads, parts.began, &parts.waker, &ledger)?;
         let mut ctx = Ctx::start(parts.server, Streams::new(parts.poll, ledger), parts.began);
@@ -173,8 +171,8 @@ impl HotLoop {
     fn report_unsent(&mut self) {
         let ledger = self.ctx.streams.ledger();
         let unsent = Unsent { clients: ledger.total(), peers: self.peers.unsent(&self.ctx) };
-        ledger.set_room(note_unsent(&mut self.ctx.server, unsent));
-        ledger.set_read_max(read_max(&self.ctx.server, None));
+        ledger.set_room(self.ctx.server.note_unsent(unsent));
+        ledger.set_read_max(self.ctx.server.read_max(None));
     }
 
     fn sleep(&self) -> Option<Duration> {
@@ -239,7 +237,7 @@ impl HotLoop {
             ctx.handle(Event::Oracle(approves));
         }
         while let Ok(limit) = self.memory.try_recv() {
-            limit_memory(&mut ctx.server, limit);
+            ctx.server.limit_memory(limit);
         }
         self.admin.on_wake(ctx, &mut self.encryption);
     }
@@ -287,7 +285,7 @@ impl HotLoop {
         if self.ctx.streams.ledger().read_max() < READ_BYTES
             && let Some((StreamOwner::Client(conn), _)) = self.ctx.streams.get(token)
         {
-            return read_max(&self.ctx.server, Some(*conn)).min(READ_BYTES);
+            return self.ctx.server.read_max(Some(*conn)).min(READ_BYTES);
         }
         READ_BYTES
     }

@@ -14,7 +14,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
-use zkctl_core::server::{Event, keeps_peer_output, take_peer_parts};
+use zkctl_core::server::Event;
 use zkctl_proto::config::{HostPort, MemberList, ServerConfig};
 use zkctl_proto::ids::LinkId;
 
@@ -82,10 +82,10 @@ impl Peers {
     }
 
     pub(super) fn send(&self, ctx: &mut Ctx, link: LinkId, bytes: Vec<u8>, tell: bool) -> Option<Change> {
-        let parts = if bytes.is_empty() { take_peer_parts(&mut ctx.server) } else { None };
+        let parts = if bytes.is_empty() { ctx.server.take_peer_parts() } else { None };
         let token = self.links.get(&link).copied()?;
         let (_, stream) = ctx.streams.get(token)?;
-        if !keeps_peer_output(&ctx.server, stream.backlog()) {
+        if !ctx.server.keeps_peer_output(stream.backlog()) {
             return ctx.streams.lose(token);
         }
         match parts {

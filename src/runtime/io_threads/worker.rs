@@ -12,7 +12,7 @@ use std::io;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
-use zkctl_core::server::{Front, FrontClient, last_long_read, limit_answers};
+use zkctl_core::server::{Front, FrontClient};
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::limits;
 use zkctl_proto::time::Millis;
@@ -165,7 +165,7 @@ impl Worker {
             None => {}
             Some(StreamChange::Drained(conn)) => self.report.events.push((conn, ClientEvent::Drained)),
             Some(StreamChange::CutOff(conn, mut why)) => {
-                why.path = self.clients.get(&conn).and_then(|client| last_long_read(&client.state));
+                why.path = self.clients.get(&conn).and_then(|client| client.state.last_long_read());
                 self.report.events.push((conn, ClientEvent::CutOff(Box::new(why))));
                 self.tell(Some(StreamChange::Ended(conn)));
             }
@@ -252,7 +252,7 @@ impl Worker {
     fn on_bytes(&mut self, conn: ConnId, len: usize) -> bool {
         let Some(client) = self.clients.get_mut(&conn) else { return false };
         let (now, before) = (Millis(self.began.elapsed().as_millis() as u64), self.report.bytes.len());
-        limit_answers(&mut self.front, self.streams.ledger().client_share());
+        self.front.limit_answers(self.streams.ledger().client_share());
         let output = self.front.on_bytes(now, &mut client.state, &self.buffer[..len], &mut self.report.bytes);
         let has_more = client.state.has_more();
         self.meter.add(conn, len);

@@ -17,7 +17,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use zkctl_core::auth::AuthRules;
-use zkctl_core::server::{self, ConfFacts, ExpirySettings, Server, ServerParts, Settings, VERSION};
+use zkctl_core::server::{ConfFacts, ExpirySettings, Server, ServerParts, Settings, VERSION};
 use zkctl_core::session::password::Passwords;
 use zkctl_core::storage::{self, DiskError, DiskSpaceMarks, Recovered, RecoveryOptions, StorageOptions};
 use zkctl_core::tree::ExtendedTypes;
@@ -277,17 +277,17 @@ fn version_line() -> String {
 
 /// Tells a new server its memory limit, whether it has run alone, and whether its database is a copy. `ServerParts` is public, and gets no new field.
 pub(super) fn set_safeguards(server: &mut Server, config: &ServerConfig, dirs: &Directories) -> Result<()> {
-    server::limit_memory(server, memory::limit(config));
+    server.limit_memory(memory::limit(config));
     if let Some(mb) = config.zkctl.client_output_mb {
         server.limit_output((mb as usize).saturating_mul(1 << 20));
     }
     let mut disk = FsDisk::new(dirs.clone(), false);
     let alone = storage::AloneMark::read(&mut disk).map_err(disk_failure)?;
-    alone.into_iter().for_each(|mark| server::was_alone(server, mark));
+    alone.into_iter().for_each(|mark| server.was_alone(mark));
     if server.zab().trust() == zab::DatabaseState::Lost
         && storage::is_copy(&mut disk).map_err(disk_failure)?
     {
-        server::start_from_copy(server);
+        server.start_from_copy();
     }
     Ok(())
 }

@@ -4,7 +4,7 @@ use crate::client::{connect, connect_to_learner, create, exists, request, take};
 use crate::scripted_leader::{LEARNER, Leader};
 use harness::client::{get_body, set_body};
 use harness::memory::cluster::MemoryCluster;
-use zkctl_core::server::{Event, MemoryLimit, Server, ServerParts, limit_memory};
+use zkctl_core::server::{Event, MemoryLimit, Server, ServerParts};
 use zkctl_core::zab::Message;
 use zkctl_proto::ids::{ConnId, SessionId};
 use zkctl_proto::jute::{self, Reader};
@@ -138,7 +138,7 @@ fn a_write_that_overtakes_a_sync_is_not_seen_by_the_read_between_them() {
 
 fn with_little_memory(parts: ServerParts) -> Server {
     let mut server = Server::new(parts);
-    limit_memory(&mut server, MemoryLimit { capacity: Some(32 << 20), ..MemoryLimit::default() });
+    server.limit_memory(MemoryLimit { capacity: Some(32 << 20), ..MemoryLimit::default() });
     server
 }
 

@@ -4,7 +4,7 @@ use crate::client::{connect, create, request};
 use harness::client::set_body;
 use harness::memory::cluster::MemoryCluster;
 use harness::memory::settings::TICK_MS;
-use zkctl_core::server::{MemoryLimit, PeerPort, Server, ServerParts, limit_memory, with_failover};
+use zkctl_core::server::{MemoryLimit, PeerPort, Server, ServerParts};
 use zkctl_core::storage::{Dir, Disk, FileRef};
 use zkctl_core::zab::{Failover, Message, Service};
 use zkctl_proto::ids::{LinkId, Sid};
@@ -107,7 +107,7 @@ fn no_part_of_the_log_is_read_again_for_the_next_slice() {
 fn writes_follow_the_transfer_in_order(bytes: usize) {
     let mut stage = MemoryCluster::ensemble_made(&[1, LEADER], None, |parts| {
         let mut server = with_a_short_memory(parts);
-        limit_memory(&mut server, MemoryLimit { capacity: Some(8 << 30), ..MemoryLimit::default() });
+        server.limit_memory(MemoryLimit { capacity: Some(8 << 30), ..MemoryLimit::default() });
         server
     });
     stage.pass(3000);
@@ -152,7 +152,7 @@ fn only_a_learner_that_applies_in_slices_gets_a_very_long_diff() {
         parts.settings.snapshot_size_factor = Some(0.0);
         Server::new(parts)
     }
-    let in_slices = |parts| with_failover(at_once(parts), Failover::by_default(TICK_MS));
+    let in_slices = |parts| at_once(parts).with_failover(Failover::by_default(TICK_MS));
     for (make, plan) in
         [(at_once as fn(ServerParts) -> Server, "is sent a SNAP"), (in_slices, "is sent a DIFF")]
     {

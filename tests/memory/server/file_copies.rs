@@ -4,7 +4,7 @@ use harness::memory::client::{connect, create};
 use harness::memory::cluster::{MemoryCluster, recovery_options};
 use harness::memory::disk::{Fuse, SimDisk};
 use harness::memory::settings::ELECTION;
-use zkctl_core::server::{PeerPort, Server, ServerParts, start_from_copy};
+use zkctl_core::server::{PeerPort, Server, ServerParts};
 use zkctl_core::storage::{self, Dir, Disk, DiskError, DurableMark, FileRef, Recovered, read_all};
 use zkctl_core::zab::DatabaseState;
 use zkctl_proto::format::{snapshot, txn_log};
@@ -183,7 +183,7 @@ fn a_copy_that_lacks_the_end_of_an_epoch_is_corrupt() {
 
 fn from_copy(parts: ServerParts) -> Server {
     let mut server = Server::new(parts);
-    start_from_copy(&mut server);
+    server.start_from_copy();
     server
 }
 

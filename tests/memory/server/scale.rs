@@ -7,7 +7,7 @@ use harness::memory::cluster::MemoryCluster;
 use std::time::Instant;
 use zkctl_core::auth::AuthRules;
 use zkctl_core::pipeline::{Prepare, ReadRequest, Reading, WriteRequest};
-use zkctl_core::server::{Event, MemoryLimit, Server, ServerParts, limit_memory};
+use zkctl_core::server::{Event, MemoryLimit, Server, ServerParts};
 use zkctl_core::session::{SessionTable, SessionTracker};
 use zkctl_core::tree::{Loader, Tree, TreeOptions, WatchMode, WatchTable};
 use zkctl_proto::ids::{ConnId, SessionId, Sid};
@@ -210,7 +210,7 @@ fn with_a_long_queue(mut parts: ServerParts) -> Server {
         parts.recovered.tree.apply(&header(0, OpCode::Create), &Txn::Create(create), None, &mut |_| {});
     }
     let mut server = Server::new(parts);
-    limit_memory(&mut server, MemoryLimit { capacity: Some(8 << 30), ..MemoryLimit::default() });
+    server.limit_memory(MemoryLimit { capacity: Some(8 << 30), ..MemoryLimit::default() });
     server
 }
 

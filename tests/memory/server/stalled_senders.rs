@@ -4,7 +4,7 @@ use crate::client::{connect, request};
 use harness::client::set_body;
 use harness::memory::cluster::MemoryCluster;
 use std::rc::Rc;
-use zkctl_core::server::{Intake, MemoryLimit, Server, ServerParts, limit_memory, read_max};
+use zkctl_core::server::{Intake, MemoryLimit, Server, ServerParts};
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::jute::Reader;
 use zkctl_proto::wire::frame;
@@ -18,7 +18,7 @@ const STEP_MS: u64 = 100;
 const UPLOAD_BYTES: usize = 800_000;
 
 fn with_capacity(server: &mut Server, bytes: u64) {
-    limit_memory(server, MemoryLimit { capacity: Some(bytes), ..MemoryLimit::default() });
+    server.limit_memory(MemoryLimit { capacity: Some(bytes), ..MemoryLimit::default() });
 }
 
 fn in_a_container(mut parts: ServerParts) -> Server {
@@ -70,7 +70,7 @@ impl Uploads {
             for sender in self.senders.iter_mut().filter(|sender| sender.read < sender.sent) {
                 let (server, conn) = (self.stage.server(1), ConnId(sender.conn));
                 if server.intake(conn) == Intake::Open {
-                    let end = sender.sent.min(sender.read + read_max(server, Some(conn)).min(READ_BYTES));
+                    let end = sender.sent.min(sender.read + server.read_max(Some(conn)).min(READ_BYTES));
                     self.stage.client_says(1, sender.conn, &sender.write[sender.read..end]);
                     (sender.read, has_read) = (end, true);
                 }

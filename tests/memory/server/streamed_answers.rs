@@ -3,7 +3,7 @@
 use crate::client::{connect, create, exists, request, take};
 use harness::client::{delete_body, ephemeral_body, get_body, set_body};
 use harness::memory::cluster::MemoryCluster;
-use zkctl_core::server::{Event, MemoryLimit, Server, ServerParts, limit_memory};
+use zkctl_core::server::{Event, MemoryLimit, Server, ServerParts};
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::jute::Reader;
 use zkctl_proto::wire::frame;
@@ -17,7 +17,7 @@ const WRITER: u64 = 2;
 fn with_megabytes<const MB: u64>(mut parts: ServerParts) -> Server {
     (parts.settings.frame_max, parts.settings.txn_max) = (1 << 20, 2 << 20);
     let mut server = Server::new(parts).with_namespace_metrics(4);
-    limit_memory(&mut server, MemoryLimit { capacity: Some(MB << 20), ..MemoryLimit::default() });
+    server.limit_memory(MemoryLimit { capacity: Some(MB << 20), ..MemoryLimit::default() });
     server
 }
 

@@ -4,7 +4,7 @@ use crate::client::{connect, create, request, take};
 use harness::client::delete_body;
 use harness::memory::cluster::MemoryCluster;
 use harness::memory::settings::TICK_MS;
-use zkctl_core::server::{Event, MemoryLimit, Server, ServerParts, limit_memory};
+use zkctl_core::server::{Event, MemoryLimit, Server, ServerParts};
 use zkctl_core::storage::DiskSpaceMarks;
 use zkctl_core::zab::Service;
 use zkctl_proto::wire::errcode::ErrorCode;
@@ -20,7 +20,7 @@ const SETTLE_MS: u64 = 5000;
 fn with_capacity<const BYTES: u64>(parts: ServerParts) -> Server {
     let marks = DiskSpaceMarks { soft: Some(0), hard: Some(0) };
     let mut server = Server::new(parts).with_disk_space_marks(marks);
-    limit_memory(&mut server, MemoryLimit { capacity: Some(BYTES), ..MemoryLimit::default() });
+    server.limit_memory(MemoryLimit { capacity: Some(BYTES), ..MemoryLimit::default() });
     server
 }
 
@@ -85,7 +85,7 @@ impl Ensemble {
 
     fn report_headroom(&mut self, sid: i64, bytes: u64) {
         let limit = MemoryLimit { capacity: Some(SMALL), tree_setting: None, headroom: Some(bytes) };
-        limit_memory(self.stage.server_mut(sid), limit);
+        self.stage.server_mut(sid).limit_memory(limit);
     }
 }
 

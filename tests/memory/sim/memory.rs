@@ -5,8 +5,7 @@ use crate::world::{SimEvent, World};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use zkctl_core::server::{
-    AccountId, Cause, CutOff, Event, MemoryLimit, OutputLedger, Unsent, Usage, client_share, limit_answers,
-    limit_memory, note_unsent, on_cut_off,
+    AccountId, Cause, CutOff, Event, MemoryLimit, OutputLedger, Unsent, Usage, client_share,
 };
 use zkctl_proto::ids::ConnId;
 
@@ -42,10 +41,10 @@ impl World {
         let (Some(server), Output { ledger, accounts }) = (&mut node.server, &mut node.output) else {
             return;
         };
-        limit_memory(server, limit);
+        server.limit_memory(limit);
         // For half of the time, further clients that read slowly have used up all shares, and most of the room.
         let others = if !self.healed && (self.now / PHASE_MS).is_multiple_of(2) { 4 << 10 } else { 0 };
-        let room = note_unsent(server, Unsent { clients: ledger.total() + others, peers });
+        let room = server.note_unsent(Unsent { clients: ledger.total() + others, peers });
         let left = room.saturating_sub(others).max(room / 16);
         let (mut earlier, mut cut) = (std::mem::take(accounts), Vec::new());
         for (&conn, c) in
@@ -61,7 +60,7 @@ impl World {
         earlier.into_values().for_each(|account| ledger.close(account));
         node.fronts
             .iter_mut()
-            .for_each(|front| limit_answers(front, client_share(room, ledger.total() + others)));
+            .for_each(|front| front.limit_answers(client_share(room, ledger.total() + others)));
         cut.into_iter().for_each(|event| self.after(0, event));
     }
 
@@ -87,7 +86,7 @@ impl World {
             (c.node, CutOff { bytes: c.to_client.iter().map(Vec::len).sum(), cause, path: None });
         let (now, mut actions) = (self.clock(sid), Vec::new());
         let Some(server) = &mut self.nodes.get_mut(&sid).unwrap().server else { return Ok(()) };
-        on_cut_off(server, now, ConnId(conn), &why, &mut actions);
+        server.on_cut_off(now, ConnId(conn), &why, &mut actions);
         self.count("client cut off for its output");
         self.carry_out(sid, actions)?;
         self.drop_conn(conn, true)

@@ -6,7 +6,7 @@ use crate::invariants::Check;
 use crate::world::{SimEvent, World};
 use harness::memory::settings::{ELECTION, QUORUM};
 use std::collections::VecDeque;
-use zkctl_core::server::{Event, PeerPort, takes_peer_bytes};
+use zkctl_core::server::{Event, PeerPort};
 use zkctl_proto::ids::LinkId;
 use zkctl_proto::prng::Prng;
 use zkctl_proto::wire::quorum::SNAP_SIGNATURE;
@@ -198,7 +198,7 @@ impl World {
                     break;
                 }
                 let server = self.nodes[&to.0].server.as_ref().filter(|_| self.options.pauses_links);
-                if server.is_some_and(|server| !takes_peer_bytes(server, to.2)) {
+                if server.is_some_and(|server| !server.takes_peer_bytes(to.2)) {
                     if !std::mem::replace(&mut will_retry, true) {
                         self.after(5, SimEvent::Bytes(id));
                     }

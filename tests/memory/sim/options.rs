@@ -288,7 +288,7 @@ impl Options {
         self
     }
 
-    /// Turns off what `zkctl_core::server::with_failover` adds, and the faults that test it.
+    /// Turns off what `Server::with_failover` adds, and the faults that test it.
     pub(crate) fn without_failover(&mut self) {
         (self.failover, self.lingering, self.unreachable, self.holders) = (None, false, false, false);
         (self.throttle_every, self.flap_every, self.backs_off) = (0, 0, false);

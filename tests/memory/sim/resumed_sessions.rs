@@ -4,7 +4,6 @@ use harness::memory::client::{connect, connect_to_learner, hello_of, request, ta
 use harness::memory::cluster::MemoryCluster;
 use harness::memory::scripted_leader::{LEARNER, Leader};
 use harness::memory::settings::TICK_MS;
-use zkctl_core::server::with_failover;
 use zkctl_core::server::{Event, PeerPort, Server, ServerParts};
 use zkctl_core::session::password::Passwords;
 use zkctl_core::zab::Failover;
@@ -21,7 +20,7 @@ use zkctl_proto::zxid::{Epoch, Zxid};
 /// A server whose sessions last `TIMEOUT` milliseconds.
 fn holding<const TIMEOUT: i32>(mut parts: ServerParts) -> Server {
     parts.settings.session_ms = (TIMEOUT, TIMEOUT);
-    with_failover(Server::new(parts), Failover { hold_ms: 1000, silence_ms: None })
+    Server::new(parts).with_failover(Failover { hold_ms: 1000, silence_ms: None })
 }
 
 /// Servers 1 and 2 of three, of which 2 leads.

@@ -6,8 +6,8 @@ use harness::memory::client::{connect, connect_to_learner, create, exists, reque
 use harness::memory::cluster::{MemoryCluster, hello};
 use harness::memory::scripted_leader::{LEARNER, Leader};
 use harness::memory::settings::TICK_MS;
+use zkctl_core::server::MemoryLimit;
 use zkctl_core::server::{Event, Intake, Server, ServerParts};
-use zkctl_core::server::{MemoryLimit, limit_memory, takes_peer_bytes, with_failover};
 use zkctl_core::zab::Failover;
 use zkctl_core::zab::{Message, Proposal};
 use zkctl_proto::ids::{ConnId, SessionId, Sid};
@@ -22,7 +22,7 @@ const HOLD_MS: u64 = 4 * TICK_MS;
 const SILENCE_MS: u64 = 2 * TICK_MS;
 
 fn holding(parts: ServerParts) -> Server {
-    with_failover(Server::new(parts), Failover { hold_ms: HOLD_MS, silence_ms: Some(SILENCE_MS) })
+    Server::new(parts).with_failover(Failover { hold_ms: HOLD_MS, silence_ms: Some(SILENCE_MS) })
 }
 
 /// A learner with a client, whose leader has announced these features (docs/reference/formats.md).
@@ -61,11 +61,11 @@ pub(crate) fn a_silent_leader_is_replaced_early_and_unnoticed_only_if_all_member
     let mixed =
         |parts: ServerParts| if parts.settings.me == Sid(2) { Server::new(parts) } else { holding(parts) };
     assert_eq!(write_beside_a_silent_leader(mixed), None);
-    let patient = |parts| with_failover(Server::new(parts), Failover { hold_ms: HOLD_MS, silence_ms: None });
+    let patient = |parts| Server::new(parts).with_failover(Failover { hold_ms: HOLD_MS, silence_ms: None });
     assert_eq!(write_beside_a_silent_leader(patient), None, "there is no hold after syncLimit");
     let patient_leader = |parts: ServerParts| {
         let silence_ms = (parts.settings.me != Sid(3)).then_some(SILENCE_MS);
-        with_failover(Server::new(parts), Failover { hold_ms: HOLD_MS, silence_ms })
+        Server::new(parts).with_failover(Failover { hold_ms: HOLD_MS, silence_ms })
     };
     assert_eq!(write_beside_a_silent_leader(patient_leader), None);
 }
@@ -155,7 +155,7 @@ pub(crate) fn a_tail_is_copied_before_it_is_truncated() {
 fn with_a_megabyte(mut parts: ServerParts) -> Server {
     (parts.settings.slice, parts.settings.storage.snap_count) = (1000, Some(200));
     let mut server = Server::new(parts);
-    limit_memory(&mut server, MemoryLimit { capacity: Some(1 << 20), ..MemoryLimit::default() });
+    server.limit_memory(MemoryLimit { capacity: Some(1 << 20), ..MemoryLimit::default() });
     server
 }
 
@@ -200,7 +200,7 @@ pub(crate) fn a_snapshot_gives_way_when_old_values_exhaust_the_memory() {
 #[test]
 pub(crate) fn a_leader_is_not_read_while_its_txns_wait_for_the_disk() {
     let (mut stage, leader) = Leader::of(with_a_megabyte);
-    let takes = |stage: &MemoryCluster| takes_peer_bytes(stage.server(LEARNER), leader.link);
+    let takes = |stage: &MemoryCluster| stage.server(LEARNER).takes_peer_bytes(leader.link);
     // The disk is still busy with the first one.
     for n in 1..=4 {
         assert!(takes(&stage));

@@ -22,8 +22,6 @@ use std::hash::BuildHasher;
 use std::ops::Range;
 use zkctl_core::server::{
     Action, Cause, Event, ExpirySettings, Front, Level, Party, ProcessFacts, Server, ServerParts, Settings,
-    know_keeper_extensions, limit_memory, share_client_ports, start_from_copy, watch_needed_files,
-    with_failover,
 };
 use zkctl_core::storage::{
     self, Batch, BatchDone, Dir, Disk, DiskOp, DiskSpaceMarks, Found, Lane, RecoveryOptions, StorageOptions,
@@ -622,20 +620,20 @@ impl World {
         let server = Server::new(ServerParts { settings, members, recovered }).with_disk_space_marks(marks);
         let mut server = server.with_kerberos(kerberos::roles(&self.options));
         if let Some(failover) = self.options.failover {
-            server = with_failover(server, failover);
+            server = server.with_failover(failover);
         }
-        limit_memory(&mut server, memory);
+        server.limit_memory(memory);
         if self.options.watches_files {
-            watch_needed_files(&mut server);
-            share_client_ports(&mut server);
+            server.watch_needed_files();
+            server.share_client_ports();
         }
         if let Some(servers) = self.options.keeper
             && !(servers.older == Some(sid) && self.prng.chance(1, 2))
         {
-            know_keeper_extensions(&mut server, servers.off != Some(sid));
+            server.know_keeper_extensions(servers.off != Some(sid));
         }
         if storage::is_copy(&mut node.disk).unwrap() {
-            start_from_copy(&mut server);
+            server.start_from_copy();
             // Its currentEpoch may have been lowered.
             self.invariants.forget(sid);
         }

@@ -43,16 +43,6 @@ pub struct Front {
     share: usize,
 }
 
-/// Tells a front the present `client_share`.
-pub fn limit_answers(front: &mut Front, share: usize) {
-    front.share = share.min(LIST_UNSIZED);
-}
-
-/// The path of the last long answer that a front has made for this client.
-pub fn last_long_read(client: &FrontClient) -> Option<String> {
-    client.long_read.path().map(str::to_owned)
-}
-
 /// What a front has done with the bytes of a client.
 #[derive(Debug, Default)]
 pub struct FrontOutput {
@@ -216,5 +206,10 @@ impl Front {
             }
         }
         true
+    }
+
+    /// Tells a front the present `client_share`.
+    pub fn limit_answers(&mut self, share: usize) {
+        self.share = share.min(LIST_UNSIZED);
     }
 }

@@ -29,6 +29,11 @@ pub struct FrontClient {
 }
 
 impl FrontClient {
+    /// The path of the last long answer that a front has made for this client.
+    pub fn last_long_read(&self) -> Option<String> {
+        self.long_read.path().map(str::to_owned)
+    }
+
     /// Executes `Action::ClientPermit`.
     pub fn on_permit(&mut self, permit: Permit) {
         let is_current = mutant!(permit.received == self.forwarded, LatePermitAccepted => true);

@@ -1,13 +1,13 @@
 //! Long lists, and the multiReads that the flags make ClickHouse send.
 
 use super::*;
-use zkctl_core::server::{Event, MemoryLimit, limit_memory};
+use zkctl_core::server::{Event, MemoryLimit};
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::wire::errcode::ErrorCode;
 
 fn with_megabytes<const MB: u64>(parts: ServerParts) -> Server {
     let mut server = with_setting::<true>(parts);
-    limit_memory(&mut server, MemoryLimit { capacity: Some(MB << 20), ..MemoryLimit::default() });
+    server.limit_memory(MemoryLimit { capacity: Some(MB << 20), ..MemoryLimit::default() });
     server
 }
 

@@ -2,7 +2,6 @@
 
 use super::{Check, Invariant, Seen};
 use std::collections::BTreeMap;
-use zkctl_core::server::tree_bytes;
 use zkctl_core::zab::Service;
 use zkctl_proto::zxid::Epoch;
 
@@ -24,7 +23,7 @@ impl Invariant for TreeLimit {
         let (Some(limit), Service::Leading(epoch)) = (seen.tree_limit, seen.server.service()) else {
             return Ok(());
         };
-        let bytes = tree_bytes(seen.server);
+        let bytes = seen.server.tree_bytes();
         let bound = limit.max(*self.inherited.entry(epoch).or_insert(bytes)) + limit / 32 + ESTIMATE_BYTES;
         if bytes > bound {
             return Err(format!("the tree of {} takes {bytes} bytes, and the limit is {limit}", seen.sid));
