@@ -99,7 +99,7 @@ impl Run for Init {
         let key = has_key.then(|| file.with_extension("session.key"));
         options.session_key =
             key.as_ref().and_then(|key| key.file_name()).map(|name| name.to_string_lossy().into_owned());
-        let text = match draft.text_with(&file, &options) {
+        let text = match draft.text(&file, &options) {
             Ok(text) => text,
             Err(error) => {
                 let why = format!("nothing was written, because the inventory would be invalid:\n{error}");

@@ -16,7 +16,7 @@ use super::reply::{Reply, as_json};
 use super::{messages, words};
 use crate::routes::has_route;
 use crate::{
-    Authentication, Client, ClientError, Event, Events, Link, Options, Sasl, ServerList, WordError,
+    Authentication, Client, ClientError, Event, Events, Link, Options, ServerList, WordError,
     four_letter_word, open_authenticated,
 };
 use zkctl_proto::wire::words::{Mode, ReportError, ServerReport};
@@ -86,7 +86,7 @@ pub struct Shell {
     code: u8,
 }
 
-/// Like `Shell::open_as`, with identities for `addauth` too.
+/// Makes a shell, which begins to connect.
 pub fn open(
     list: ServerList,
     (options, authentication): (Options, Authentication),
@@ -115,35 +115,6 @@ pub fn open(
 }
 
 impl Shell {
-    /// Begins to connect.
-    pub fn open(
-        list: ServerList,
-        options: Options,
-        style: OutputStyle,
-        version: &'static str,
-        print: fn(Output<'_>) -> bool,
-    ) -> Shell {
-        Shell::open_as(list, (options, None), style, version, print)
-    }
-
-    /// Like `open`, with SASL authentication if that is given.
-    pub fn open_as(
-        list: ServerList,
-        (options, sasl): (Options, Option<Sasl>),
-        style: OutputStyle,
-        version: &'static str,
-        print: fn(Output<'_>) -> bool,
-    ) -> Shell {
-        open(
-            list,
-            (options, Authentication { sasl, ..Authentication::default() }),
-            HardQuotas::Unknown,
-            style,
-            version,
-            print,
-        )
-    }
-
     /// The current client, for completion.
     pub fn client(&self) -> watch::Receiver<Option<Client>> {
         self.client.subscribe()

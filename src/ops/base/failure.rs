@@ -16,12 +16,7 @@ pub struct Failure {
     pub(crate) commands: Vec<Arguments>,
 }
 
-/// The zkctl commands that a failure advises. A method would become a part of the public library.
-pub fn advised_commands(failure: &Failure) -> &[Arguments] {
-    &failure.commands
-}
-
-/// Compares only what programs can build.
+/// Compares the message. The advised commands are a part of its text.
 impl PartialEq for Failure {
     fn eq(&self, other: &Failure) -> bool {
         self.details == other.details
@@ -60,6 +55,11 @@ pub struct Details {
 }
 
 impl Failure {
+    /// The zkctl commands that the failure advises.
+    pub fn advised_commands(&self) -> &[Arguments] {
+        &self.commands
+    }
+
     pub fn new(exit: u8, what: impl Into<String>) -> Failure {
         let details = Box::new(Details { exit, what: what.into(), ..Details::default() });
         Failure { details, commands: Vec::new() }

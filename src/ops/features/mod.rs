@@ -29,7 +29,7 @@ pub use inspect::fan_out::{LogFilter, LogLine, connections, exec, logs, order, w
 pub(crate) use inspect::fan_out::{WITH_UPLOAD, glance, lag_of};
 pub use inspect::{
     Builds, Examination, Linted, Rendering, examine, facts_without_project, lint, render, render_monitoring,
-    show, show_builds, show_through,
+    show_through,
 };
 pub use lifecycle::control::{ControlOptions, control};
 pub use lifecycle::destroy::destroy;

@@ -94,19 +94,11 @@ pub fn refuse_path(path: &str) -> Result<(), String> {
 }
 
 impl Draft {
-    /// The inventory's text. `file` is the path under which it will be saved.
+    /// The inventory's text. `file` is the path under which it will be saved. What all hosts have in common goes into the ensemble's `ssh`.
     ///
     /// # Errors
     /// The problems of that text, if a value does not fit into an inventory.
-    pub fn text(&self, file: &Path) -> Result<String, InventoryError> {
-        self.text_with(file, &DraftOptions::default())
-    }
-
-    /// Like `text`, with further settings. What all hosts have in common goes into the ensemble's `ssh`.
-    ///
-    /// # Errors
-    /// As for `text`.
-    pub fn text_with(&self, file: &Path, options: &DraftOptions) -> Result<String, InventoryError> {
+    pub fn text(&self, file: &Path, options: &DraftOptions) -> Result<String, InventoryError> {
         let login = |i: usize| options.logins.get(i).cloned().unwrap_or_default();
         let mut ssh = login(0).entries(self);
         ssh.retain(|entry| options.logins.iter().all(|other| other.entries(self).contains(entry)));
@@ -183,7 +175,7 @@ mod tests {
 
     fn read(draft: &Draft) -> Ensemble {
         let file = Path::new("/srv/inventories/x.yaml");
-        let text = draft.text(file).unwrap_or_else(|e| panic!("{e}"));
+        let text = draft.text(file, &DraftOptions::default()).unwrap_or_else(|e| panic!("{e}"));
         parse("x.yaml", &text, Path::new("/srv/inventories")).unwrap().0
     }
 
@@ -221,7 +213,7 @@ mod tests {
     #[test]
     fn what_does_not_fit_into_an_inventory_is_refused() {
         let same = Draft { cluster: "c".into(), hosts: vec!["a".into(), "a".into()], ..Draft::default() };
-        let error = same.text(Path::new("/x/c.yaml")).unwrap_err().to_string();
+        let error = same.text(Path::new("/x/c.yaml"), &DraftOptions::default()).unwrap_err().to_string();
         assert!(error.contains("a:2182 is also an earlier node's quorum address"), "{error}");
         assert!(refuse_host("a, id: 7").is_err() && refuse_host("-oProxyCommand=x").is_err());
         assert!(refuse_name("my prod").is_err());

@@ -13,7 +13,7 @@ use super::network::Network;
 use super::transport::{Interruption, Session, SimulatedSsh};
 use crate::base::advice::Arguments;
 use crate::base::claim::Claim;
-use crate::base::failure::{Failure, advised_commands, exit};
+use crate::base::failure::{Failure, exit};
 use crate::base::support::{locked, names_in};
 use crate::base::{git, scratch};
 use crate::features::backup::manifest::Manifest;
@@ -243,7 +243,7 @@ pub(super) fn run(
     ran.was_interrupted = session.was_interrupted();
     ran.vain_waits.clone_from(&session.vain_waits.lock().unwrap());
     if let Some(Err(failure)) = &result {
-        ran.advised = advised_commands(failure).to_vec();
+        ran.advised = failure.advised_commands().to_vec();
     }
     Ran { code: result.map(|result| result.unwrap_or_else(|failure| failure.exit)), ..ran }
 }
@@ -256,7 +256,7 @@ async fn execute(
 ) -> Result<u8, Failure> {
     let outcome = match line.verb.as_str() {
         "status" => {
-            let status = features::show(context, &[]).await?;
+            let status = features::examine(context, &[]).await?.status;
             terminal.print_status(&status);
             return Ok(status.exit());
         }

@@ -16,7 +16,7 @@ use super::scripts::Script;
 use crate::base::support::locked;
 use crate::hosts::agent::protocol::{Answer, HostFacts, ProbeRequest, Request, Response};
 use crate::hosts::transport::{
-    Command, Host, HostLock, LockError, Output, Program, Reply, Target, Transport,
+    Command, Host, HostLock, LockError, NoFacts, Output, Program, Reply, Target, Transport,
 };
 
 /// What happens to a command when it is about to make one more change on the hosts than `changes`.
@@ -89,8 +89,12 @@ impl Transport for SimulatedSsh {
         &'a self,
         target: &'a Target,
         _: Option<Duration>,
-    ) -> Reply<'a, Result<Arc<dyn Host>, String>> {
-        let at = self.0.network().ssh(target.name()).ok_or_else(|| "no route to the host".to_owned());
+    ) -> Reply<'a, Result<Arc<dyn Host>, NoFacts>> {
+        let at = self
+            .0
+            .network()
+            .ssh(target.name())
+            .ok_or_else(|| NoFacts::Unreachable("no route to the host".to_owned()));
         let (session, name) = (Arc::clone(&self.0), target.name().to_owned());
         let earlier_disconnects = locked(&session.faults).disconnects;
         let login = |at| Arc::new(Login { session, at, name, earlier_disconnects }) as Arc<dyn Host>;

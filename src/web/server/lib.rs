@@ -29,7 +29,7 @@ use ensemble::{Observer, Way};
 use guard::Guard;
 use sessions::SessionCache;
 use tree::Tree;
-use zkctl_client::{Sasl, Tls};
+use zkctl_client::Sasl;
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::features::direct::{Direct, Login, Survey};
 use zkctl_ops::features::{ClientPorts, Context, ensemble_check};
@@ -69,32 +69,6 @@ struct Silent;
 
 impl Reporter for Silent {
     fn report(&self, _: &Event<'_>) {}
-}
-
-/// Serves the web UI on this machine until the operator ends it. `port` 0 takes a free one. `tls` is how to connect to servers,
-/// if the operator has named files for it. `opened` gets the address that lets a browser in.
-pub async fn serve(
-    context: &Context,
-    port: u16,
-    allow_changes: bool,
-    tls: Option<Tls>,
-    opened: impl FnOnce(&str),
-) -> Result<(), Failure> {
-    serve_as(context, port, allow_changes, tls, |_| Ok(None), opened).await
-}
-
-/// Like `serve`. Znodes are read and changed as the SASL user that `user` gives for the servers, if any.
-#[doc(hidden)]
-pub async fn serve_as(
-    context: &Context,
-    port: u16,
-    allow_changes: bool,
-    tls: Option<Tls>,
-    user: impl FnOnce(&ClientPorts) -> Result<Option<(String, Sasl)>, Failure>,
-    opened: impl FnOnce(&str),
-) -> Result<(), Failure> {
-    let servers = Servers::of_inventory(context, Login { tls, ..Login::default() }, user).await?;
-    serve_on(context, servers, port, allow_changes, opened).await
 }
 
 /// The servers that the web UI shows, and how it reaches them.
@@ -147,8 +121,8 @@ impl Servers {
     }
 }
 
-/// Like `serve`, for these servers.
-#[doc(hidden)]
+/// Serves the web UI on this machine until the operator ends it. `port` 0 takes a free one. `opened` gets the address that lets a
+/// browser in.
 pub async fn serve_on(
     context: &Context,
     Servers { name, way, tree, _ports }: Servers,

@@ -125,7 +125,7 @@ async fn transfer(
     let mut target = WriteTarget::confirmed(opener, 1, &top).await?;
     let servers = opener.connect(1).await?;
     data::keep_apart(context, &mut source, (servers, &top), options).await?;
-    let plan = data::plan_with(&reading, &mut source, (servers, &top), (options, extra)).await?;
+    let plan = data::plan(&reading, &mut source, (servers, &top), (options, extra)).await?;
     drop(source);
     target.must_be_saved = plan.changes + plan.deletes > 0;
     target.cuts_diffs = !flags.values;
@@ -201,7 +201,7 @@ async fn carry_out(
 ) -> Result<u8, Failure> {
     let WriteTarget { top, argument, ensemble, named, has_credentials, must_be_saved, cuts_diffs } = target;
     let (context, is_dry_run) = (reading.context, flags.dry.dry_run);
-    let undo = match flags.no_undo || data::refusal_of(&plan).is_some() {
+    let undo = match flags.no_undo || plan.refusal().is_some() {
         true => None,
         false => Undo::prepare(&reading, servers, &mut plan, is_dry_run, must_be_saved).await?,
     };
@@ -213,11 +213,11 @@ async fn carry_out(
         false => context.reporter.report(&Event::Note(text(&plan, cuts_diffs).trim_end().into())),
         true => {}
     }
-    let refusal = data::findings_of(&plan).iter().find(|finding| finding.severity == Severity::Error);
-    for finding in data::findings_of(&plan).iter().filter(|finding| Some(*finding) != refusal) {
+    let refusal = plan.findings().iter().find(|finding| finding.severity == Severity::Error);
+    for finding in plan.findings().iter().filter(|finding| Some(*finding) != refusal) {
         context.reporter.report(&Event::Warning(finding.to_string()));
     }
-    data::refusal_of(&plan).map_or(Ok(()), Err)?;
+    plan.refusal().map_or(Ok(()), Err)?;
     let writes = !is_dry_run && actions > 0;
     if writes {
         cli.note(&format!("target: {top} in {ensemble}"));
@@ -297,7 +297,7 @@ fn text(plan: &Plan, cuts_diffs: bool) -> String {
         let (word, detail) = describe(*action);
         text +=
             &format!("  {word} {path}{}\n", detail.map(|detail| format!(" ({detail})")).unwrap_or_default());
-        let diff = data::value_diff_of(plan, at).unwrap_or_default();
+        let diff = plan.value_diff(at).unwrap_or_default();
         text += &if cuts_diffs { indented(&cut(diff)) } else { indented(diff) };
     }
     if let more @ 1.. = plan.actions() - plan.listed.len() as u64 {
@@ -314,7 +314,7 @@ fn json(plan: &Plan) -> Value {
     let step = |(at, (action, path)): (usize, &(Action, String))| {
         let (word, detail) = describe(*action);
         let mut step = json!({ "action": word, "path": path, "detail": detail });
-        if let Some(diff) = data::value_diff_of(plan, at) {
+        if let Some(diff) = plan.value_diff(at) {
             step["diff"] = diff.into();
         }
         step
@@ -323,6 +323,6 @@ fn json(plan: &Plan) -> Value {
     let steps: Value = plan.listed.iter().enumerate().map(step).collect();
     json!({ "schema": 1, "plan": {
         "creates": creates, "changes": changes, "deletes": deletes, "advances": advances, "unchanged": unchanged,
-        "steps": steps, "notes": notes, "warnings": warnings, "findings": data::findings_of(plan), "skipped": skipped,
+        "steps": steps, "notes": notes, "warnings": warnings, "findings": plan.findings(), "skipped": skipped,
     } })
 }

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use super::access::{Servers, failure};
 use super::checks::CHECK_ACL;
-use super::plan::{Plan, refusal_of};
+use super::plan::Plan;
 use super::progress::Progress;
 use super::spool::{PHASES, Phase, REQUEST_HEADER, Request, Stage};
 use crate::base::failure::{Failure, exit};
@@ -25,7 +25,7 @@ const COUNTER_CHILD: &str = "/zkctl-advance-counter";
 
 /// Writes what the operator has agreed to. `rate` is in znodes per second; 0 for no limit.
 pub async fn apply(context: &Context, servers: &mut Servers, plan: Plan, rate: u32) -> Result<(), Failure> {
-    refusal_of(&plan).map_or(Ok(()), Err)?;
+    plan.refusal().map_or(Ok(()), Err)?;
     // The session may have expired during the question. Unlike a write, this is repeated on the next one.
     servers.client.sync("/").await.map_err(failure)?;
     servers.identify(plan.identity).await?;

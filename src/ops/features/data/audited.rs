@@ -14,7 +14,7 @@ use crate::base::failure::Failure;
 use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::Answer;
 use crate::hosts::facts::Service;
-use crate::hosts::transport::{FactsTimeout, Host, OwnSsh, Reply, Target, Transport};
+use crate::hosts::transport::{FactsTimeout, Host, NoFacts, Reply, SshClient, Target, Transport};
 use crate::inventory::{self, Ensemble, Inventory};
 use crate::runner::job::{Context, Job};
 
@@ -30,15 +30,21 @@ impl Transport for OptionalSsh {
         &'a self,
         target: &'a Target,
         _: Option<Duration>,
-    ) -> Reply<'a, Result<Arc<dyn Host>, String>> {
+    ) -> Reply<'a, Result<Arc<dyn Host>, NoFacts>> {
         Box::pin(async {
-            let connected = tokio::time::timeout(LOGIN, OwnSsh.connect(target, Some(ACCEPT))).await;
-            connected.unwrap_or_else(|_| Err(format!("no login within {} s", LOGIN.as_secs())))
+            let client = SshClient::default();
+            let why = match tokio::time::timeout(LOGIN, client.connect(target, Some(ACCEPT))).await {
+                Ok(Ok(host)) => return Ok(host),
+                Ok(Err(why)) => why.into_reason(),
+                Err(_) => format!("no login within {} s", LOGIN.as_secs()),
+            };
+            // A slow host is not asked again.
+            Err(NoFacts::Unreachable(why))
         })
     }
 
     fn ask_server<'a>(&'a self, host: &'a str, port: u16, within: Duration) -> Reply<'a, Answer> {
-        OwnSsh.ask_server(host, port, within)
+        Box::pin(async move { SshClient::default().ask_server(host, port, within).await })
     }
 }
 

@@ -106,22 +106,22 @@ impl Plan {
         self.warnings.push(finding.to_string());
         self.findings.push(finding);
     }
-}
 
-/// What the plan warns of.
-pub fn findings_of(plan: &Plan) -> &[Finding] {
-    &plan.findings
-}
+    /// What the plan warns of.
+    pub fn findings(&self) -> &[Finding] {
+        &self.findings
+    }
 
-/// Why the plan cannot be applied.
-pub fn refusal_of(plan: &Plan) -> Option<Failure> {
-    let finding = plan.findings.iter().find(|finding| finding.severity == Severity::Error)?;
-    Some(finding.clone().into_failure(exit::FAILED).state("nothing was changed"))
-}
+    /// Why the plan cannot be applied.
+    pub fn refusal(&self) -> Option<Failure> {
+        let finding = self.findings.iter().find(|finding| finding.severity == Severity::Error)?;
+        Some(finding.clone().into_failure(exit::FAILED).state("nothing was changed"))
+    }
 
-/// How the value changes in the listed action at this position, if the plan shows values.
-pub fn value_diff_of(plan: &Plan, at: usize) -> Option<&str> {
-    plan.value_diffs.get(&at).map(String::as_str)
+    /// How the value changes in the listed action at this position, if the plan shows values.
+    pub fn value_diff(&self, at: usize) -> Option<&str> {
+        self.value_diffs.get(&at).map(String::as_str)
+    }
 }
 
 /// A znode of the target whose descendants are being planned.
@@ -172,16 +172,6 @@ struct Planner {
 
 /// Plans to make `top` on `servers` equal to `source`.
 pub async fn plan(
-    reading: &Reading<'_>,
-    source: &mut Source,
-    target: (&mut Servers, &str),
-    options: PlanOptions,
-) -> Result<Plan, Failure> {
-    plan_with(reading, source, target, (options, ExtraOptions::default())).await
-}
-
-/// Like `plan`, with further options.
-pub async fn plan_with(
     reading: &Reading<'_>,
     source: &mut Source,
     (servers, top): (&mut Servers, &str),

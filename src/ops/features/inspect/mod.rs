@@ -29,20 +29,8 @@ use crate::runner::job::{Context, chosen, load_failure, renderer};
 /// Timeout of each query when busy hosts are asked again, because the health would be unknown without them.
 const BUSY: Duration = Duration::from_secs(10);
 
-/// `status`: everything is asked in parallel.
-///
-/// With names, only these nodes are listed; the summary is about all.
-pub async fn show(context: &Context, names: &[String]) -> Result<Status, Failure> {
-    Ok(show_builds(context, names).await?.0)
-}
-
 /// The release that each running server was installed as, such as `0.2.0-27bcd093b120`, by node.
 pub type Builds = BTreeMap<String, String>;
-
-/// As `show`, with the build of each server: the version alone does not tell them apart.
-pub async fn show_builds(context: &Context, names: &[String]) -> Result<(Status, Builds), Failure> {
-    examine(context, names).await.map(|found| (found.status, found.builds))
-}
 
 /// All that `status` shows.
 pub struct Examination {
@@ -52,6 +40,9 @@ pub struct Examination {
     pub notes: Vec<String>,
 }
 
+/// `status`: everything is asked in parallel.
+///
+/// With names, only these nodes are listed; the summary is about all.
 pub async fn examine(context: &Context, names: &[String]) -> Result<Examination, Failure> {
     let fleet = Arc::new(Fleet::new(Arc::clone(&context.transport)));
     let status = survey(context, &fleet, names).await;
@@ -66,7 +57,7 @@ pub async fn facts_without_project(fleet: &Arc<Fleet>, ensemble: &Ensemble) -> V
         .await
 }
 
-/// As `show`, over connections that stay open.
+/// The status of `examine`, over connections that stay open.
 pub async fn show_through(
     context: &Context,
     fleet: &Arc<Fleet>,

@@ -182,7 +182,7 @@ fn the_files_of_a_server_are_not_removed_that_was_started_since() {
 fn servers_that_cannot_be_asked_are_not_called_down() {
     let world = World::running("unknown", "zk1 zk2 zk3");
     ["10.0.0.1", "10.0.0.2", "10.0.0.3"].into_iter().for_each(|host| world.hosts.mute(host));
-    let status = world.block_on(show(&world.context(), &[])).unwrap();
+    let status = world.block_on(examine(&world.context(), &[])).unwrap().status;
     assert_eq!(status.exit(), exit::PARTIAL, "{}", status.summary);
 }
 

@@ -88,7 +88,7 @@ fn an_older_inventory_is_refused_with_what_has_changed_since() {
             let old = world.text();
             world.run(&verb).unwrap();
             let shown = world.shown();
-            let summary = || world.block_on(show(&world.context(), &[])).unwrap().summary;
+            let summary = || world.block_on(examine(&world.context(), &[])).unwrap().status.summary;
             assert!(!summary().contains(OLDER), "{}", summary());
             world.write(&old);
             assert!(summary().contains(OLDER) && summary().contains(change), "{}", summary());

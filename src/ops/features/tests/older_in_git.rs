@@ -106,7 +106,7 @@ impl<'a> Checkout<'a> {
     }
 
     fn status(&self) -> String {
-        self.world.block_on(show(&self.context(), &[])).unwrap().summary
+        self.world.block_on(examine(&self.context(), &[])).unwrap().status.summary
     }
 }
 

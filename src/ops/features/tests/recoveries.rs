@@ -83,7 +83,7 @@ fn a_stopped_majority_is_not_started_beside_a_server_that_serves_without_it() {
         world.refuses(&command, cause);
         assert_eq!(world.shown(), "zk1/1");
     }
-    let status = world.block_on(show(&world.context(), &[])).unwrap();
+    let status = world.block_on(examine(&world.context(), &[])).unwrap().status;
     assert_eq!(status.exit(), exit::PARTIAL);
     assert!(status.summary.contains(cause) && !status.summary.contains("zkctl start"), "{}", status.summary);
 }
@@ -105,7 +105,7 @@ fn with_second_ensemble(name: &str) -> World {
 fn a_second_ensemble_is_reported_and_not_extended_while_the_survivor_is_unreachable() {
     let world = with_second_ensemble("abandoned");
     let cause = "recovered without zk2, zk3, which came back and formed a second ensemble";
-    let summary = || world.block_on(show(&world.context(), &[])).unwrap().summary;
+    let summary = || world.block_on(examine(&world.context(), &[])).unwrap().status.summary;
     assert!(summary().contains("DANGER") && summary().contains(cause), "{}", summary());
     let findings = world.block_on(check(&world.context(), &[])).unwrap().findings;
     assert_eq!(findings.iter().filter(|finding| finding.what.contains(cause)).count(), 1, "{findings:?}");

@@ -31,13 +31,12 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;
-    use crate::hosts::transport::Target;
 
     #[tokio::test]
     async fn a_full_log_becomes_the_old_one_and_hosts_without_zkctl_get_none() {
         let place = crate::base::scratch::dir("journal");
         let base = place.display().to_string();
-        let remote = Remote::connect(&Target::Local, None).await.unwrap();
+        let remote = Remote::local();
         append(&remote, &base, "none").await.unwrap();
         assert_eq!((place.join(".zkctl").exists(), read(&remote, &base).await), (false, Ok(String::new())));
         fs::create_dir_all(place.join(".zkctl")).unwrap();

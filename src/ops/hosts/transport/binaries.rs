@@ -211,7 +211,7 @@ pub(crate) mod tests {
     use sha2::{Digest, Sha256};
 
     use super::*;
-    use crate::hosts::transport::{Remote, Target};
+    use crate::hosts::transport::Remote;
 
     pub(crate) const OWN_ARCH: &str = std::env::consts::ARCH;
     pub(crate) const OTHER_ARCH: &str = if cfg!(target_arch = "aarch64") { "x86_64" } else { "aarch64" };
@@ -334,8 +334,7 @@ pub(crate) mod tests {
         let script = b"#!/bin/sh\n# /conf/zkctl-node.json\n";
         fs::write(dir.join("a.tgz"), gzip(&tar("zkctl-7.0.0-linux-x86_64/zkctl", script))).unwrap();
         let program = Program::of(Some(&dir.join("a.tgz"))).unwrap();
-        let (remote, base) =
-            (Remote::connect(&Target::Local, None).await.unwrap(), dir.display().to_string());
+        let (remote, base) = (Remote::local(), dir.display().to_string());
         program.upload(&remote, &base).await.unwrap();
         assert_eq!(fs::read(program.path_below(&base)).unwrap(), script);
     }

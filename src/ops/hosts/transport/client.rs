@@ -109,17 +109,9 @@ impl Transport for SshClient {
         &'a self,
         target: &'a Target,
         within: Option<Duration>,
-    ) -> Reply<'a, Result<Arc<dyn Host>, String>> {
-        Box::pin(async move { self.connect_with_cause(target, within).await.map_err(NoFacts::into_reason) })
-    }
-
-    fn connect_with_cause<'a>(
-        &'a self,
-        target: &'a Target,
-        within: Option<Duration>,
     ) -> Reply<'a, Result<Arc<dyn Host>, NoFacts>> {
         Box::pin(async move {
-            let remote = Remote::connect_by(self, target, within).await.map_err(|error| {
+            let remote = Remote::connect(self, target, within).await.map_err(|error| {
                 let reason = format!("{}: {}", target.name(), error.reason);
                 if error.is_slow { NoFacts::Unanswered(reason) } else { NoFacts::Unreachable(reason) }
             })?;
@@ -133,34 +125,5 @@ impl Transport for SshClient {
 
     fn ssh_client(&self) -> Option<SshClient> {
         Some(self.clone())
-    }
-}
-
-/// Like `SshClient`, without prompts.
-pub struct OwnSsh;
-
-impl Transport for OwnSsh {
-    fn connect<'a>(
-        &'a self,
-        target: &'a Target,
-        within: Option<Duration>,
-    ) -> Reply<'a, Result<Arc<dyn Host>, String>> {
-        Box::pin(async move { SshClient::default().connect(target, within).await })
-    }
-
-    fn connect_with_cause<'a>(
-        &'a self,
-        target: &'a Target,
-        within: Option<Duration>,
-    ) -> Reply<'a, Result<Arc<dyn Host>, NoFacts>> {
-        Box::pin(async move { SshClient::default().connect_with_cause(target, within).await })
-    }
-
-    fn ask_server<'a>(&'a self, host: &'a str, port: u16, within: Duration) -> Reply<'a, Answer> {
-        Box::pin(ask(host, port, within))
-    }
-
-    fn ssh_client(&self) -> Option<SshClient> {
-        Some(SshClient::default())
     }
 }

@@ -67,7 +67,7 @@ pub enum NoFacts {
 }
 
 impl NoFacts {
-    pub(super) fn into_reason(self) -> String {
+    pub(crate) fn into_reason(self) -> String {
         let (NoFacts::Unreachable(reason) | NoFacts::Unanswered(reason)) = self;
         reason
     }
@@ -107,7 +107,7 @@ impl Fleet {
             None => {}
         }
         let _place = self.connecting.acquire().await;
-        let host = self.transport.connect_with_cause(target, within).await;
+        let host = self.transport.connect(target, within).await;
         let mut hosts = locked(&self.hosts);
         hosts.entry(target.clone()).or_insert(host).clone()
     }
@@ -300,12 +300,12 @@ mod tests {
             &'a self,
             target: &'a Target,
             _: Option<Duration>,
-        ) -> Reply<'a, Result<Arc<dyn Host>, String>> {
+        ) -> Reply<'a, Result<Arc<dyn Host>, NoFacts>> {
             Box::pin(async move {
                 self.most.fetch_max(self.now.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
                 tokio::time::sleep(Duration::from_millis(1)).await;
                 self.now.fetch_sub(1, Ordering::SeqCst);
-                Err(target.name().to_owned())
+                Err(NoFacts::Unreachable(target.name().to_owned()))
             })
         }
 

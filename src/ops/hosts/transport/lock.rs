@@ -83,7 +83,6 @@ impl HostLock {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hosts::transport::ssh::Target;
     use std::fs;
     use std::time::Instant;
 
@@ -108,7 +107,7 @@ mod tests {
         let base = place.display().to_string();
         let dirs: Vec<String> = (0..12).map(|i| format!("{base}/n{i}")).collect();
         let dirs: Vec<&str> = dirs.iter().map(String::as_str).collect();
-        let remote = Remote::connect(&Target::Local, None).await.unwrap();
+        let remote = Remote::local();
         let lock = HostLock::take(&remote, &dirs, "me since now").await.ok().unwrap();
         let own = rustix::process::getpgrp().as_raw_nonzero().to_string();
         let groups = groups(&base);
@@ -142,7 +141,7 @@ mod tests {
         let base = place.display().to_string();
         let fifo = format!("{base}/.zkctl.lock");
         assert!(std::process::Command::new("mkfifo").arg(&fifo).status().unwrap().success());
-        let remote = Remote::connect(&Target::Local, None).await.unwrap();
+        let remote = Remote::local();
         let short = Duration::from_secs(1);
         let (_, error) = HostLock::take_within(&remote, &[&base], "x", short).await.err().unwrap();
         assert!(matches!(&error, LockError::Failed(why) if why.contains("within 1 s")));

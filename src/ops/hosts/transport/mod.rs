@@ -32,7 +32,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use askpass::run_as_helper;
-pub use client::{OwnSsh, SshClient, Terminal};
+pub use client::{SshClient, Terminal};
 #[cfg(test)]
 pub(crate) use command::run_here;
 pub use command::{Command, Input, Output};
@@ -99,16 +99,7 @@ pub trait Transport: Send + Sync {
         &'a self,
         target: &'a Target,
         within: Option<Duration>,
-    ) -> Reply<'a, Result<Arc<dyn Host>, String>>;
-
-    /// Like `connect`, and tells a host that is slow from one that cannot be reached, if this transport can.
-    fn connect_with_cause<'a>(
-        &'a self,
-        target: &'a Target,
-        within: Option<Duration>,
-    ) -> Reply<'a, Result<Arc<dyn Host>, NoFacts>> {
-        Box::pin(async move { self.connect(target, within).await.map_err(NoFacts::Unreachable) })
-    }
+    ) -> Reply<'a, Result<Arc<dyn Host>, NoFacts>>;
 
     /// Sends `srvr` to a server directly from this machine.
     fn ask_server<'a>(&'a self, host: &'a str, port: u16, within: Duration) -> Reply<'a, Answer>;

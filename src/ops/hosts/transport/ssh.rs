@@ -67,14 +67,8 @@ pub struct Remote {
 }
 
 impl Remote {
-    /// Connects, without prompts. The host has `within` to accept the connection, unless the inventory sets a timeout for it.
-    pub async fn connect(target: &Target, within: Option<Duration>) -> Result<Remote, RemoteError> {
-        let connected = Remote::connect_by(&SshClient::default(), target, within).await;
-        connected
-            .map_err(|error| RemoteError::Connect { host: target.name().to_owned(), reason: error.reason })
-    }
-
-    pub(super) async fn connect_by(
+    /// The host has `within` to accept the connection, unless the inventory sets a timeout for it.
+    pub(super) async fn connect(
         client: &SshClient,
         target: &Target,
         within: Option<Duration>,
@@ -93,6 +87,15 @@ impl Remote {
             }
         };
         Ok(Remote { host: target.name().to_owned(), connection, slots: Semaphore::new(COMMANDS_AT_ONCE) })
+    }
+
+    #[cfg(test)]
+    pub(super) fn local() -> Remote {
+        Remote {
+            host: Target::Local.name().to_owned(),
+            connection: None,
+            slots: Semaphore::new(COMMANDS_AT_ONCE),
+        }
     }
 
     /// Runs a command to completion.
@@ -241,7 +244,7 @@ mod tests {
     /// Scripts can be dozens of lines long, so the error must not quote them.
     #[tokio::test(start_paused = true)]
     async fn a_command_without_an_end_is_told_without_its_text() {
-        let remote = Remote::connect(&Target::Local, None).await.unwrap();
+        let remote = Remote::local();
         let command = Command::script("sleep 20 # line 1\n# line 2", [""; 0]).timeout(Duration::from_secs(1));
         let lost = remote.run(command).await.unwrap_err().to_string();
         assert_eq!(lost, "this machine: nothing came back within 6 s");
