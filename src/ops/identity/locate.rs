@@ -32,7 +32,7 @@ impl Inquiry<'_> {
         session: bool,
         timeout: FactsTimeout,
     ) {
-        // The library's views cannot say that their paths are not the inventory's.
+        // Without a project, the caller takes the paths of each view for those of the inventory.
         if self.project.directory.is_none() {
             return;
         }

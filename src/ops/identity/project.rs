@@ -21,7 +21,7 @@ use crate::inventory::{
 use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Epoch;
 
-/// The default knows nothing, as when a program calls the library without a project.
+/// The default knows nothing, so that only the hosts are asked.
 #[derive(Clone, Default)]
 pub(crate) struct Project {
     /// The operator's working directory.

@@ -1,4 +1,4 @@
-//! The home of new inventory settings. Programs can build `Ensemble`, `Node` and their parts, so those get no more fields.
+//! Inventory settings that are kept beside the `Ensemble`.
 
 use super::limits::NODES_MAX;
 use super::walk::At;

@@ -14,7 +14,7 @@ pub struct Inventory {
     /// Its text, for edits. Lines end in `\n`, whatever the file has.
     pub text: String,
     pub warnings: Vec<InventoryProblem>,
-    /// `cluster_id`. Programs can build an `Ensemble`, so that has no field for it.
+    /// `cluster_id`.
     pub(crate) pin: Option<String>,
     /// By the name of the node.
     pub(super) extra: BTreeMap<String, ExtraSettings>,

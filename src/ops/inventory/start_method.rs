@@ -1,6 +1,6 @@
 //! How an Apache ZooKeeper that zkctl did not install is started: by a unit, by its zkServer.sh, or by shell commands.
 //!
-//! `ApacheStart` is the form in the library, in requests to agents and in the files on the hosts. Only the two conversions here
+//! `ApacheStart` is the form in requests to agents and in the files on the hosts. Only the two conversions here
 //! know how that form holds commands.
 
 use serde::{Deserialize, Serialize};

@@ -324,7 +324,7 @@ fn a_plan_for_all_at_once_allows_no_more_than_it_said() {
     assert!(!rolls.allows(&gap) && !together.allows(&gap));
 }
 
-/// The library's view shows all of these steps as `Configure`.
+/// All of these steps have the JSON action `configure`.
 #[test]
 fn consent_to_one_step_covers_no_step_of_another_kind_or_with_other_data() {
     use super::step::{AuthorityFile, CertificatePurpose, Update};

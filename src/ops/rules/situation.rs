@@ -27,7 +27,7 @@ pub(crate) struct Situation<'a> {
     /// The nodes on which the command acts, by their positions in `views`.
     subjects: Vec<usize>,
     request: Request<'a>,
-    /// `None` if a program calls the library's planners.
+    /// `None` if no host is asked, as in `rules::plans`.
     pub(super) inquiry: Option<Inquiry<'a>>,
     /// `None` for a command that starts no server from the database that it finds.
     pub(super) files: Option<&'a dyn DatabaseFiles>,
@@ -47,7 +47,7 @@ enum Request<'a> {
 pub(crate) struct Deploy<'a> {
     pub(crate) goal: &'a Goal,
     pub(crate) recovery: &'a Recovery,
-    /// `None` if there is only a goal, as in the library's planner.
+    /// `None` if there is only a goal, as in `plans::converge`.
     pub(crate) invocation: Option<Invocation<'a>>,
 }
 
@@ -102,7 +102,7 @@ impl<'a> Situation<'a> {
         }
     }
 
-    /// The library's planner sets no database aside, so a deploy without an invocation is judged by the facts as they are.
+    /// A deploy without an invocation sets no database aside, so it is judged by the facts as they are.
     pub(crate) fn of_deploy(deploy: Deploy<'a>, gathered: &'a [NodeView]) -> Situation<'a> {
         let views = match deploy.invocation {
             Some(_) => {

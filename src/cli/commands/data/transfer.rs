@@ -10,7 +10,7 @@ use zkctl_client::ServerList;
 use zkctl_ops::features::check::Severity;
 use zkctl_ops::features::confirm;
 use zkctl_ops::features::data::{
-    self, Action, ExtraOptions, Location, Plan, PlanOptions, Reading, Recovery, Servers, Undo, counted,
+    self, Action, Location, Plan, PlanOptions, Reading, Recovery, Servers, Undo, counted,
 };
 use zkctl_ops::inventory;
 use zkctl_ops::runner::event::Event;
@@ -96,9 +96,11 @@ async fn transfer(
 ) -> Result<u8, Failure> {
     let WriteFlags { only_missing, keep_unreadable, .. } = *flags;
     let (target, is_dry_run) = (&opener.location(1), flags.apply.dry.dry_run);
-    let options = PlanOptions { prunes: flags.prune, advances_counters: flags.advance_counters, is_dry_run };
     let is_to_moment = recovery == Some(Recovery::AtMoment);
-    let extra = ExtraOptions {
+    let options = PlanOptions {
+        prunes: flags.prune,
+        advances_counters: flags.advance_counters,
+        is_dry_run,
         only_missing,
         keeps_unreadable: keep_unreadable,
         restores_counters: !flags.no_advance_counters,
@@ -125,7 +127,7 @@ async fn transfer(
     let mut target = WriteTarget::confirmed(opener, 1, &top).await?;
     let servers = opener.connect(1).await?;
     data::keep_apart(context, &mut source, (servers, &top), options).await?;
-    let plan = data::plan(&reading, &mut source, (servers, &top), (options, extra)).await?;
+    let plan = data::plan(&reading, &mut source, (servers, &top), options).await?;
     drop(source);
     target.must_be_saved = plan.changes + plan.deletes > 0;
     target.cuts_diffs = !flags.values;

@@ -26,7 +26,7 @@ pub struct Manifest {
     pub files: BTreeMap<String, FileSum>,
 }
 
-/// The keys of `backup.json`. A new field in [`Manifest`] would break the programs that construct one.
+/// The keys of `backup.json`.
 #[derive(Serialize, Deserialize)]
 pub(super) struct StoredManifest {
     #[serde(flatten)]

@@ -45,7 +45,7 @@ pub use inspect::{Filter, diff, diff_with_values, du, find};
 pub use location::{Location, znode_path};
 pub use open::{Reading, Selection, before_delete};
 pub use overlap::keep_apart;
-pub use plan::{Action, ExtraOptions, Plan, PlanOptions, plan, plan_deletion};
+pub use plan::{Action, Plan, PlanOptions, plan, plan_deletion};
 pub use progress::counted;
 pub use recovery::{Recovery, advise_recovery};
 pub use source::Source;

@@ -35,23 +35,18 @@ const SEQUENCE_DIGITS: usize = 10;
 /// If the sequence counters need longer, the user must say whether to advance them.
 const ADVANCE_SECONDS_MAX: u64 = 60;
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct PlanOptions {
     pub prunes: bool,
     pub advances_counters: bool,
     /// The plan lists every change, and cannot be applied.
     pub is_dry_run: bool,
-}
-
-/// The options that `PlanOptions` cannot gain, because programs build it.
-#[derive(Clone, Copy, Default)]
-pub struct ExtraOptions {
     /// Znodes that exist keep their values and ACLs.
     pub only_missing: bool,
     /// Pruning leaves the subtrees alone that an export marks as unreadable, instead of failing.
     pub keeps_unreadable: bool,
     /// Advances the sequence counters of new znodes, and the counters that would collide with a child, if that is quick.
-    /// `PlanOptions::advances_counters` advances all counters, however long it takes.
+    /// `advances_counters` advances all counters, however long it takes.
     pub restores_counters: bool,
     pub shows_values: bool,
     /// The values of changed znodes are shown, with the times at which they were written.
@@ -158,7 +153,6 @@ struct Tally {
 
 struct Planner {
     options: PlanOptions,
-    extra: ExtraOptions,
     /// The importer's schemes and names.
     identities: Vec<(String, String)>,
     is_super: bool,
@@ -175,23 +169,23 @@ pub async fn plan(
     reading: &Reading<'_>,
     source: &mut Source,
     (servers, top): (&mut Servers, &str),
-    (options, extra): (PlanOptions, ExtraOptions),
+    options: PlanOptions,
 ) -> Result<Plan, Failure> {
     if relative("/zookeeper", top).is_some() {
         let what = "/zookeeper is reserved for the servers, so zkctl does not write to it";
         return Err(Finding::error(what, "choose another target").into_failure(exit::USAGE));
     }
     servers.identify(IdentityNeed::None).await?;
-    let mut planner = Planner::new(top, (options, extra), servers.identities().await)?;
+    let mut planner = Planner::new(top, options, servers.identities().await)?;
     let mut target = reading.live(servers, top)?;
-    source.skips_unreadable &= !options.prunes || extra.keeps_unreadable;
+    source.skips_unreadable &= !options.prunes || options.keeps_unreadable;
     if source.peek().await?.is_some_and(|first| first.path.is_empty() && is_ephemeral(first)) {
         let what = format!("{} is an ephemeral znode, which cannot be copied or recovered", source.top);
         let fix = "let the application that owns the znode create it again";
         return Err(Finding::error(what, fix).into_failure(exit::FAILED));
     }
     let has_top = target.peek().await?.is_some();
-    planner.plan.saves_before_creates = has_top && extra.recovery == Some(Recovery::AtMoment);
+    planner.plan.saves_before_creates = has_top && options.recovery == Some(Recovery::AtMoment);
     let ancestor_acls = std::mem::take(&mut source.ancestor_acls);
     planner.resume_ancestors(servers, &ancestor_acls, has_top).await?;
     if !has_top && let Some(first) = source.peek().await?.filter(|first| first.hidden.is_none()) {
@@ -237,8 +231,8 @@ pub async fn plan_deletion(
         let what = format!("{top} belongs to the servers, and cannot be deleted");
         return Err(Finding::error(what, "name another znode").into_failure(exit::USAGE));
     }
-    let options = PlanOptions { prunes: true, advances_counters: false, is_dry_run };
-    let mut planner = Planner::new(top, (options, ExtraOptions::default()), Vec::new())?;
+    let options = PlanOptions { prunes: true, is_dry_run, ..PlanOptions::default() };
+    let mut planner = Planner::new(top, options, Vec::new())?;
     let mut target = reading.live(servers, top)?;
     if target.peek().await?.is_none() {
         return Err(Failure::new(exit::NO_ZNODE, format!("{top} does not exist")));
@@ -291,11 +285,7 @@ fn is_working(acl: &[AclItem]) -> bool {
 }
 
 impl Planner {
-    fn new(
-        top: &str,
-        (options, extra): (PlanOptions, ExtraOptions),
-        identities: Vec<(String, String)>,
-    ) -> Result<Planner, Failure> {
+    fn new(top: &str, options: PlanOptions, identities: Vec<(String, String)>) -> Result<Planner, Failure> {
         let plan = Plan {
             listed: Vec::new(),
             creates: 0,
@@ -318,7 +308,6 @@ impl Planner {
         let (tally, checks) = (Tally::default(), Checks::new(options.is_dry_run));
         Ok(Planner {
             options,
-            extra,
             identities,
             is_super,
             frames: Vec::new(),
@@ -388,8 +377,8 @@ impl Planner {
         };
         *count += 1;
         if self.options.is_dry_run || *count <= LISTED {
-            if self.extra.shows_values
-                || self.extra.shows_changes && matches!(action, Action::Change { data: true, .. })
+            if self.options.shows_values
+                || self.options.shows_changes && matches!(action, Action::Change { data: true, .. })
             {
                 self.plan.value_diffs.insert(self.plan.listed.len(), value_diff(old, new));
             }
@@ -498,7 +487,7 @@ impl Planner {
                 );
                 return Ok(false);
             }
-            let needs_acl = !self.extra.only_missing || found.hidden != Some(Hidden::Masked);
+            let needs_acl = !self.options.only_missing || found.hidden != Some(Hidden::Masked);
             if needs_acl && !target.is_visible(found)? {
                 return Ok(false);
             }
@@ -507,7 +496,7 @@ impl Planner {
         // The servers delete an empty container once it has had a child.
         let source_counter =
             if is_parent || wanted.mode != Mode::Container { counter(&wanted.stat) } else { 0 };
-        let advances = self.options.advances_counters || self.extra.restores_counters && found.is_none();
+        let advances = self.options.advances_counters || self.options.restores_counters && found.is_none();
         let gets_children = is_parent || advances && source_counter > 0;
         let mut frame = match found {
             None => self.create(wanted, gets_children)?,
@@ -545,7 +534,7 @@ impl Planner {
         if found.hidden.is_some() {
             self.plan.unreadable_deletion.get_or_insert_with(|| target.path(found));
         }
-        let pruned = Some((found.stat, found.data.as_ref().filter(|_| self.extra.shows_values).cloned()));
+        let pruned = Some((found.stat, found.data.as_ref().filter(|_| self.options.shows_values).cloned()));
         self.frames.push(Frame { path: found.path.clone(), pruned, ..Frame::default() });
         Ok(())
     }
@@ -614,19 +603,19 @@ impl Planner {
         let (data, acl) = (wanted.data != found.data, wanted.acl != found.acl && found.hidden.is_none());
         let mut frame = Frame { counter: counter(stat), ..Frame::default() };
         // A working ACL is not what existed, but what an interrupted run has left.
-        let is_kept = self.extra.only_missing && !is_working(&found.acl);
+        let is_kept = self.options.only_missing && !is_working(&found.acl);
         if is_kept || !data && !acl {
             self.plan.unchanged += 1;
             self.tally.different += u64::from(data || acl);
             return Ok(frame);
         }
-        let data = data && !self.extra.only_missing;
+        let data = data && !self.options.only_missing;
         let values = [found, wanted].map(|znode| znode.data.as_deref().filter(|_| data));
         let at = self.plan.listed.len();
         self.record(Action::Change { data, acl }, &path, values);
         if data {
             self.tally.replaced.add(&path, &wanted.stat, stat);
-            if let Some(diff) = self.plan.value_diffs.get_mut(&at).filter(|_| self.extra.shows_changes) {
+            if let Some(diff) = self.plan.value_diffs.get_mut(&at).filter(|_| self.options.shows_changes) {
                 diff.insert_str(0, &diff_heading(&wanted.stat, stat));
             }
         }
@@ -681,7 +670,7 @@ impl Planner {
         }
         let colliding = frame.highest.filter(|highest| *highest >= counter);
         let is_needed = frame.is_new || colliding.is_some();
-        if self.options.advances_counters || self.extra.restores_counters && is_needed {
+        if self.options.advances_counters || self.options.restores_counters && is_needed {
             self.record(Action::Advance(wanted), path, [None, None]);
             self.tally.counter_steps += (wanted - counter) as u64;
             let steps = |out: &mut Vec<u8>| jute::put_i64(out, wanted - counter);
@@ -715,7 +704,7 @@ impl Planner {
             );
         }
         let discarded = |recovery| self.tally.replaced.warning(recovery, self.plan.actions());
-        if let Some(finding) = self.extra.recovery.and_then(discarded) {
+        if let Some(finding) = self.options.recovery.and_then(discarded) {
             self.checks.add("newer values", finding);
         }
         let Tally { ephemerals, extra, different, lower_counters, counter_steps, .. } = self.tally;

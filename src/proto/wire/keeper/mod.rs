@@ -1,6 +1,6 @@
 //! ClickHouse Keeper's extensions of the client protocol: the znodes that announce them, and their requests.
 //!
-//! `OpCode` and `MultiOp` are released types, so the new operations have types of their own. Deliberately absent: compression, 64-bit
+//! `OpCode` and `MultiOp` are exhaustive enums of the library, so the new operations have types of their own. Deliberately absent: compression, 64-bit
 //! xids, and the operations of flags that are not offered.
 
 mod request;
