@@ -31,6 +31,11 @@ pub(super) fn read_both(disk: &mut dyn Disk, last: Zxid) -> Result<(Epoch, Epoch
     Ok((accepted, current))
 }
 
+/// Whether one of the two files exists.
+pub(super) fn exist(disk: &mut dyn Disk) -> Result<bool, DiskError> {
+    Ok(read(disk, names::CURRENT_EPOCH)?.is_some() || read(disk, names::ACCEPTED_EPOCH)?.is_some())
+}
+
 /// Writes `acceptedEpoch` if it does not exist. This is done before the database gets its id (`identity`), so a
 /// database that has an id but no `acceptedEpoch` is corrupt.
 pub(super) fn write_missing(disk: &mut dyn Disk, accepted: Epoch) -> Result<(), DiskError> {

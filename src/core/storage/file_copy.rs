@@ -10,6 +10,8 @@
 use super::cut::cut_segment;
 use super::disk::{Dir, Disk, DiskError, FileRef, read_small, replace};
 use super::durable_mark::DurableMark;
+use super::epochs;
+use super::identity;
 use super::known_segments::KnownSegments;
 use super::log_reader::{End, LogReader, SECTOR};
 use super::names::{self, SnapshotName};
@@ -152,6 +154,24 @@ pub(super) fn recognize_before_received(disk: &mut dyn Disk) -> Result<bool, Dis
     let last = last_txn(disk, newest)?;
     let Some(end) = unfinished_end(disk, newest)?.filter(|_| last < received) else { return Ok(false) };
     record(disk, newest, &end)?;
+    Ok(true)
+}
+
+/// Like `recognize`, for a database whose durable mark may have been deleted with the old files, before logs and snapshots were put in
+/// their place. Returns whether it is a copy. `last` is its last txn.
+///
+/// A zkctl server leaves its id in both directories, and every member of an ensemble writes the epoch files before it logs a txn. So a
+/// log directory without an id is trusted only beside epoch files without an id, which is what an Apache server leaves.
+pub(super) fn recognize_in_emptied_directory(disk: &mut dyn Disk, last: Zxid) -> Result<bool, DiskError> {
+    let is_of_standalone_server = last.epoch() == Zxid::ZERO.epoch();
+    if is_of_standalone_server
+        || identity::log_directory_has_one(disk)?
+        || disk.len(&FileRef::log(names::DURABLE))?.is_some()
+        || (epochs::exist(disk)? && !identity::exists(disk)?)
+    {
+        return Ok(false);
+    }
+    replace(disk, &FileRef::data(names::UNTRUSTED), REASON)?;
     Ok(true)
 }
 

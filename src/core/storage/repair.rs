@@ -17,6 +17,7 @@ use super::operation::RecoveryOptions;
 use super::recovery::{self, Recovered};
 use super::recovery_error::{LogDirectory, RecoveryError};
 use super::untrusted;
+use crate::zab::DatabaseState;
 use zkctl_proto::format::txn_log;
 use zkctl_proto::jute::Reader;
 use zkctl_proto::wire::txn::TxnHeader;
@@ -55,6 +56,12 @@ pub fn recover_repairable(disk: &mut dyn Disk, options: &RecoveryOptions) -> Res
     let mut notes = Vec::new();
     loop {
         let error = match recovery::read_at_start(disk, options) {
+            Ok(Recovered { zab, .. })
+                if zab.trust == DatabaseState::Trusted
+                    && file_copy::recognize_in_emptied_directory(disk, zab.last)? =>
+            {
+                continue;
+            }
             Ok(mut recovered) => match epochs::find_damage(disk, recovered.zab.trust)? {
                 None => {
                     recovery::write_missing_files(disk, &recovered.zab, options.seed)?;

@@ -509,6 +509,43 @@ fn a_short_backup_whose_logs_begin_after_the_marked_segment_is_a_copy() {
 }
 
 #[test]
+fn a_backup_in_emptied_directories_is_a_copy_whenever_the_power_fails() {
+    for emptied in [&[Dir::Log][..], &[Dir::Data, Dir::Log]] {
+        let (mut original, ..) = stopped();
+        put_partial_backup_back(&mut original, OF_ZKCTL, 20);
+        for &dir in emptied {
+            let names = original.list(dir).unwrap().into_iter();
+            for name in names.filter(|name| !name.starts_with("log.") && !name.starts_with("snapshot.")) {
+                original.remove(&FileRef { dir, name }).unwrap();
+            }
+            original.sync_dir(dir).unwrap();
+        }
+        for left in 0.. {
+            let mut disk = original.clone();
+            disk.fuse = Some(Fuse { behind: None, left });
+            let was_cut_short = storage::recover_repairable(&mut disk, &recovery_options()).is_err();
+            disk.crash(&mut Prng::new(left));
+            assert_copy(&mut disk, 20);
+            // The operator can accept the copy.
+            remove_all(&mut disk, &["zkctl.untrusted"]);
+            let found = storage::recover_repairable(&mut disk, &recovery_options()).unwrap();
+            assert_eq!(found.zab.trust, DatabaseState::Trusted);
+            if !was_cut_short {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_database_that_only_apache_has_used_is_no_copy() {
+    let (mut disk, ..) = stopped();
+    remove_all(&mut disk, &["zkctl."]);
+    let found = storage::recover_repairable(&mut disk, &recovery_options()).unwrap();
+    assert_eq!((found.zab.trust, found.zab.last), (DatabaseState::Trusted, MARKED));
+}
+
+#[test]
 fn a_short_backup_whose_newest_log_is_empty_is_not_trusted() {
     let (mut disk, ..) = stopped();
     put_partial_backup_back(&mut disk, OF_ZKCTL, 20);

@@ -23,6 +23,7 @@ const LOGS_AND_SNAPSHOTS: &str = "copy of logs and snapshots";
 const NEWEST_SNAPSHOT: &str = "copy of the newest snapshot and its logs";
 const OF_ANOTHER_SERVER: &str = "copy from another server";
 const AFTER_MARKED_SEGMENT: &str = "copy whose logs begin after the marked segment";
+const IN_EMPTIED_DIRECTORY: &str = "copy in an emptied directory";
 const ON_MINORITY: &str = "copies on a minority";
 const ON_QUORUM: &str = "copies on a quorum";
 const ON_ALL: &str = "copies on all voters";
@@ -49,6 +50,15 @@ fn has_partial_backups(seed: u64) -> bool {
     seed % 3 != 1
 }
 
+/// The directories in which all old files are deleted before a partial backup is put there, and the durable mark with them.
+fn emptied_directories(seed: u64) -> &'static [Dir] {
+    match seed % 12 {
+        5 => &[Dir::Data, Dir::Log],
+        11 => &[Dir::Log],
+        _ => &[],
+    }
+}
+
 fn steps(world: &mut World, count: u64) -> Check {
     for _ in 0..count {
         world.step()?;
@@ -66,7 +76,7 @@ fn drive(world: &mut World, seed: u64) -> Check {
     while world.now < restore_at {
         steps(world, 1)?;
     }
-    put_back(world, &copies, has_partial_backups(seed), &mut prng)?;
+    put_back(world, &copies, seed, &mut prng)?;
     if !world.nodes.values().any(|node| node.damaged) {
         return Ok(());
     }
@@ -95,7 +105,7 @@ fn copy_directories(world: &mut World, prng: &mut Prng) -> Result<BTreeMap<u64, 
 }
 
 /// Stops one, two or all voters, and puts copies back on them. One more voter may lose its disk.
-fn put_back(world: &mut World, copies: &BTreeMap<u64, Files>, are_partial: bool, prng: &mut Prng) -> Check {
+fn put_back(world: &mut World, copies: &BTreeMap<u64, Files>, seed: u64, prng: &mut Prng) -> Check {
     let voters = world.options.voters;
     // A copy rightly waits for a voter whose database is incomplete.
     if !world.nodes.values().all(|node| node.remembers()) {
@@ -109,15 +119,17 @@ fn put_back(world: &mut World, copies: &BTreeMap<u64, Files>, are_partial: bool,
         // The same backup is often put on all servers.
         let mut source = if prng.chance(1, 4) { first + 1 } else { sid };
         let mut kinds = if source == sid { &[WHOLE, LOGS_AND_SNAPSHOTS][..] } else { &[LOGS_AND_SNAPSHOTS] };
-        if are_partial {
+        if has_partial_backups(seed) {
             source = prng.below(voters) + 1;
             kinds = &[NEWEST_SNAPSHOT, LOGS_AND_SNAPSHOTS];
         }
+        // One of two voters elects no leader without the other, and needs no rule for emptied directories.
+        let emptied = if world.can_be_repaired(sid) { emptied_directories(seed) } else { &[] };
         if restored * 2 > voters && prng.chance(1, 4) {
             world.nodes.get_mut(&sid).unwrap().disk.wipe();
             lose_memory(world, sid, "wiped directory");
             restored += 1;
-        } else if kinds.iter().any(|kind| try_copy(world, sid, &copies[&source], kind)) {
+        } else if kinds.iter().any(|kind| try_copy(world, sid, &copies[&source], kind, emptied)) {
             if source != sid {
                 world.count(OF_ANOTHER_SERVER);
             }
@@ -140,7 +152,7 @@ fn put_back(world: &mut World, copies: &BTreeMap<u64, Files>, are_partial: bool,
 
 /// Puts a copy back on a stopped server, if the server recognizes it or ought to. A copy whose log reaches its mark votes as with
 /// Apache ZooKeeper, and one with a gap in its log is corrupt.
-fn try_copy(world: &mut World, sid: u64, copy: &Files, kind: &'static str) -> bool {
+fn try_copy(world: &mut World, sid: u64, copy: &Files, kind: &'static str, emptied: &[Dir]) -> bool {
     let mut disk = world.nodes[&sid].disk.clone();
     disk.kill();
     // A copy of whole directories brings its own mark.
@@ -148,9 +160,11 @@ fn try_copy(world: &mut World, sid: u64, copy: &Files, kind: &'static str) -> bo
     let copy = if kind == NEWEST_SNAPSHOT { &newest_snapshot_and_its_logs(copy) } else { copy };
     let is_wanted =
         |file: &FileRef| kind == WHOLE || file.name.starts_with("log.") || file.name.starts_with("snapshot.");
+    replace_files(&mut disk, &Files::new(), |file| emptied.contains(&file.dir));
     replace_files(&mut disk, copy, is_wanted);
     let mut tried = disk.clone();
-    let Ok(recovered) = storage::recover(&mut tried, &world.recovery(sid)) else {
+    let recover = if emptied.is_empty() { storage::recover } else { storage::recover_repairable };
+    let Ok(recovered) = recover(&mut tried, &world.recovery(sid)) else {
         world.count("unused copy that looks corrupt");
         return false;
     };
@@ -167,6 +181,9 @@ fn try_copy(world: &mut World, sid: u64, copy: &Files, kind: &'static str) -> bo
     }
     if marked.is_some_and(|(mark, _)| segments(copy).all(|first| first > mark.segment)) {
         world.count(AFTER_MARKED_SEGMENT);
+    }
+    if !emptied.is_empty() {
+        world.count(IN_EMPTIED_DIRECTORY);
     }
     world.nodes.get_mut(&sid).unwrap().disk = disk;
     lose_memory(world, sid, kind);
@@ -262,8 +279,16 @@ fn a_copy_loses_no_write_that_a_voter_still_has() {
     let (from, to) = range.split_once("..").expect("SIM_COPY_SEEDS=FROM..TO names the seeds");
     let (from, to): (u64, u64) = (from.parse().unwrap(), to.parse().unwrap());
     let counts = search(from..to);
-    let kinds =
-        [WHOLE, LOGS_AND_SNAPSHOTS, NEWEST_SNAPSHOT, OF_ANOTHER_SERVER, ON_MINORITY, ON_QUORUM, ON_ALL];
+    let kinds = [
+        WHOLE,
+        LOGS_AND_SNAPSHOTS,
+        NEWEST_SNAPSHOT,
+        OF_ANOTHER_SERVER,
+        IN_EMPTIED_DIRECTORY,
+        ON_MINORITY,
+        ON_QUORUM,
+        ON_ALL,
+    ];
     let counts = kinds.map(|kind| (kind, counts.get(kind).copied().unwrap_or(0)));
     let seeds_that_draw =
         |kind: &str| (from..to).filter(|seed| kind != WHOLE || !has_partial_backups(*seed)).count();

@@ -558,7 +558,7 @@ impl World {
     }
 
     /// Whether the others are a majority, so that they can bring back what a server has lost.
-    fn can_be_repaired(&self, sid: u64) -> bool {
+    pub(crate) fn can_be_repaired(&self, sid: u64) -> bool {
         votes::decide(&self.nodes[&sid].configured, |voter| voter != sid)
     }
 
