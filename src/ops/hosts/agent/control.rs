@@ -19,7 +19,9 @@ use super::process::Identity;
 use super::protocol::{Answer, AwaitRequest, Awaited, NodeSpec, Started};
 use super::service_command::ServiceCommand;
 use super::state::{self, Unit};
-use super::{Mntr, accounts, apply, dependants, launcher, owner, process, read_config, selinux, units};
+use super::{
+    Mntr, accounts, apply, dependants, launcher, owner, process, read_config, selinux, start_watch, units,
+};
 use crate::base::pinned::{self, Name};
 use crate::base::trust::is_administrator;
 
@@ -155,7 +157,8 @@ impl Launch<'_> {
         if node.is_foreign() && units::ask(&unit, "property", "SubState") == "exited" {
             launcher::stop_unit(node, &unit)?;
         }
-        let started = units::start(&unit);
+        let started =
+            if start_watch::serves_caller(node) { start_watch::request(node) } else { units::start(&unit) };
         let launch = launch(Supervisor::Systemd(unit));
         started.map_err(|why| why + &launch.last_lines())?;
         Ok(launch)

@@ -16,7 +16,7 @@ use super::probe::{file_of_unit, unit_file};
 use super::protocol::NodeSpec;
 use super::service_command::ServiceCommand;
 use super::state::Unit;
-use super::{accounts, apache, dependants, env_hook, init_script, units};
+use super::{accounts, apache, dependants, env_hook, init_script, start_watch, units};
 
 /// Settings of the unit that could start, signal or wait for Apache ZooKeeper, or that fail once it is removed. `User` stays: systemd
 /// would give the unit's `StateDirectory` to root.
@@ -141,18 +141,20 @@ pub(super) fn follow_stand_in(node: &NodeSpec) -> Done<()> {
     if node.is_foreign() || !under_systemd(node) || !Path::new(&own).exists() {
         return Ok(());
     }
+    let for_account = if node.user_unit { String::new() } else { start_watch::service_settings(node) };
     let text = format!(
-        "# Written by zkctl. `zkctl migrate --finish` removes this file.\n[Unit]\nPartOf={}\n",
+        "# Written by zkctl. `zkctl migrate --finish` removes this file.\n[Unit]\nPartOf={}\n{for_account}",
         unit.name
     );
     if write(&units::part_of_drop_in(&own), text, 0o644, None)? {
         units::systemctl(unit.of_user, &["daemon-reload"])?;
     }
-    Ok(())
+    if node.user_unit { Ok(()) } else { start_watch::install(node) }
 }
 
 /// Undoes `follow_stand_in`.
 fn leave_stand_in(node: &NodeSpec, changed: &mut Vec<String>) -> Done<()> {
+    start_watch::remove(&units::of_node(node))?;
     let path = units::part_of_drop_in(&unit_file(node));
     if remove(Path::new(&path))? {
         changed.push(format!("removed {path}"));

@@ -40,6 +40,7 @@ pub(crate) mod server_release;
 mod service_command;
 mod siblings;
 mod srvr;
+mod start_watch;
 mod state;
 mod storage_facts;
 mod stranger;

@@ -244,7 +244,7 @@ fn adapt(node: &NodeSpec, unit_file: &str, unit: &str) -> Done<bool> {
     let (for_old, for_logs) = (old_systemd_drop_in(unit_file), logs_drop_in(unit_file));
     let (wanted, text, unwanted) = match version {
         Some(..STRICT_SINCE) => (for_old, for_old_systemd(unit, selinux::is_enabled()), for_logs),
-        _ => (for_logs, making_log_directory(node)?, for_old),
+        _ => (for_logs, making_log_directory(node)? + &linked_databases(node), for_old),
     };
     Ok(write(&wanted, text, 0o644, None)? | remove(Path::new(&unwanted))?)
 }
@@ -263,6 +263,16 @@ fn making_log_directory(node: &NodeSpec) -> Done<String> {
         "# Written by zkctl: creates the log directory if it is missing.\n[Service]\n\
          ExecStartPre=-+/bin/sh -c 'test -e \"$$0\" || {create} \"$$0\"' {logs}\n"
     ))
+}
+
+/// Lets the server write to a `version-2` that is a link to another disk, and so lies outside of the unit's `ReadWritePaths=`.
+fn linked_databases(node: &NodeSpec) -> String {
+    let databases = [&node.data, &node.txlog].map(|dir| Path::new(dir).join("version-2"));
+    let targets =
+        databases.iter().filter(|path| path.is_symlink()).filter_map(|link| fs::canonicalize(link).ok());
+    targets
+        .map(|target| format!("ReadWritePaths={}\n", unit_word(&format!("-{}", target.display()))))
+        .collect()
 }
 
 /// systemd 219 ignores the settings that it does not know, and obeys `ProtectHome=`. Without their older names, /usr and /etc
@@ -308,6 +318,7 @@ fn retire(dir: &str, old: &Unit) -> Done<bool> {
     if !ours {
         return Ok(false);
     }
+    super::start_watch::remove(old)?;
     systemctl(old.of_user, &["disable", &old.name])?;
     at(&path, "removing", fs::remove_file(&path))?;
     for drop_in in [old_systemd_drop_in, logs_drop_in, wants_drop_in, part_of_drop_in] {

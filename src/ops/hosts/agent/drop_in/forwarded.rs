@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use super::super::env_hook::NOT_FORWARDED;
 use super::super::process::Identity;
 use super::super::protocol::NodeSpec;
-use super::super::{accounts, control, state, units};
+use super::super::{accounts, control, start_watch, state, units};
 use super::{STARTING, STOPPING, ScriptOutput, already_running};
 use crate::base::pinned;
 use crate::base::support::is_same_file;
@@ -47,15 +47,17 @@ impl ForwardedCall {
             return self.refuse(&format!("run `zkctl {verb} {name}` where the inventory is"));
         }
         // The inventory's `service.stop` may be this very script.
-        let mut node = NodeSpec { apache: None, ..node };
-        // Apache's script needs no rights over systemd. For a caller who lacks them, the server is a plain process, as Apache's was.
-        if rustix::process::geteuid().is_root() == node.user_unit {
-            node.systemd = Some(false);
-        }
+        let node = NodeSpec { apache: None, ..node };
+        // Apache's script needs no rights over systemd. A caller who lacks them signals the server. Without the path unit, that caller
+        // starts a plain process, as Apache's was.
+        let lacks_rights = rustix::process::geteuid().is_root() == node.user_unit;
+        let to_stop =
+            NodeSpec { systemd: if lacks_rights { Some(false) } else { node.systemd }, ..node.clone() };
+        let to_start = if start_watch::serves_caller(&node) { &node } else { &to_stop };
         match verb {
-            "stop" => stop(&node).await,
-            "start" => start(&node).await,
-            _ => restart(&node).await,
+            "stop" => stop(&to_stop).await,
+            "start" => start(to_start).await,
+            _ => restart(&to_stop, to_start).await,
         }
     }
 
@@ -107,11 +109,11 @@ async fn stop_server(node: &NodeSpec) -> Result<bool, String> {
     }
 }
 
-async fn restart(node: &NodeSpec) -> ScriptOutput {
-    let stopped = stop(node).await;
+async fn restart(to_stop: &NodeSpec, to_start: &NodeSpec) -> ScriptOutput {
+    let stopped = stop(to_stop).await;
     if stopped.code != 0 {
         return stopped;
     }
-    let started = start(node).await;
+    let started = start(to_start).await;
     ScriptOutput { stdout: stopped.stdout + &started.stdout, ..started }
 }

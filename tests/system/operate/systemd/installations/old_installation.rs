@@ -120,6 +120,26 @@ fn the_old_unit_controls_the_server_until_the_migration_is_finished() {
     assert_eq!(site.server(), server);
 }
 
+/// The database is a link to another disk, which the unit's sandbox must allow.
+#[test]
+#[ignore = "restarts JVMs many times: make soak-installations"]
+fn the_old_unit_controls_a_server_that_its_account_has_started() {
+    let link = "install -d -o zookeeper /srv/disk && ln -s /srv/disk /var/lib/zookeeper/version-2\nscript=";
+    let mut site = Site::set_up(&IN_A_UNIT.replace("script=", link), 1);
+    site.import();
+    site.run(MIGRATE, 0);
+    for _ in 0..2 {
+        site.is_controlled_by(|verb| format!("runuser -u zookeeper {SCRIPT} {verb}"), "zkctl");
+        site.world.on("zk1", "systemctl is-active zkctl-prod-zk1");
+        site.is_controlled_by(systemctl, "zkctl");
+        site.reboot("zkctl");
+    }
+    site.world.zkctl("stop --force --yes").expect(0);
+    site.run("start --yes", 0);
+    site.run(FINISH, 0);
+    site.world.on("zk1", "! ls /etc/systemd/system/*.path && ! systemctl is-active zkctl-prod-zk1.path");
+}
+
 #[test]
 #[ignore = "restarts JVMs many times: make soak-installations"]
 fn the_way_back_gives_the_old_commands_to_apache_again() {
