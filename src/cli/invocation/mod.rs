@@ -121,7 +121,7 @@ impl Invocation {
         Invocation { names_inventory: false, ..self }
     }
 
-    /// Fails if the argument `id`, which names a znode to change, ends with a slash, as `/topics/$T` does when the variable is empty.
+    /// Fails if the argument `id`, which names a znode to change or to copy, ends with a slash, as `/topics/$T` does when the variable is empty.
     /// The root has no other spelling than `/` or `zk://HOST/`.
     pub(crate) fn refuse_slash(&self, id: &str) -> Result<(), Failure> {
         let Some(znode) = self.typed(id).and_then(|typed| typed.strip_suffix('/')) else { return Ok(()) };

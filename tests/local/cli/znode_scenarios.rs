@@ -123,19 +123,24 @@ fn empty_variables_and_files_are_refused(s: &Setup) {
         "data import @ -y --prune cfg.zk --to /cfg/",
         "data import @ -y --prune cfg.zk --path /cfg/",
         "data copy @ -y /cfg/ zk://",
+        "data copy @ -y --prune /cfg/ /cfg-2",
+        "data import @ -y --prune cfg.zk --path /cfg/ --to /cfg-2",
     ] {
         s.says(line, 2, "write /cfg\n");
     }
-    for line in
-        ["set @ /cfg/key --file input", "create @ /cfg/new --file input", "set @ /cfg/key --file /dev/null"]
-    {
+    for line in [
+        "set @ /cfg/key --file input",
+        "create @ /cfg/new --file input",
+        "set @ /cfg/key --file /dev/null",
+        "set @ /cfg/key --file -",
+    ] {
         s.says(line, 2, "pass '' for an empty value");
     }
     assert_eq!(
         [s.stdout("get @ /cfg/"), s.stdout("ls @ /cfg/"), s.stdout("get @ /cfg/key")],
         ["", "key\n", "old"]
     );
-    for line in ["data copy @ -y /cfg/ /cfg-2", "set @ / v", "set @ /cfg/key -"] {
+    for line in ["data copy @ -y /cfg /cfg-2", "set @ / v", "set @ /cfg/key -"] {
         s.stdout(line);
     }
     assert_eq!(s.stdout("get @ /cfg/key"), "");

@@ -238,18 +238,16 @@ impl Run for Data {
             Data::Export { source, to, common } => inspect::export(&cli, &common, source, to.as_deref()),
             Data::Import { file, to, write, common } => {
                 let target = to.unwrap_or(Location::Ensemble { servers: None, path: None });
-                let target_argument = if target.path().is_some() { "to" } else { "path" };
-                cli.refuse_slash(target_argument)
+                ["path", "to"]
+                    .into_iter()
+                    .try_for_each(|argument| cli.refuse_slash(argument))
                     .and_then(|()| transfer::copy(&cli, &common, [Location::File(file), target], &[], &write))
             }
             Data::Copy { source, target, target_auth, write, common } => {
-                // A target without a path has the path of the source.
-                let target_argument = match (target.path(), source.path()) {
-                    (Some(_), _) => "target",
-                    (None, Some(_)) => "source",
-                    (None, None) => "path",
-                };
-                cli.refuse_slash(target_argument)
+                // With a slash, the source would be the parent of the subtree that was meant.
+                ["source", "target", "path"]
+                    .into_iter()
+                    .try_for_each(|argument| cli.refuse_slash(argument))
                     .and_then(|()| transfer::copy(&cli, &common, [source, target], &target_auth, &write))
             }
             Data::Diff { first, second, all, values, second_auth, common } => {

@@ -1,12 +1,13 @@
 //! Where `set` and `create` take a value from. Its bytes are never converted.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Read};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
 use crate::cli::commands::prelude::*;
+use crate::cli::invocation::complete::is_yaml;
 use crate::cli::invocation::stdin::{Sharing, has_ended, sharing};
 
 /// Longer input is refused before it fills the memory.
@@ -15,7 +16,7 @@ const VALUE_MB_MAX: u64 = 256;
 /// shared, the command is refused.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// The names under which `--file` reads standard input.
-const STDIN_FILES: [&str; 2] = ["/dev/stdin", "/dev/fd/0"];
+const STDIN_FILES: [&str; 3] = ["-", "/dev/stdin", "/dev/fd/0"];
 
 #[derive(Args)]
 pub(super) struct ValueSource {
@@ -36,13 +37,26 @@ impl ValueSource {
     /// The value for the znode at `path`. `None` if no source is named, and standard input is a terminal, a script or empty.
     pub(super) fn read(&self, path: &str) -> Result<Option<Vec<u8>>, Failure> {
         match (&self.value, &self.file) {
+            (Some(value), _) if is_second_inventory(value) => Err(refusal(format!(
+                "{} follows -i and its file, as if a pattern had matched several inventories",
+                value.display()
+            ))
+            .next("run the command once for each inventory; if this is the value, write it before -i")),
             (Some(value), _) if value != "-" => Ok(Some(value.as_encoded_bytes().to_vec())),
-            (_, Some(file)) if file != "-" => read_file(file, path).map(Some),
+            (_, Some(file)) => read_file(file, path).map(Some),
             (None, None) if io::stdin().is_terminal() => Ok(None),
             (None, None) => read_unnamed(path),
             _ => refuse_script(path).and_then(|()| read_stdin()).map(Some),
         }
     }
+}
+
+/// Whether the value is the second file of `-i inventories/*.yaml`.
+fn is_second_inventory(value: &OsStr) -> bool {
+    let words: Vec<OsString> = std::env::args_os().collect();
+    let follows_inventory =
+        |[flag, _, word]: &[OsString; 3]| (flag == "-i" || flag == "--inventory") && word == value;
+    is_yaml(Path::new(value)) && Path::new(value).is_file() && words.array_windows().any(follows_inventory)
 }
 
 /// A failed command leaves an empty file, which must not erase a value.
@@ -51,7 +65,7 @@ fn read_file(file: &Path, path: &str) -> Result<Vec<u8>, Failure> {
         refuse_script(path)?;
     }
     let name = format!("--file {}", file.display());
-    let value = read_all(&name, File::open(file))?;
+    let value = if file == "-" { read_stdin()? } else { read_all(&name, File::open(file))? };
     if value.is_empty() {
         return Err(refusal(format!("{name} is empty")).next(
             "pass '' for an empty value; or pass - and the file on standard input, to accept an empty file",
