@@ -7,6 +7,7 @@ pub(crate) const BEHAVIOUR: &[&str] = &[
     // Undocumented, and named in the changelog.
     " --forget=1",
     " --limit=1",
+    " -l zk",
     "=> .plan.verb:",
     "=> .plan.nodes[].action:",
     "=> .plan.nodes[].replaces",

@@ -75,7 +75,9 @@ impl World {
     /// The findings of the planner and of the hosts, most severe first.
     fn findings(&self) -> Vec<Finding> {
         let mut out = Findings { goal: &self.goal, all: Vec::new(), blocked: Vec::new() };
-        for mut obstacle in crate::planner::converge::obstacles(&self.goal, &self.views) {
+        let of_identities = crate::identity::attributes::other_identities(self.goal.wanted(), &self.views);
+        let of_planner = crate::planner::converge::obstacles(&self.goal, &self.views);
+        for mut obstacle in of_identities.into_iter().chain(of_planner) {
             let nodes = std::mem::take(&mut obstacle.nodes);
             out.merge(&nodes, obstacle);
         }
