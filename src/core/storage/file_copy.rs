@@ -163,7 +163,8 @@ pub(super) fn recognize_before_received(disk: &mut dyn Disk) -> Result<bool, Dis
 /// A zkctl server leaves its id in both directories, and every member of an ensemble writes the epoch files before it logs a txn. So a
 /// log directory without an id is trusted only beside epoch files without an id, which is what an Apache server leaves.
 pub(super) fn recognize_in_emptied_directory(disk: &mut dyn Disk, last: Zxid) -> Result<bool, DiskError> {
-    let is_of_standalone_server = last.epoch() == Zxid::ZERO.epoch();
+    // A backup that has only `snapshot.0` may be any server's (`an_empty_backup_in_emptied_directories_does_not_vote_at_once`).
+    let is_of_standalone_server = last != Zxid::ZERO && last.epoch() == Zxid::ZERO.epoch();
     if is_of_standalone_server
         || identity::log_directory_has_one(disk)?
         || disk.len(&FileRef::log(names::DURABLE))?.is_some()

@@ -308,3 +308,9 @@ fn copies_keep_a_write_that_they_committed_in_a_forgotten_epoch() {
 fn a_partial_backup_of_another_server_does_not_count_as_complete() {
     assert!(search(42..43).contains_key(AFTER_MARKED_SEGMENT));
 }
+
+/// The backups had only `snapshot.0`. The servers counted as complete, and elected a leader without txns.
+#[test]
+fn an_empty_backup_in_emptied_directories_does_not_vote_at_once() {
+    assert!(search(413..414).contains_key(IN_EMPTIED_DIRECTORY));
+}
