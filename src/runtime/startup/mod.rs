@@ -275,7 +275,7 @@ fn version_line() -> String {
     format!("{VERSION}, built on {}", build_date(seconds))
 }
 
-/// Tells a new server its memory limit, whether it has run alone, and whether its database is a copy. `ServerParts` is public, and gets no new field.
+/// Tells a new server its memory limit, whether it has run alone, and whether its database is a copy.
 pub(super) fn set_safeguards(server: &mut Server, config: &ServerConfig, dirs: &Directories) -> Result<()> {
     server.limit_memory(memory::limit(config));
     if let Some(mb) = config.zkctl.client_output_mb {
