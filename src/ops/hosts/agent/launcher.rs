@@ -171,6 +171,8 @@ pub(super) fn install_stand_in(node: &NodeSpec) -> Done<bool> {
         return Ok(false);
     }
     let inherited = inherited(node, &unit)?;
+    // If the stand-in was deleted by hand, the node's unit is still a part of the old one, and would stop with it.
+    leave_stand_in(node, &mut Vec::new())?;
     // It may be "active (exited)", or in a crash loop.
     stop_unit(node, &unit)?;
     if inherited != "[Service]\n" {
