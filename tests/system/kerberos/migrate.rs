@@ -150,7 +150,7 @@ fn apache_is_deployed_and_operated_with_kerberos_required() {
     let text = world.read("inventories/prod.yaml");
     world.write("inventories/prod.yaml", &text.replace("config:\n", "config:\n  reconfigEnabled: true\n"));
     world.zkctl("deploy --yes").expect(0);
-    world.zkctl("remove zk5 --yes").expect(0).says("change the members");
+    world.zkctl("remove zk5 --yes").expect(0).says("reconfigure the ensemble: zk5 leaves");
     world.zkctl(&format!("add-observer zk6 {}", at(HOSTS[2]))).expect(8).says("would refuse this node");
     world.zkctl("migrate --to zkctl --yes").expect(0).says("healthy: 3 of 3 voters serve");
     java.writes();
