@@ -265,6 +265,13 @@ fn migrations(site: &mut Site, installation: &Installation) {
         site.reboot("java");
     }
     site.run("migrate --to zkctl --yes", 0).says("healthy");
+    if site.inventory().contains(": /opt/zookeeper/data\n") {
+        site.refused("migrate --finish --yes", "/opt/zookeeper/data/version-2 would be lost");
+        site.world.zkctl("stop --force --yes").expect(0);
+        site.on_all("mkdir /srv/data && mv /opt/zookeeper/data/version-2 /srv/data");
+        site.edit(": /opt/zookeeper/data\n", ": /srv/data\n");
+        site.run(&format!("deploy --allow-move {} --yes", site.names.join(",")), 0);
+    }
     site.run("migrate --finish --yes", 0).says("can be removed");
     site.run("deploy --dry-run", 0).says("nothing to change");
 }
