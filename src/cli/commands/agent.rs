@@ -10,7 +10,7 @@ use super::shell::zkcli;
 use zkctl_ops::base::durable::{self, Access};
 use zkctl_ops::hosts::agent::{self, DropIn, ForwardedCall, JvmFlags, ScriptCall, ScriptOutput};
 use zkctl_ops::planner::render::SCRIPTS;
-use zkctl_proto::text::{Kind, Text, raw_byte};
+use zkctl_proto::text::{Kind, Text, with_raw_bytes};
 
 /// Print this host's facts as JSON
 #[derive(Parser)]
@@ -165,13 +165,7 @@ fn shell_text(file: &Path) -> u8 {
         Err(error) => return reject(&format!("{}: {error}", file.display())),
     };
     // Bytes that are not UTF-8 stay as they are: they may be part of a path.
-    let mut plain = Vec::new();
-    for c in text.as_str().chars() {
-        match raw_byte(c) {
-            Some(byte) => plain.push(byte),
-            None => plain.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes()),
-        }
-    }
+    let mut plain = with_raw_bytes(text.as_str());
     if plain == bytes {
         return 0;
     }

@@ -200,16 +200,19 @@ impl Shell {
         let words = match words::split(line) {
             Ok(words) if words.is_empty() => return Next::Line(self.code),
             Ok(words) => words,
-            Err(why) => {
-                self.code = self.failed(&Failure::new(exit::USAGE, why));
-                return Next::Line(self.code);
-            }
+            Err(why) => return self.refuse_line(why),
         };
         self.lines.push(line.to_owned());
         let next = self.command(&words).await;
         let (Next::Line(code) | Next::Leave(code)) = next;
         self.code = code;
         next
+    }
+
+    /// Reports a line that cannot be understood as a failed command.
+    pub fn refuse_line(&mut self, why: String) -> Next {
+        self.code = self.failed(&Failure::new(exit::USAGE, why));
+        Next::Line(self.code)
     }
 
     /// Runs the words of a command.

@@ -12,7 +12,7 @@ pub(super) struct Pasted {
     pub(super) span: Range<usize>,
     pub(super) message: String,
     pub(super) help: String,
-    /// Whether it is a byte of an unknown encoding, so that the value cannot be known.
+    /// Whether it is a byte that is not UTF-8, so that the value cannot be known.
     pub(super) is_undecoded: bool,
 }
 

@@ -23,7 +23,7 @@ use crate::inventory::{Apache, Ensemble, Node, SETTINGS, Scope, secrets};
 use zkctl_proto::config::{
     Cause, Draft, Member, MemberList, MyId, Problem, escaped, finish_with_causes, names_members, without,
 };
-use zkctl_proto::text::{Kind, latin1};
+use zkctl_proto::text::{Kind, has_raw_bytes, latin1};
 
 /// The files of one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,9 +133,7 @@ impl Renderer {
                 Some(path) => {
                     let text = std::fs::File::open(&path).and_then(|file| Kind::Other.read(file));
                     let name = path.display().to_string();
-                    let text =
-                        text.map_err(|error| RenderError::Template { name, reason: error.to_string() })?;
-                    latin1(text.as_str())
+                    text.map_err(|error| RenderError::Template { name, reason: error.to_string() })?.into_string()
                 }
             };
             environment.add_template_owned(name, source).map_err(|e| template(name, &e))?;
@@ -208,7 +206,12 @@ impl Renderer {
         let context = context(ensemble, node, members);
         let one = |name: &str| -> Result<String, RenderError> {
             let found = self.environment.get_template(name).map_err(|e| template(name, &e))?;
-            found.render(Value::from(Serde(&context))).map_err(|e| template(name, &e))
+            let text = found.render(Value::from(Serde(&context))).map_err(|e| template(name, &e))?;
+            if text.lines().filter_map(|line| line.split('#').next()).any(has_raw_bytes) {
+                let reason = "a value has bytes that are not UTF-8; save the file as UTF-8".into();
+                return Err(RenderError::Template { name: name.into(), reason });
+            }
+            Ok(latin1(&text))
         };
         let apache = Apache::FILES.into_iter().zip(APACHE).filter(|_| node.needs_java());
         let apache = apache.map(|(file, (template, _))| Ok((file, one(template)?)));
@@ -558,6 +561,8 @@ mod tests {
             std::fs::write(dir.join("myid.j2"), bytes).unwrap();
             assert_eq!(render().unwrap().my_id, "1\n");
         }
+        std::fs::write(dir.join("myid.j2"), b"{{ node.id }}\xa0").unwrap();
+        assert!(render().unwrap_err().to_string().contains("a value has bytes that are not UTF-8"));
     }
 
     #[test]

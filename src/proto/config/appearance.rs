@@ -10,6 +10,7 @@ use super::error::Problem;
 use super::keys::is_secret;
 use super::members::is_membership_key;
 use super::properties::{Entry, Line, Properties, logical_lines, split};
+use crate::text::encoding::refuse_wide;
 use crate::text::{Suspect, as_meant, has_private_key, suspects, visible};
 
 /// The entries of a file, and where they differ from how the file looks.
@@ -33,6 +34,7 @@ pub(super) fn read(file: &str, text: &str, can_start: impl Fn(&Reading) -> bool)
     if !lines.iter().any(has_suspects) || as_apache.as_ref().is_ok_and(can_start) {
         return as_apache;
     }
+    refuse_wide(text.as_bytes()).map_err(|why| Problem::in_file(file, why.to_string()))?;
     read_lines(file, &lines, true)
 }
 

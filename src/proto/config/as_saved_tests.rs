@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::ids::Sid;
-use crate::text::Encoding;
+use crate::text::tests::in_each_encoding;
 
 const ALONE: &str = "dataDir=data\nclientPort=2181\n";
 const THREE: &str = "tickTime=2000\ninitLimit=10\nsyncLimit=5\ndataDir=data\nclientPort=2181\npreAllocSize=64\n\
@@ -167,14 +167,14 @@ fn two_spellings_of_the_client_address_do_not_contradict() {
 
 #[test]
 fn utf16_is_read_and_an_edit_keeps_every_encoding() {
-    for encoding in [Encoding::Utf16Le, Encoding::Utf16Be] {
-        for bom in ["", "\u{feff}"] {
-            let saved = |text: &str| encoding.encode(&format!("{bom}{}", text.replace('\n', "\r\n")));
-            assert_eq!(good(&text_of(saved(THREE))), good(THREE));
-            assert_eq!(my_id_from_text(&text_of(saved("1\n"))), Ok(Sid(1)));
-            let edited = without(&text_of(saved(ALONE)), |key| key == "dataDir");
-            assert_eq!(bytes_like(&saved(ALONE), &edited), saved("clientPort=2181\n"));
-        }
+    for utf16 in [2, 3] {
+        let saved = |text: &str| in_each_encoding(&text.replace('\n', "\r\n"))[utf16].clone();
+        assert_eq!(good(&text_of(saved(THREE))), good(THREE));
+        assert_eq!(my_id_from_text(&text_of(saved("1\n"))), Ok(Sid(1)));
+        let edited = without(&text_of(saved(ALONE)), |key| key == "dataDir");
+        assert_eq!(bytes_like(&saved(ALONE), &edited), saved("clientPort=2181\n"));
+        let unmarked = finish(&text_of(saved(THREE).split_off(2)), "1").unwrap_err().to_string();
+        assert!(unmarked.contains("UTF-16 without a byte order mark"), "{unmarked}");
     }
     let gbk = b"\xef\xbb\xbf# \xb2\xe2\ra=1\r\xe3\x80\x80# c\rb=2\r".to_vec();
     let edited = without(&text_of(gbk.clone()), |key| key == "a") + "c=测";

@@ -15,7 +15,7 @@ use super::error::Problem;
 use super::jaas_tokens::{Token, Tokens};
 use super::java_properties::{Lookup, expand, jaas_path};
 use super::kerberos::KerberosLogin;
-use crate::text::{Encoding, Text, latin1, suspects};
+use crate::text::{Text, has_raw_bytes, is_utf16, suspects};
 use std::collections::BTreeMap;
 
 /// Largest number of sections, login modules and options in a file, together. A file with more is refused.
@@ -79,7 +79,7 @@ impl Jaas {
         Jaas::read(file, text.as_bytes(), &[], &|_| None)
     }
 
-    /// Parses a file in any encoding. `used` are the sections that the server reads, each with whether it needs that one to
+    /// Parses a file in UTF-8 or UTF-16. `used` are the sections that the server reads, each with whether it needs that one to
     /// start; none stands for all. `property` gives the value for a `${name}`.
     pub fn read(
         file: &str,
@@ -91,7 +91,7 @@ impl Jaas {
         let parse = |text: &str, as_it_looks| {
             Parser { tokens: Tokens::new(file, text, as_it_looks), used, property, items: 0 }.file()
         };
-        let utf8 = (text.encoding() == Encoding::Utf8).then(|| String::from_utf8_lossy(bytes));
+        let utf8 = (!is_utf16(bytes)).then(|| String::from_utf8_lossy(bytes));
         let as_java =
             utf8.as_ref().map_or(Err(Problem::in_file(file, "it is UTF-16")), |text| parse(text, false));
         let is_enough = |jaas: &Jaas| {
@@ -100,7 +100,7 @@ impl Jaas {
         if as_java.as_ref().is_ok_and(is_enough) {
             return as_java;
         }
-        let mut jaas = parse(&latin1(text.as_str()), true)?;
+        let mut jaas = parse(text.as_str(), true)?;
         if is_enough(&jaas) {
             let (line, cause) = match (utf8.as_deref().and_then(|text| suspects(text).next()), as_java) {
                 (Some(suspect), java)
@@ -245,8 +245,8 @@ impl Parser<'_> {
         Err(self.tokens.problem("`required` is expected after the login module"))
     }
 
-    /// Parses the options of a module up to their semicolon, and returns those that are wanted. One that cannot be expanded
-    /// makes the section `unusable`.
+    /// Parses the options of a module up to their semicolon, and returns those that are wanted. One that cannot be decoded
+    /// or expanded makes the section `unusable`.
     fn options(
         &mut self,
         is_wanted: fn(&str) -> bool,
@@ -264,6 +264,10 @@ impl Parser<'_> {
             let value = self.word(token, "a value")?;
             if !is_wanted(&key) {
                 continue;
+            }
+            if self.tokens.as_it_looks && (has_raw_bytes(&key) || has_raw_bytes(&value)) {
+                let problem = self.tokens.problem("an option has bytes that are not UTF-8".to_owned());
+                unusable.get_or_insert(problem.fix("save the file as UTF-8"));
             }
             match expand(&value, self.property) {
                 Ok(value) => {
@@ -362,6 +366,17 @@ mod tests {
             assert_eq!(refused.line, Some(line), "{text}: {refused}");
             assert!(refused.reason.contains(reason), "{text}: {refused}");
         }
+    }
+
+    #[test]
+    fn bytes_that_are_not_utf8_matter_only_in_a_value() {
+        let users = |password: &[u8]| {
+            let file = [b"# caf\xe9\nServer { a.DigestLoginModule required\nuser_bob='", password, b"'; };"];
+            let jaas = Jaas::read("f", &file.concat(), &[("Server", true)], &|_| None).unwrap();
+            jaas.section("Server").map(|section| section.unwrap().users()).map_err(|e| e.to_string())
+        };
+        assert_eq!(users(b"tulip").unwrap()["bob"], "tulip");
+        assert!(users(b"caf\xe9").unwrap_err().starts_with("f:3: an option has bytes that are not UTF-8"));
     }
 
     proptest::proptest! {

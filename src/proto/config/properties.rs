@@ -5,8 +5,10 @@
 
 use std::collections::BTreeMap;
 
+use encoding_rs::mem::decode_latin1;
+
 use super::error::Problem;
-use crate::text::{Encoding, as_meant, has_private_key};
+use crate::text::{as_meant, encoding, has_private_key, is_utf16};
 
 /// Largest number of entries in a file. A file with more is refused.
 const ENTRIES_MAX: usize = 10_000;
@@ -31,29 +33,20 @@ pub struct Properties {
     pub replaced: Vec<(Entry, usize)>,
 }
 
-/// Decodes a configuration file: as UTF-16 if it is that, else as UTF-8, else as Latin-1, in which Java reads properties.
+/// Decodes a configuration file: as UTF-16 if it has that byte order mark, else as UTF-8, else as Latin-1, in which Java reads
+/// properties.
 ///
 /// Line ends stay. So does the byte order mark of UTF-8, which Java takes for a part of the first key.
 pub fn text_of(bytes: Vec<u8>) -> String {
-    let (encoding, bom, body) = split_bom(&bytes);
-    if encoding != Encoding::Utf8
-        && let Some(text) = encoding.decode(body)
-    {
-        return text;
-    }
-    let (mark, body) =
-        if encoding == Encoding::Utf8 && !bom.is_empty() { ("\u{feff}", body) } else { ("", &bytes[..]) };
-    match std::str::from_utf8(body) {
-        Ok(text) => [mark, text].concat(),
-        Err(_) => mark.chars().chain(body.iter().copied().map(char::from)).collect(),
-    }
+    let body = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
+    let mark = if body.len() < bytes.len() { "\u{feff}" } else { "" };
+    [mark, &encoding::decode(&bytes).unwrap_or_else(|| decode_latin1(body).into())].concat()
 }
 
 /// The inverse of [`text_of`]: encodes `text`, an edit of the file `old`, as that file is encoded.
 pub fn bytes_like(old: &[u8], text: &str) -> Vec<u8> {
-    let (encoding, bom, body) = split_bom(old);
-    if encoding != Encoding::Utf8 && encoding.decode(body).is_some() {
-        return [bom, &encoding.encode(text)].concat();
+    if is_utf16(old) && encoding::decode(old).is_some() {
+        return encoding::encode_like(old, text);
     }
     if std::str::from_utf8(old).is_ok() {
         return text.into();
@@ -67,12 +60,6 @@ pub fn bytes_like(old: &[u8], text: &str) -> Vec<u8> {
         }
     }
     bytes
-}
-
-fn split_bom(bytes: &[u8]) -> (Encoding, &[u8], &[u8]) {
-    let (encoding, has_bom) = Encoding::detect(bytes);
-    let (bom, body) = bytes.split_at(if has_bom { encoding.bom().len() } else { 0 });
-    (encoding, bom, body)
 }
 
 impl Properties {

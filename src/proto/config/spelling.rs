@@ -40,7 +40,7 @@ impl Draft {
         let read = |text: &str| Properties::parse(&config.file, text).unwrap_or_default();
         let finder = Finder {
             file: &config.file,
-            java: read(&zoo_cfg.iter().copied().map(char::from).collect::<String>()),
+            java: read(&encoding_rs::mem::decode_latin1(zoo_cfg)),
             visible: read(&latin1(Text::decode(zoo_cfg).unwrap_or_default().as_str())),
             list,
         };

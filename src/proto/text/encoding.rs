@@ -1,93 +1,80 @@
-//! Detects the encoding of a file, and converts between its bytes and characters without loss.
+//! Converts between a file's bytes and its characters without loss. A byte order mark selects UTF-16; all else is UTF-8.
 
-/// A byte `b` of an unknown encoding is the character `RAW_BASE + b`, in the last private-use plane.
-const RAW_BASE: u32 = 0x10_fe00;
+use std::io;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Encoding {
-    /// UTF-8, or any other encoding that extends ASCII.
-    #[default]
-    Utf8,
-    Utf16Le,
-    Utf16Be,
-}
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, X_USER_DEFINED};
 
-impl Encoding {
-    /// The encoding of a file that starts with `bytes`, and whether it has a byte order mark.
-    /// UTF-16 without the mark is recognised by the zero byte of its first character.
-    pub fn detect(bytes: &[u8]) -> (Encoding, bool) {
-        match bytes {
-            [0xef, 0xbb, 0xbf, ..] => (Encoding::Utf8, true),
-            [0xff, 0xfe, ..] => (Encoding::Utf16Le, true),
-            [0xfe, 0xff, ..] => (Encoding::Utf16Be, true),
-            [1..=0xff, 0, ..] => (Encoding::Utf16Le, false),
-            [0, 1..=0xff, ..] => (Encoding::Utf16Be, false),
-            _ => (Encoding::Utf8, false),
+use super::invalid;
+
+/// Fails for a file that begins like an encoding which is not read.
+pub(crate) fn refuse_wide(start: &[u8]) -> io::Result<()> {
+    match start {
+        [1.., 0, ..] | [0, 1.., ..] | [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, ..] => {
+            Err(invalid("has NUL bytes, like UTF-16 without a byte order mark or UTF-32; save it as UTF-8"))
         }
-    }
-
-    /// The byte order mark.
-    pub fn bom(self) -> &'static [u8] {
-        match self {
-            Encoding::Utf8 => b"\xef\xbb\xbf",
-            Encoding::Utf16Le => b"\xff\xfe",
-            Encoding::Utf16Be => b"\xfe\xff",
-        }
-    }
-
-    /// Decodes `bytes` and leaves line ends as they are. `None` for corrupt UTF-16.
-    pub fn decode(self, bytes: &[u8]) -> Option<String> {
-        let unit: fn([u8; 2]) -> u16 = match self {
-            Encoding::Utf8 => return Some(decode_utf8(bytes)),
-            Encoding::Utf16Le => u16::from_le_bytes,
-            Encoding::Utf16Be => u16::from_be_bytes,
-        };
-        let units: Option<Vec<u16>> = bytes.chunks(2).map(|pair| pair.try_into().ok().map(unit)).collect();
-        String::from_utf16(&units?).ok()
-    }
-
-    /// The inverse of [`Encoding::decode`].
-    pub fn encode(self, text: &str) -> Vec<u8> {
-        match self {
-            Encoding::Utf16Le => text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-            Encoding::Utf16Be => text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
-            Encoding::Utf8 => {
-                let mut bytes = Vec::with_capacity(text.len());
-                for c in text.chars() {
-                    match raw_byte(c) {
-                        Some(byte) => bytes.push(byte),
-                        None => bytes.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes()),
-                    }
-                }
-                bytes
-            }
-        }
+        _ => Ok(()),
     }
 }
 
-/// Decides line by line: parts of a line in GBK can be valid UTF-8 by chance, even for a line separator.
-pub(super) fn decode_utf8(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len());
-    for line in bytes.split_inclusive(|b| matches!(b, b'\n' | b'\r')) {
-        match std::str::from_utf8(line) {
-            Ok(valid) if valid.is_ascii() || valid.chars().all(|c| raw_byte(c).is_none()) => {
-                text.push_str(valid)
-            }
-            _ => text.extend(
-                line.iter()
-                    .filter_map(|b| char::from_u32(u32::from(*b) + if b.is_ascii() { 0 } else { RAW_BASE })),
-            ),
-        }
-    }
-    text
+/// The encoding of a file, and its bytes after the byte order mark.
+fn split_bom(file: &[u8]) -> (&'static Encoding, &[u8]) {
+    let (encoding, bom_len) = Encoding::for_bom(file).unwrap_or((UTF_8, 0));
+    (encoding, &file[bom_len..])
 }
 
-/// The byte that `c` stands for, if `c` is the placeholder for a byte of an unknown encoding.
+pub fn is_utf16(file: &[u8]) -> bool {
+    split_bom(file).0 != UTF_8
+}
+
+/// The characters of a file, without the byte order mark. `None` if the file is not valid in its encoding.
+pub(crate) fn decode(file: &[u8]) -> Option<String> {
+    let (encoding, body) = split_bom(file);
+    encoding.decode_without_bom_handling_and_without_replacement(body).map(String::from)
+}
+
+/// The characters of a file that is only partly UTF-8. In each other line, every byte outside ASCII becomes a placeholder:
+/// parts of a line in GBK can be valid UTF-8 by chance, even for a line separator.
+pub(super) fn decode_with_placeholders(file: &[u8]) -> String {
+    let lines = split_bom(file).1.split_inclusive(|byte| matches!(byte, b'\n' | b'\r'));
+    lines
+        .map(|line| match std::str::from_utf8(line) {
+            Ok(valid) if !has_raw_bytes(valid) => valid.into(),
+            _ => X_USER_DEFINED.decode_without_bom_handling(line).0,
+        })
+        .collect()
+}
+
+/// Encodes `text` like `file`, and with the same byte order mark. encoding_rs cannot write UTF-16.
+pub(crate) fn encode_like(file: &[u8], text: &str) -> Vec<u8> {
+    let (encoding, body) = split_bom(file);
+    let mut bytes = file[..file.len() - body.len()].to_vec();
+    if encoding == UTF_16LE {
+        bytes.extend(text.encode_utf16().flat_map(u16::to_le_bytes));
+    } else if encoding == UTF_16BE {
+        bytes.extend(text.encode_utf16().flat_map(u16::to_be_bytes));
+    } else if std::str::from_utf8(body).is_ok() {
+        bytes.extend(text.bytes());
+    } else {
+        bytes.extend(with_raw_bytes(text));
+    }
+    bytes
+}
+
+/// The byte that `c` stands for, if `c` is the placeholder for a byte that is not UTF-8.
 pub fn raw_byte(c: char) -> Option<u8> {
-    u8::try_from(u32::from(c).checked_sub(RAW_BASE)?).ok().filter(|byte| !byte.is_ascii())
+    matches!(c, '\u{f780}'..='\u{f7ff}').then_some(c as u8)
 }
 
-/// `text` with the bytes of an unknown encoding read as Latin-1.
+pub fn has_raw_bytes(text: &str) -> bool {
+    text.contains(|c| raw_byte(c).is_some())
+}
+
+/// `text` in UTF-8, with each placeholder turned back into its byte.
+pub fn with_raw_bytes(text: &str) -> Vec<u8> {
+    text.chars().flat_map(|c| raw_byte(c).map_or_else(|| c.to_string().into_bytes(), |byte| vec![byte])).collect()
+}
+
+/// `text` with the bytes that are not UTF-8 read as Latin-1, as Java reads zoo.cfg.
 pub fn latin1(text: &str) -> String {
     text.chars().map(|c| raw_byte(c).map_or(c, char::from)).collect()
 }

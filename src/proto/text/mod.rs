@@ -1,20 +1,22 @@
 //! Reads the text files that users write, whatever editor saved them, and writes edits back in the same form.
 //!
-//! A [`Text`] has no byte order mark and ends its lines with `\n`. Bytes of an unknown encoding (a comment in GBK or
-//! Latin-1) become private-use placeholders, which no parser takes for syntax and [`Text::rewrite`] turns back.
+//! A [`Text`] has no byte order mark and ends its lines with `\n`. Bytes that are not UTF-8 (a comment in GBK or Latin-1)
+//! become private-use placeholders, which [`Text::rewrite`] turns back. A parser must refuse them in a value.
 //! Error messages are predicates without the file's name (`is larger than ...`) and never quote its content.
 
-mod encoding;
+pub(crate) mod encoding;
 mod kind;
+mod lines;
 mod suspects;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
-pub use encoding::{Encoding, latin1, raw_byte};
+pub use encoding::{has_raw_bytes, is_utf16, latin1, raw_byte, with_raw_bytes};
 pub use kind::Kind;
+pub use lines::LineReader;
 pub(crate) use suspects::visible;
 pub use suspects::{Suspect, as_meant, suspects};
 
@@ -29,8 +31,9 @@ pub fn has_private_key(text: &str) -> bool {
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Text {
     text: String,
-    encoding: Encoding,
-    has_bom: bool,
+    file: Vec<u8>,
+    /// Whether `text` has placeholders for bytes that are not UTF-8.
+    is_malformed: bool,
     /// The original spelling of each `\n` in `text`.
     line_ends: Vec<LineEnd>,
 }
@@ -53,19 +56,15 @@ impl LineEnd {
 }
 
 impl Text {
-    /// Decodes a whole file. Fails only for UTF-32, and for corrupt UTF-16 after a byte order mark.
+    /// Decodes a whole file. Fails for UTF-32, and for UTF-16 that is corrupt or lacks its byte order mark.
     pub fn decode(bytes: &[u8]) -> io::Result<Text> {
-        let (encoding, has_bom) = Encoding::detect(bytes);
-        let body = &bytes[if has_bom { encoding.bom().len() } else { 0 }..];
-        let (encoding, decoded) = match encoding.decode(body) {
-            _ if bytes.starts_with(b"\xff\xfe\0\0") || bytes.starts_with(b"\0\0\xfe\xff") => {
-                return Err(invalid("is encoded in UTF-32; save it as UTF-8"));
-            }
-            Some(decoded) => (encoding, decoded),
-            None if has_bom => {
+        encoding::refuse_wide(bytes)?;
+        let (decoded, is_malformed) = match encoding::decode(bytes) {
+            Some(decoded) => (decoded, false),
+            None if is_utf16(bytes) => {
                 return Err(invalid("starts as UTF-16, but is not UTF-16 throughout; save it as UTF-8"));
             }
-            None => (Encoding::Utf8, encoding::decode_utf8(bytes)),
+            None => (encoding::decode_with_placeholders(bytes), true),
         };
         let (mut text, mut line_ends) = (String::with_capacity(decoded.len()), Vec::new());
         let mut rest = decoded.as_str();
@@ -81,7 +80,7 @@ impl Text {
             rest = &rest[at + end.as_str().len()..];
         }
         text.push_str(rest);
-        Ok(Text { text, encoding, has_bom, line_ends })
+        Ok(Text { text, file: bytes.to_vec(), is_malformed, line_ends })
     }
 
     pub fn as_str(&self) -> &str {
@@ -92,12 +91,12 @@ impl Text {
         self.text
     }
 
-    pub fn encoding(&self) -> Encoding {
-        self.encoding
-    }
-
-    pub fn has_bom(&self) -> bool {
-        self.has_bom
+    /// The text of a file that has no comments, so that every byte must be valid.
+    pub fn as_value(&self) -> io::Result<&str> {
+        match self.is_malformed {
+            true => Err(invalid("is neither UTF-8 nor UTF-16; save it as UTF-8")),
+            false => Ok(&self.text),
+        }
     }
 
     /// The file's bytes after [`Text::as_str`] was changed to `edited`.
@@ -128,21 +127,17 @@ impl Text {
                 None => out.push_str(line),
             }
         }
-        let bom = if self.has_bom { self.encoding.bom() } else { &[] };
-        [bom, &self.encoding.encode(&out)].concat()
+        encoding::encode_like(&self.file, &out)
     }
 
     /// The line of a secret or password file, with its spaces. Blank lines around it are dropped.
     /// A file of blank lines gives an empty string.
     pub fn one_line(&self) -> io::Result<&str> {
-        let mut lines = self.text.split('\n').zip(1..).filter(|(line, _)| !as_meant(line).trim().is_empty());
+        let mut lines = self.as_value()?.split('\n').zip(1..).filter(|(line, _)| !as_meant(line).trim().is_empty());
         match (lines.next(), lines.next()) {
             (None, _) => Ok(""),
             (Some(_), Some((_, number))) => {
                 Err(invalid(&format!("must be one line, but line {number} also contains text")))
-            }
-            (Some((line, _)), None) if line.chars().any(|c| raw_byte(c).is_some()) => {
-                Err(invalid("is neither UTF-8 nor UTF-16; save it as UTF-8"))
             }
             (Some((line, _)), None) => Ok(line),
         }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::raw_byte;
 
-/// An invisible or look-alike character, or a byte of an unknown encoding.
+/// An invisible or look-alike character, or a byte that is not UTF-8.
 ///
 /// Displays as a noun phrase, such as `a no-break space (U+00A0)`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +52,7 @@ pub fn suspects(text: &str) -> impl Iterator<Item = Suspect> + '_ {
 }
 
 /// `text` as it looks: without invisible characters, and with ASCII for look-alike spaces and punctuation.
-/// Letters of other scripts and bytes of an unknown encoding stay.
+/// Letters of other scripts and bytes that are not UTF-8 stay.
 pub fn as_meant(text: &str) -> String {
     text.chars().filter_map(visible).collect()
 }

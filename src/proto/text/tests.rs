@@ -6,20 +6,52 @@ fn decoded(bytes: &[u8]) -> Text {
     Text::decode(bytes).unwrap()
 }
 
+/// `text` in each encoding that is read.
+pub(crate) fn in_each_encoding(text: &str) -> [Vec<u8>; 4] {
+    let marked = format!("\u{feff}{text}");
+    let utf16 = |order: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(order).collect();
+    [text.into(), marked.clone().into(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)]
+}
+
+/// Hands out one byte at a time, as a pipe may.
+struct Trickle<'a>(&'a [u8]);
+
+impl io::Read for Trickle<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(&mut buffer[..1])
+    }
+}
+
+fn streamed(input: impl io::Read) -> io::Result<Vec<Vec<u8>>> {
+    let mut lines = LineReader::new(input, 1 << 20);
+    std::iter::from_fn(|| lines.next_line().map(|line| line.map(Vec::from)).transpose()).collect()
+}
+
 #[test]
 fn every_encoding_and_line_end_gives_the_same_text_and_survives_an_edit() {
-    for encoding in [Encoding::Utf8, Encoding::Utf16Le, Encoding::Utf16Be] {
-        for bom in ["", "\u{feff}"] {
-            for end in ["\n", "\r\n", "\r"] {
-                let saved = |text: &str| encoding.encode(&format!("{bom}{}", text.replace('\n', end)));
-                let text = decoded(&saved("a: é\n# 测试 😀\nb: 2"));
-                assert_eq!(text.as_str(), "a: é\n# 测试 😀\nb: 2");
-                assert_eq!((text.encoding(), text.has_bom()), (encoding, !bom.is_empty()));
-                let edited = "a: è\n# 测试 😀\nb: 2\nc: 3\n";
-                assert_eq!(text.rewrite(edited), saved(edited));
-            }
+    let (old, new) = ("a: é\n\n# 测试 😀 \u{f780}\u{fffd}\nb: 2", "a: è\n\n# 测试 😀 \u{f780}\u{fffd}\nb: 2\nc: 3\n");
+    let lines: Vec<&[u8]> = old.lines().map(str::as_bytes).collect();
+    for end in ["\n", "\r\n", "\r"] {
+        let saved = |text: &str| in_each_encoding(&text.replace('\n', end));
+        for (before, after) in saved(old).into_iter().zip(saved(new)) {
+            assert_eq!(decoded(&before).as_value().unwrap(), old);
+            assert_eq!(decoded(&before).rewrite(new), after);
+            assert_eq!(streamed(&before[..]).unwrap(), lines);
+            assert_eq!(streamed(Trickle(&before)).unwrap(), lines);
         }
     }
+}
+
+#[test]
+fn a_stream_keeps_bytes_that_are_not_utf8_and_limits_its_lines() {
+    assert_eq!(streamed(&b"\xef\xbb\xbf\xe9\r\xef\xbb\xbfb\n"[..]).unwrap(), [b"\xe9", b"b"]);
+    assert_eq!(streamed(io::repeat(0)).unwrap_err().to_string(), "the line is longer than 1 MiB");
+}
+
+#[test]
+fn an_edit_tells_comments_in_gbk_apart() {
+    let text = decoded(b"# \xb2\xe2\na\n# \xca\xd4\nb\n");
+    assert_eq!(text.rewrite(text.as_str().split_once("a\n").unwrap().1), b"# \xca\xd4\nb\n");
 }
 
 #[test]
@@ -33,8 +65,11 @@ fn an_edit_keeps_unknown_bytes_and_mixed_line_ends() {
 
 #[test]
 fn undecodable_files_are_refused_with_their_encoding() {
-    for (bytes, name) in [(&b"\xff\xfe1\0\n"[..], "UTF-16"), (b"\xff\xfe\0\x001\0\0\0", "UTF-32")] {
-        assert!(Text::decode(bytes).err().unwrap().to_string().contains(name));
+    assert!(Text::decode(b"\xff\xfe1\0\n").err().unwrap().to_string().contains("not UTF-16 throughout"));
+    for bytes in [&b"1\0\n\0"[..], b"\n\x001\0", b"\x001\0\n", b"\xff\xfe\0\x001\0\0\0", b"\0\0\xfe\xff\0\0\x001"] {
+        let cause = "like UTF-16 without a byte order mark or UTF-32; save it as UTF-8";
+        assert!(Text::decode(bytes).err().unwrap().to_string().ends_with(cause), "{bytes:?}");
+        assert!(streamed(bytes).unwrap_err().to_string().ends_with(cause), "{bytes:?}");
     }
 }
 

@@ -30,7 +30,7 @@ use zkctl_proto::config::{
 use zkctl_proto::format::files::{MEMBERS, UNTRUSTED};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::limits;
-use zkctl_proto::text::{Kind, Text};
+use zkctl_proto::text::{Kind, Text, raw_byte};
 use zkctl_proto::time::build_date;
 use zkctl_proto::zxid::Zxid;
 
@@ -336,8 +336,13 @@ pub(super) fn passwords(config: &ServerConfig) -> Result<Passwords> {
 }
 
 /// A key in UTF-8 counts byte for byte, with any byte order mark and line ends: the passwords of open sessions depend on it.
+/// They also depend on the character, from U+10FE80 on, that stands for each byte of a binary key.
 fn key_text(bytes: Vec<u8>) -> std::io::Result<String> {
-    String::from_utf8(bytes).or_else(|other| Text::decode(other.as_bytes()).map(Text::into_string))
+    String::from_utf8(bytes).or_else(|other| {
+        let text = Text::decode(other.as_bytes())?;
+        let in_key = |c| raw_byte(c).and_then(|byte| char::from_u32(0x10_fe00 + u32::from(byte))).unwrap_or(c);
+        Ok(text.as_str().chars().map(in_key).collect())
+    })
 }
 
 /// How many requests may be in flight: the smaller one of two limits. Apache ZooKeeper pauses in another way at each.

@@ -206,6 +206,7 @@ fn the_shell_runs_scripts_in_any_encoding() {
     };
     let gbk = run(b"create /one \xb2\xe2\xca\xd4\ncreate /two x\nget /two\n");
     assert!(gbk.contains("Created /two\nx\n") && gbk.contains("line 1: bytes that are not UTF-8"), "{gbk}");
+    assert!(!gbk.contains("Created /one"), "{gbk}");
     assert_eq!(run(&utf16("set /two 测试\nget /two\n")), "测试\n");
     assert_eq!(run("\u{feff}set /two é\r\nget /two\r\n".as_bytes()), "é\n");
 }

@@ -153,17 +153,20 @@ fn a_key_that_others_can_read_is_refused() {
 }
 
 #[test]
-fn a_key_file_in_utf_8_counts_byte_for_byte() {
-    let key = "\u{feff}0123456789abcdef\r\n0123456789abcdef";
+fn a_key_file_counts_byte_for_byte() {
+    let text = "\u{feff}0123456789abcdef\r\n0123456789abcdef";
+    let binary = (&b"0123456789abcdef\xe9\x800123456789abcdef"[..], "0123456789abcdef\u{10fee9}\u{10fe80}0123456789abcdef");
     let mut ensemble = Ensemble::standalone("session-key-bytes", "");
     let server = &mut ensemble.servers[0];
-    server.stop();
     let file = server.data().join("session.key");
-    fs::write(&file, format!("{key}\r\n")).unwrap();
-    fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
     server.configure(&format!("{}\nzkctl.session.keyFile={}\n", server.configuration(), file.display()));
-    server.start();
-    server.wait_serving();
-    let session = attach(server.address(), &NEW).unwrap();
-    assert_eq!(session.1, password::Passwords::keyed(key, Some(0)).of(SessionId(session.0)));
+    for (bytes, key) in [(text.as_bytes(), text), binary] {
+        server.stop();
+        fs::write(&file, [bytes, b"\r\n"].concat()).unwrap();
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
+        server.start();
+        server.wait_serving();
+        let session = attach(server.address(), &NEW).unwrap();
+        assert_eq!(session.1, password::Passwords::keyed(key, Some(0)).of(SessionId(session.0)));
+    }
 }

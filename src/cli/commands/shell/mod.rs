@@ -171,7 +171,11 @@ async fn lines(mut shell: shell::Shell, stops_on_error: bool) -> u8 {
         match line {
             Some(Ok(line)) => {
                 line.warning.iter().for_each(|warning| err(&format!("warning: {warning}\n")));
-                match shell.line(&line.text).await {
+                let next = match line.text {
+                    Ok(text) => shell.line(&text).await,
+                    Err(why) => shell.refuse_line(why),
+                };
+                match next {
                     Next::Line(last) => code = last,
                     Next::Leave(last) => return last,
                 }

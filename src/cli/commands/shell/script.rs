@@ -1,18 +1,19 @@
-//! Reads the shell's commands from standard input, in any encoding and with any line ends.
+//! Reads the shell's commands from standard input, in UTF-8 or UTF-16 and with any line ends.
 //!
 //! Each line is passed on as soon as it is complete, so that a program can drive the shell through a pipe.
 
-use std::io::{self, BufRead, Read as _};
+use std::io::{self, Read};
 
 use tokio::sync::mpsc;
-use zkctl_proto::text::{Encoding, Kind, Suspect, suspects};
+use zkctl_proto::text::{LineReader, Suspect, suspects};
 
 /// Longest line. A longer one ends the script.
 const LINE_BYTES_MAX: usize = 64 << 20;
 
 pub(super) struct Line {
     pub(super) number: usize,
-    pub(super) text: String,
+    /// The command, or why it cannot be run.
+    pub(super) text: Result<String, String>,
     /// Why the command may not do what it seems to.
     pub(super) warning: Option<String>,
 }
@@ -30,57 +31,24 @@ pub(super) fn from_stdin() -> mpsc::Receiver<io::Result<Line>> {
 }
 
 /// Passes each line to `take`, until that returns false.
-fn read(mut input: impl BufRead, take: impl FnMut(Line) -> bool) -> io::Result<()> {
-    let is_utf16 = loop {
-        match input.fill_buf() {
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            start => break Encoding::detect(start?).0 != Encoding::Utf8,
-        }
-    };
-    if is_utf16 {
-        read_utf8(Kind::Other.read(input)?.as_str().as_bytes(), take)
-    } else {
-        read_utf8(input, take)
-    }
-}
-
-fn read_utf8(mut input: impl BufRead, mut take: impl FnMut(Line) -> bool) -> io::Result<()> {
-    let mut number = 0;
-    loop {
-        let mut bytes = Vec::new();
-        match input.by_ref().take(LINE_BYTES_MAX as u64 + 1).read_until(b'\n', &mut bytes)? {
-            0 => return Ok(()),
-            1..=LINE_BYTES_MAX => {}
-            _ => {
-                let mib = LINE_BYTES_MAX >> 20;
-                return Err(io::Error::other(format!("line {} is longer than {mib} MiB", number + 1)));
-            }
-        }
-        let bytes = bytes.strip_suffix(b"\n").unwrap_or(&bytes);
-        for line in bytes.strip_suffix(b"\r").unwrap_or(bytes).split(|byte| *byte == b'\r') {
-            number += 1;
-            if !take(decode(line, number)) {
-                return Ok(());
-            }
+fn read(input: impl Read, mut take: impl FnMut(Line) -> bool) -> io::Result<()> {
+    let mut lines = LineReader::new(input, LINE_BYTES_MAX);
+    for number in 1.. {
+        let line = lines.next_line().map_err(|why| io::Error::other(format!("line {number}: {why}")))?;
+        if !line.is_some_and(|line| take(decode(line, number))) {
+            break;
         }
     }
+    Ok(())
 }
 
 fn decode(bytes: &[u8], number: usize) -> Line {
-    // Scripts that were joined have a byte order mark in the middle, too.
-    let bytes = bytes.strip_prefix(Encoding::Utf8.bom()).unwrap_or(bytes);
-    let (text, problem) = match std::str::from_utf8(bytes) {
-        Ok(text) => {
-            let named =
-                |s: Suspect| format!("column {} has {s}; retype the line if that is not intended", s.column);
-            (text.to_owned(), suspect_in(text).map(named))
-        }
-        Err(_) => {
-            let problem = "bytes that are not UTF-8 become U+FFFD, as in zkCli.sh; save the script as UTF-8";
-            (String::from_utf8_lossy(bytes).into_owned(), Some(problem.into()))
-        }
-    };
-    Line { number, text, warning: problem.map(|problem| format!("standard input, line {number}: {problem}")) }
+    let place = format!("standard input, line {number}");
+    let text = String::from_utf8(bytes.into())
+        .map_err(|_| format!("{place}: bytes that are not UTF-8; save the script as UTF-8"));
+    let named =
+        |s: Suspect| format!("{place}: column {} has {s}; retype the line if that is not intended", s.column);
+    Line { number, warning: text.as_deref().ok().and_then(suspect_in).map(named), text }
 }
 
 /// An invisible character, a look-alike of a blank in the command or its first argument, or a word that starts with one of a
@@ -114,14 +82,14 @@ mod tests {
 
     #[test]
     fn every_encoding_and_line_end_gives_the_same_commands() {
-        for encoding in [Encoding::Utf8, Encoding::Utf16Le, Encoding::Utf16Be] {
-            for (bom, end) in [("", "\n"), ("\u{feff}", "\r\n"), ("", "\r")] {
-                let read = lines(&encoding.encode(&format!("{bom}set /a 测试，好{end}{end}get /a")));
+        for end in ["\n", "\r\n", "\r"] {
+            let script = format!("\u{feff}set /a 测试，好{end}{end}get /a");
+            let utf16 = |order: fn(u16) -> [u8; 2]| script.encode_utf16().flat_map(order).collect();
+            for bytes in [script.clone().into_bytes(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+                let read = lines(&bytes);
                 assert!(read.iter().all(|line| line.warning.is_none()));
-                assert_eq!(
-                    read.iter().map(|line| &line.text).collect::<Vec<_>>(),
-                    ["set /a 测试，好", "", "get /a"]
-                );
+                let texts: Vec<_> = read.into_iter().map(|line| line.text.unwrap()).collect();
+                assert_eq!(texts, ["set /a 测试，好", "", "get /a"]);
             }
         }
     }
@@ -136,13 +104,13 @@ mod tests {
         ] {
             let read = lines(format!("ls /\n{line}\n").as_bytes());
             assert!(read[1].warning.as_ref().unwrap().contains(named), "{:?}", read[1].warning);
-            assert_eq!(read[1].text, line);
+            assert_eq!(read[1].text.as_deref(), Ok(line));
         }
     }
 
     #[test]
     fn an_endless_line_is_refused() {
-        let refusal = read(io::BufReader::new(io::repeat(0)), |_| true).unwrap_err();
-        assert_eq!(refusal.to_string(), "line 1 is longer than 64 MiB");
+        let refusal = read(io::repeat(0), |_| true).unwrap_err();
+        assert_eq!(refusal.to_string(), "line 1: the line is longer than 64 MiB");
     }
 }

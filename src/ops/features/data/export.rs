@@ -15,7 +15,7 @@ use crate::base::failure::{Failure, exit};
 use crate::base::{git_ignore, planted};
 use crate::runner::job::Context;
 use zkctl_client::subtree::{Mode, Znode, acl_letters};
-use zkctl_proto::text::{raw_byte, suspects};
+use zkctl_proto::text::as_meant;
 use zkctl_proto::wire::acl::perms;
 
 /// The first word of an export, and the version that follows it.
@@ -39,9 +39,8 @@ pub(super) fn is_invisible(c: char) -> bool {
     }
     c.is_control()
         || c.is_whitespace()
-        || raw_byte(c).is_some()
         || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-        || suspects(c.encode_utf8(&mut [0; 4])).any(|suspect| suspect.looks_like.is_none())
+        || as_meant(c.encode_utf8(&mut [0; 4])).is_empty()
 }
 
 /// Whether a value without quotes would be ambiguous: its author may have meant other quotes, or a comment.
@@ -98,7 +97,7 @@ pub(super) fn put_znode(out: &mut String, path: &str, znode: &Znode) {
         put(out, "  acl", &format!("{}:{}:{perms}", item.scheme, item.id));
     }
     let Some(data) = &znode.data else { return };
-    // Escapes make a line up to three times as long, and UTF-16 doubles that.
+    // Escapes make a line up to three times as long.
     let fits = |text: &&str| text.split('\n').all(|line| line.len() <= LINE_BYTES_MAX / 8);
     match as_text(data).filter(fits) {
         Some(text) => text.split('\n').for_each(|line| put(out, "  data", line)),

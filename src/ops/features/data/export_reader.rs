@@ -1,8 +1,9 @@
-//! Reads exports, also those that were edited by hand or saved in another encoding.
+//! Reads exports, also those that were edited by hand or saved as UTF-16.
 //!
 //! The whole file is checked before the first znode is handed out. Znodes may come in any order, so their values wait in a
 //! temporary file, and only their paths in memory. Errors name the line and never quote a value.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufWriter, Read, Write as _};
@@ -21,11 +22,9 @@ use zkctl_client::subtree::path::{self, is_below, order, relative};
 use zkctl_client::subtree::{Hidden, Mode, Znode, acl_item};
 use zkctl_proto::config::nearest;
 use zkctl_proto::limits;
-use zkctl_proto::text::{Encoding, raw_byte};
+use zkctl_proto::text::LineReader;
 
 const KEYWORDS: [&str; 8] = ["root", "znode", "unreadable", "mode", "acl", "data", "base64", "end"];
-/// The file is decoded in pieces of about this size.
-const BLOCK: u64 = 1 << 16;
 /// The most bytes of one znode's `acl` lines. An ACL is set in one request, which is at most 1 MB by default.
 const ACL_BYTES_MAX: usize = 16 << 20;
 const TTL_MAX_MS: i64 = (1 << 40) - 1;
@@ -61,13 +60,9 @@ impl Export {
         let mut out = BufWriter::new(&values);
         let malformed =
             |(line, why): (usize, String)| Failure::new(exit::INVALID, format!("{name}, line {line}: {why}"));
-        let mut blocks = Blocks { input, rest: Vec::new(), encoding: None };
-        while let Some(block) = blocks.next().map_err(|why| malformed((parser.line + 1, why.to_string())))? {
-            block
-                .lines()
-                .flat_map(|line| line.split('\r'))
-                .try_for_each(|line| parser.take(line))
-                .map_err(malformed)?;
+        let mut lines = LineReader::new(input, LINE_BYTES_MAX);
+        while let Some(line) = lines.next_line().map_err(|why| malformed((parser.line + 1, unreadable(&why))))? {
+            parser.take(line).map_err(malformed)?;
             out.write_all(&parser.values).map_err(temporary_failure)?;
             parser.offset += parser.values.len() as u64;
             parser.values.clear();
@@ -107,43 +102,14 @@ pub fn reformat_export(input: &[u8]) -> Result<String, Failure> {
     Ok(text + "\nend\n")
 }
 
-/// Decodes a text in pieces that end with a line.
-struct Blocks<R> {
-    input: R,
-    rest: Vec<u8>,
-    encoding: Option<Encoding>,
-}
-
-impl<R: Read> Blocks<R> {
-    fn next(&mut self) -> io::Result<Option<String>> {
-        loop {
-            let searched = self.rest.len();
-            self.rest.try_reserve(BLOCK as usize).map_err(|_| io::Error::other(NO_MEMORY))?;
-            let is_last = self.input.by_ref().take(BLOCK).read_to_end(&mut self.rest)? == 0;
-            let encoding = *self.encoding.get_or_insert_with(|| Encoding::detect(&self.rest).0);
-            let newline = encoding.encode("\n");
-            let from = searched - searched % newline.len();
-            let last_newline = memchr::memrchr(b'\n', &self.rest[from..])
-                .and_then(|_| self.rest[from..].chunks(newline.len()).rposition(|unit| unit == newline));
-            let end = match last_newline {
-                Some(at) => from + (at + 1) * newline.len(),
-                None if self.rest.is_empty() => return Ok(None),
-                None if is_last => self.rest.len(),
-                None if self.rest.len() > LINE_BYTES_MAX => {
-                    return Err(io::Error::other(format!(
-                        "the line is longer than {} MiB; check that this is the right file, or write the value as several \
-                         `base64` lines",
-                        LINE_BYTES_MAX >> 20
-                    )));
-                }
-                None => continue,
-            };
-            let text = encoding.decode(&self.rest[..end]);
-            self.rest.drain(..end);
-            return text
-                .map(Some)
-                .ok_or_else(|| io::Error::other("it is not valid UTF-16; save the file as UTF-8"));
+/// Why a line cannot be read.
+fn unreadable(error: &io::Error) -> String {
+    match error.kind() {
+        io::ErrorKind::OutOfMemory => NO_MEMORY.into(),
+        io::ErrorKind::FileTooLarge => {
+            format!("{error}; check that this is the right file, or write the value as several `base64` lines")
         }
+        _ => error.to_string(),
     }
 }
 
@@ -175,9 +141,10 @@ struct Parser {
 }
 
 impl Parser {
-    fn take(&mut self, line: &str) -> Result<(), Malformed> {
+    fn take(&mut self, bytes: &[u8]) -> Result<(), Malformed> {
         self.line += 1;
-        let line = line.trim_start_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
+        let decoded = String::from_utf8_lossy(bytes);
+        let line = decoded.trim_start_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
         // DOS ends a file with Ctrl-Z.
         if line.is_empty() || line.starts_with('#') || line == "\u{1a}" {
             return Ok(());
@@ -186,11 +153,18 @@ impl Parser {
         if matches!(keyword, "znode" | "unreadable" | "end") {
             self.close()?;
         }
-        let value = rest.trim_matches([' ', '\t']);
-        if keyword == "data" && !rest.starts_with(value) && !value.starts_with('"') {
+        let trimmed = rest.trim_matches([' ', '\t']);
+        if keyword == "data" && !rest.starts_with(trimmed) && !trimmed.starts_with('"') {
             self.indented.push(self.line);
         }
-        self.statement(keyword, value).map_err(|why| (self.line, why))
+        // In a line that is valid UTF-8, U+FFFD is part of the value.
+        if matches!(decoded, Cow::Owned(_))
+            && matches!(keyword, "root" | "znode" | "unreadable" | "acl" | "data")
+            && !value(trimmed).is_ok_and(|value| !value.contains(char::REPLACEMENT_CHARACTER))
+        {
+            return Err((self.line, "it is neither UTF-8 nor UTF-16; save the file as UTF-8".into()));
+        }
+        self.statement(keyword, trimmed).map_err(|why| (self.line, why))
     }
 
     fn statement(&mut self, keyword: &str, rest: &str) -> Result<(), String> {
@@ -349,9 +323,6 @@ fn extend(text: &mut String, parts: &[&str]) -> Result<(), String> {
 
 /// The rest of a line: a JSON string, or the text as it stands.
 fn value(rest: &str) -> Result<String, String> {
-    if !rest.is_ascii() && rest.contains(|c| raw_byte(c).is_some()) {
-        return Err("it is neither UTF-8 nor UTF-16; save the file as UTF-8".into());
-    }
     if rest.starts_with('"') {
         let mut strings = serde_json::Deserializer::from_str(rest).into_iter::<String>();
         let text = strings.next().and_then(Result::ok);
@@ -477,8 +448,8 @@ end
         let moved = "znode /app/c\n  acl world:anyone:cdrwa\n  data \"\"\n";
         for saved in [
             windows.clone().into_bytes(),
-            Encoding::Utf16Le.encode(&windows),
-            Encoding::Utf16Be.encode(&format!("{}{SAMPLE}", "# \u{a0a}\n".repeat(20_000))),
+            windows.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            ("\u{feff}# \u{a0a}\n".repeat(20_000) + SAMPLE).encode_utf16().flat_map(u16::to_be_bytes).collect(),
             SAMPLE.replace('\n', "\r").into_bytes(),
             SAMPLE.replace('\n', " \t\n").replace("  ", "\t").trim_end().into(),
             SAMPLE.replace(moved, "").replace("root /app\n", &format!("root /app\n{moved}")).into_bytes(),
@@ -519,6 +490,14 @@ end
         }
         let latin1: Vec<u8> = SAMPLE.chars().map(|c| c as u8).collect();
         assert!(read(&latin1).map(|_| ()).unwrap_err().starts_with("f, line 11: it is neither UTF-8"));
+        let unmarked: Vec<u8> = SAMPLE.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert!(read(&unmarked).map(drop).unwrap_err().contains("UTF-16 without a byte order mark"));
+    }
+
+    #[test]
+    fn a_value_may_have_the_characters_that_stand_for_invalid_bytes() {
+        let znodes = read(SAMPLE.replace('\u{e9}', "\u{fffd}\u{f780}").as_bytes()).unwrap();
+        assert!(znodes[1].data.as_ref().unwrap().starts_with("{\"caf\u{fffd}\u{f780}".as_bytes()));
     }
 
     #[test]
@@ -539,7 +518,7 @@ end
 
     proptest! {
         #[test]
-        fn any_text_is_read_back(text in "(\\PC|[ \"'#\\\\\t\r\n\u{a0}\u{feff}\u{2028}\u{10fe80}]){0,12}") {
+        fn any_text_is_read_back(text in "(\\PC|[ \"'#\\\\\t\r\n\u{a0}\u{feff}\u{2028}\u{f780}\u{fffd}]){0,12}") {
             let acl = [AclItem { perms: 1, scheme: "sasl".into(), id: text.clone() }].into();
             let znodes = [Znode { data: Some(text.into_bytes()), acl, ..Znode::default() }];
             let back = read(written(&znodes).as_bytes()).unwrap();

@@ -20,7 +20,7 @@ use crate::inventory::kerberos::JAAS_FILE;
 use zkctl_proto::config::{Properties, bytes_like};
 use zkctl_proto::format::files::{MEMBERS, OWNER, UNTRUSTED};
 use zkctl_proto::optional_calls::if_supported;
-use zkctl_proto::text::Encoding;
+use zkctl_proto::text::is_utf16;
 
 pub(super) type Done<T> = Result<T, String>;
 
@@ -258,7 +258,7 @@ pub(super) fn write(name: &str, bytes: impl AsRef<[u8]>, mode: u32, owner: Optio
 fn replace(spec: &FileSpec, node: &NodeSpec) -> Done<bool> {
     let old = at(&spec.path, "reading", fs::read(&spec.path))?;
     // Apache ZooKeeper cannot read UTF-16.
-    let can_stay = node.engine.profile().reads_zkctl_settings || Encoding::detect(&old).0 == Encoding::Utf8;
+    let can_stay = node.engine.profile().reads_zkctl_settings || !is_utf16(&old);
     let bytes = bytes_like(if can_stay { &old } else { &[] }, &spec.content);
     if bytes == old {
         return Ok(false);

@@ -1,7 +1,6 @@
 //! Inventories as people type and save them.
 
 use super::*;
-use zkctl_proto::text::Encoding;
 
 const THREE: &str = "cluster: demo\nnodes:\n  - name: zk1\n    id: 1\n    host: 192.0.2.1\n  - name: zk2\n    id: 2\n    \
                      host: 192.0.2.2\n  - name: zk3\n    id: 3\n    host: 192.0.2.3\n";
@@ -24,6 +23,13 @@ fn refused(text: &str, place: &str, part: &str) {
     assert!(found.first().is_some_and(is_first), "{text}\n{place} {part} in\n{}", found.join("\n"));
 }
 
+/// `text` in UTF-8 without and with a byte order mark, and in both kinds of UTF-16.
+fn in_each_encoding(text: &str) -> [Vec<u8>; 4] {
+    let marked = format!("\u{feff}{text}");
+    let utf16 = |order: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(order).collect();
+    [text.into(), marked.clone().into(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)]
+}
+
 #[test]
 fn every_encoding_gives_the_same_ensemble() {
     let dir = crate::base::scratch::dir("encodings");
@@ -33,10 +39,13 @@ fn every_encoding_gives_the_same_ensemble() {
         load(&file).map(|inventory| (inventory.ensemble.nodes, inventory.warnings)).map_err(|e| e.to_string())
     };
     let expected = Ok((read(THREE).nodes, Vec::new()));
-    for encoding in [Encoding::Utf8, Encoding::Utf16Le, Encoding::Utf16Be] {
-        for (bom, end) in [("\u{feff}", "\n"), ("\u{feff}", "\r\n"), ("", "\r\n"), ("", "\r")] {
-            assert_eq!(loaded(&encoding.encode(&format!("{bom}{}", THREE.replace('\n', end)))), expected);
+    for end in ["\n", "\r\n", "\r"] {
+        for bytes in in_each_encoding(&THREE.replace('\n', end)) {
+            assert_eq!(loaded(&bytes), expected);
         }
+    }
+    for utf16 in &in_each_encoding(THREE)[2..] {
+        assert!(loaded(&utf16[2..]).unwrap_err().contains("UTF-16 without a byte order mark"));
     }
     for comment in [
         &b"# \xb2\xe2\xca\xd4\xbc\xaf\xc8\xba\n"[..],
@@ -381,9 +390,9 @@ fn a_secret_file_is_its_one_line() {
         let mut ensemble = Ensemble { file: dir.join("inv.yaml"), ..ensemble };
         secrets::look_up(&mut ensemble).map(|_| ensemble.nodes[2].config["ssl.keyStore.password"].clone())
     };
-    for text in ["tulip", "tulip\n  \n", "\ntulip\r\n\r\n", "\u{feff}tulip\r\n", "tulip\u{200b}\n"] {
-        for encoding in [Encoding::Utf8, Encoding::Utf16Le, Encoding::Utf16Be] {
-            assert_eq!(secret(&encoding.encode(text)).as_deref(), Ok("tulip"), "{text:?}");
+    for text in ["tulip", "tulip\n  \n", "\ntulip\r\n\r\n", "tulip\r\n", "tulip\u{200b}\n"] {
+        for bytes in in_each_encoding(text) {
+            assert_eq!(secret(&bytes).as_deref(), Ok("tulip"), "{text:?}");
         }
     }
     assert_eq!(secret("# “é” 1e3\n".as_bytes()).as_deref(), Ok("# “é” 1e3"));
@@ -391,6 +400,7 @@ fn a_secret_file_is_its_one_line() {
         (&b"tulip\nrose"[..], "line 2"),
         (b" \n", "is empty"),
         (b"tulip\xe9", "UTF-8"),
+        (b"t\0u\0l\0i\0p\0", "UTF-16 without a byte order mark"),
         (&[b'x'; 70_000], "64 KiB"),
     ] {
         let error = secret(bytes).unwrap_err();

@@ -42,7 +42,7 @@ fn sample(prng: &mut Prng) -> Vec<u8> {
     }
     text += ";\n};\n";
     if prng.chance(1, 8) {
-        text.encode_utf16().flat_map(u16::to_be_bytes).collect()
+        format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_be_bytes).collect()
     } else {
         text.into_bytes()
     }

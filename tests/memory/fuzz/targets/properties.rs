@@ -45,7 +45,7 @@ fn sample(prng: &mut Prng) -> Vec<u8> {
         text += generate::of(prng, &["\n", "\r\n", "\r", " \n\n"]);
     }
     match prng.below(4) {
-        0 => text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        0 => format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
         1 => [text.as_bytes(), b"# \xb2\xe2\n"].concat(),
         _ => text.into_bytes(),
     }
