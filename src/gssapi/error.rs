@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use zkctl_proto::text::escape_control;
+
 /// The kinds of failure that call for different remedies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
@@ -84,8 +86,8 @@ const ASN1_ERRORS: i32 = 1_859_794_432;
 
 impl Error {
     pub(crate) fn new(cause: Cause, detail: impl fmt::Display) -> Error {
-        let shown = |c: char| if c.is_control() { c.escape_default().to_string() } else { c.to_string() };
-        Error { cause, detail: detail.to_string().chars().take(DETAIL_MAX).map(shown).collect() }
+        let detail: String = detail.to_string().chars().take(DETAIL_MAX).collect();
+        Error { cause, detail: escape_control(&detail, &[]) }
     }
 
     /// Classifies a failure by GSSAPI's major status and libkrb5's error code.

@@ -4,9 +4,10 @@
 //! random mark in the place of ESC, which no client can know.
 
 use std::borrow::Cow;
-use std::fmt::Write as _;
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::LazyLock;
+
+use zkctl_proto::text::{LAYOUT, escape_control};
 
 const ESC: &str = "\x1b";
 
@@ -25,35 +26,13 @@ pub(super) fn for_file(text: &str) -> Cow<'_, str> {
 /// The text for a terminal: zkctl's own sequences are restored, and all other control characters are escaped. A line may end with
 /// CRLF, as those of ssh do.
 pub(crate) fn for_terminal(text: &str) -> String {
-    let escaped = |part: &str| escape_control(part.replace("\r\n", "\n").as_bytes());
+    let escaped = |part: &str| escape_control(&part.replace("\r\n", "\n"), LAYOUT);
     text.split(MARK.as_str()).map(escaped).collect::<Vec<_>>().join(ESC)
-}
-
-/// Escapes control characters other than line feed and tab, and the characters that reorder a line.
-pub(crate) fn escape_control(text: &[u8]) -> String {
-    let mut out = String::new();
-    for c in String::from_utf8_lossy(text).chars() {
-        match c {
-            '\n' | '\t' => out.push(c),
-            '\0'..='\x1f' => out.extend(c.escape_default()),
-            // JSON leaves these unescaped, and stays valid with this form.
-            '\x7f'..='\u{9f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {
-                _ = write!(out, "\\u{:04x}", u32::from(c));
-            }
-            c => out.push(c),
-        }
-    }
-    out
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn data_cannot_steer_the_terminal() {
-        assert_eq!(escape_control(b"a\tb\n\x1b[2J\xc3\xa9"), "a\tb\n\\u{1b}[2J\u{e9}");
-    }
 
     #[test]
     fn only_zkctls_own_styles_reach_the_terminal() {

@@ -5,11 +5,10 @@ use std::collections::BTreeMap;
 use comfy_table::{Cell, CellAlignment, Color, Table};
 use serde::Serialize;
 
-use super::escape::escape_control;
 use super::streams::out;
-use super::top::printable;
 use zkctl_ops::features::Builds;
 use zkctl_ops::planner::status::{Health, NodeState, Row, Status, TlsStates, duration};
+use zkctl_proto::text::escape_control;
 
 /// Prints the table, as wide as the terminal allows.
 pub(crate) fn print(status: &Status, notes: &[String], wide: bool, colour: bool) {
@@ -110,7 +109,7 @@ fn text(status: &Status, notes: &[String], wide: bool, colour: bool, width: Opti
         out.push_str(&format!("{}: {}\n", row.node, row.remark.as_deref().unwrap_or("")));
     }
     for note in notes {
-        out.push_str(&format!("note: {}\n", printable(note)));
+        out.push_str(&format!("note: {}\n", escape_control(note, &[])));
     }
     if let Some(tls) = &status.tls {
         out.push_str(&format!(
@@ -132,7 +131,7 @@ fn version_lines(status: &Status) -> String {
         }
     }
     let line = |(version, nodes): (String, Vec<&str>)| {
-        format!("VERSION: {} on {}\n", escape_control(version.as_bytes()), nodes.join(", "))
+        format!("VERSION: {} on {}\n", escape_control(&version, &[]), nodes.join(", "))
     };
     nodes_by_version.into_iter().map(line).collect()
 }
@@ -149,7 +148,7 @@ fn short_version(row: &Row) -> Option<String> {
 fn table(status: &Status, shown: &[usize], colour: bool) -> String {
     let row = |row: &Row| {
         let cells = cells(row);
-        let cell = |i: &usize| match (COLUMNS[*i].0, Cell::new(escape_control(cells[*i].as_bytes()))) {
+        let cell = |i: &usize| match (COLUMNS[*i].0, Cell::new(escape_control(&cells[*i], &[]))) {
             ("ID" | "CLIENTS", cell) => cell.set_alignment(CellAlignment::Right),
             ("STATE", cell) if colour => cell.fg(tint(row.state)),
             (_, cell) => cell,

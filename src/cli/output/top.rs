@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::streams::paint;
 use zkctl_reports::names::natural_order;
+use zkctl_proto::text::escape_control;
 
 /// Rows of each table where the terminal's height is not the limit.
 const ROWS: usize = 15;
@@ -72,7 +73,7 @@ impl Column {
             (Column::Bytes, Some(bytes), _) => size(bytes),
             (_, Some(rate), _) if rate < 9.95 && rate.fract() != 0.0 => format!("{rate:.1}"),
             (_, Some(number), _) => format!("{number:.0}"),
-            (_, _, Some(text)) => printable(text),
+            (_, _, Some(text)) => escape_control(text, &[]),
             _ => "-".into(),
         }
     }
@@ -254,7 +255,7 @@ fn summary(view: &Value) -> Vec<String> {
     let (total, nodes) = (&view["total"], view["nodes"].as_array().map_or(&[][..], Vec::as_slice));
     let [requests, bytes, events] =
         [Column::Requests, Column::Bytes, Column::Events].map(|of| of.text(total));
-    let name = printable(view["cluster"].as_str().unwrap_or("this server"));
+    let name = escape_control(view["cluster"].as_str().unwrap_or("this server"), &[]);
     let mut lines = vec![match view["seconds"].as_f64().filter(|seconds| *seconds > 0.0) {
         Some(seconds) => {
             let bytes = if total["bytes"].is_null() { String::new() } else { format!(", {bytes} bytes/s") };
@@ -281,7 +282,7 @@ fn summary(view: &Value) -> Vec<String> {
         }
     }
     lines
-        .extend(remarks.iter().map(|(remark, nodes)| format!("{}: {}", nodes.join(", "), printable(remark))));
+        .extend(remarks.iter().map(|(remark, nodes)| format!("{}: {}", nodes.join(", "), escape_control(remark, &[]))));
     lines
 }
 
@@ -291,13 +292,6 @@ fn size(bytes: f64) -> String {
         Some((letter, unit)) => format!("{:.1}{letter}", bytes / f64::from(unit)),
         None => format!("{bytes:.0}"),
     }
-}
-
-/// Paths and identities come from clients. Characters that move the cursor or reorder the line are shown as escapes.
-pub(super) fn printable(text: &str) -> String {
-    let is_hidden =
-        |c: char| c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    text.chars().map(|c| if is_hidden(c) { c.escape_unicode().to_string() } else { c.to_string() }).collect()
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 //! Error messages are predicates without the file's name (`is larger than ...`) and never quote its content.
 
 pub(crate) mod encoding;
+mod escape;
 mod kind;
 mod lines;
 mod suspects;
@@ -15,6 +16,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
 pub use encoding::{has_raw_bytes, is_utf16, latin1, raw_byte, with_raw_bytes};
+pub use escape::{LAYOUT, escape_control};
 pub use kind::Kind;
 pub use lines::LineReader;
 pub(crate) use suspects::visible;

@@ -102,6 +102,12 @@ fn suspects_are_named_with_line_and_column() {
 }
 
 #[test]
+fn data_cannot_steer_the_terminal() {
+    assert_eq!(escape_control("a\tb\n\x1b[2Jé", LAYOUT), "a\tb\n\\u{1b}[2Jé");
+    assert_eq!(escape_control("a\tb\n\u{2028}\u{202e}", &[]), r"a\tb\n\u2028\u202e");
+}
+
+#[test]
 fn reading_stops_at_the_limit() {
     let endless = Kind::ZooCfg.read_bytes(io::repeat(0)).unwrap_err();
     assert_eq!(endless.kind(), io::ErrorKind::FileTooLarge);

@@ -10,9 +10,9 @@ use std::time::Duration;
 use super::prelude::*;
 use super::target::Target;
 use crate::cli::invocation::stdin::{Sharing, sharing};
-use crate::cli::output::escape::escape_control;
 use zkctl_client::shell::{self, HardQuotas, Next, Output, OutputStyle};
 use zkctl_client::{Authentication, Options, ServerList};
+use zkctl_proto::text::{LAYOUT, escape_control};
 
 /// Read and change znodes, as with zkCli.sh
 #[derive(Parser)]
@@ -212,7 +212,7 @@ fn print(output: Output<'_>) -> bool {
         Output::FailureJson(failure) => print_json(&failure_json(&described(failure))),
         Output::Data(data) => {
             let mut stdout = std::io::stdout().lock();
-            let escaped = stdout.is_terminal().then(|| escape_control(data).into_bytes());
+            let escaped = stdout.is_terminal().then(|| escape_control(&String::from_utf8_lossy(data), LAYOUT).into_bytes());
             let data = escaped.as_deref().unwrap_or(data);
             return stdout.write_all(data).and_then(|()| stdout.flush()).is_ok();
         }

@@ -8,10 +8,10 @@ use serde_json::Value;
 use crate::cli::commands::prelude::*;
 use crate::cli::commands::shell::{described, options};
 use crate::cli::commands::target::Target;
-use crate::cli::output::escape::escape_control;
 use zkctl_client::shell::why_no_session;
 use zkctl_client::{Authentication, Client, ClientError, ErrorCode, Events, Options, open_authenticated};
 use zkctl_ops::features::data::session_failure;
+use zkctl_proto::text::{LAYOUT, escape_control};
 
 /// How long the servers may take to hear that a session ends; they find out by themselves otherwise.
 const CLOSE: Duration = Duration::from_secs(1);
@@ -115,7 +115,8 @@ impl Session {
 pub(super) fn print(bytes: &[u8]) -> Result<bool, Failure> {
     let mut stdout = std::io::stdout().lock();
     let written = if stdout.is_terminal() && !bytes.is_empty() {
-        writeln!(stdout, "{}", escape_control(bytes.strip_suffix(b"\n").unwrap_or(bytes)))
+        let text = String::from_utf8_lossy(bytes.strip_suffix(b"\n").unwrap_or(bytes));
+        writeln!(stdout, "{}", escape_control(&text, LAYOUT))
     } else {
         stdout.write_all(bytes)
     };

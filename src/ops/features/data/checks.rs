@@ -14,6 +14,7 @@ use zkctl_client::{AclItem, Client, ErrorCode};
 use zkctl_proto::wire::acl::{AclBuf, AclEntry};
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::request::SetAclRequest;
+use zkctl_proto::text::escape_control;
 
 /// Unless it is a dry run, a plan lists so many changes and findings of each kind.
 pub(super) const LISTED: u64 = 20;
@@ -30,13 +31,6 @@ const ASKED_MAX: usize = 500;
 /// Whether the part of a digest id after its user is a hash. Users often write the password there.
 pub fn is_digest_hash(text: &str) -> bool {
     STANDARD.decode(text).is_ok_and(|hash| HASH_BYTES.contains(&hash.len()))
-}
-
-/// A client's text with its control characters escaped. A line break in it could forge a line of the plan.
-fn on_one_line(text: &str) -> String {
-    text.chars()
-        .map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() })
-        .collect()
 }
 
 pub(super) struct Checks {
@@ -72,7 +66,7 @@ impl Checks {
                 if item.perms != 0 && !is_digest_hash(hash) {
                     let what = format!(
                         "the ACL of {path} has a digest id for {} without a hash, so it matches nobody",
-                        on_one_line(user)
+                        escape_control(user, &[])
                     );
                     let fix = "write USER:HASH; `printf %s USER:PASSWORD | openssl sha1 -binary | base64` prints the hash";
                     self.add("digest ids", Finding::warning(what, fix));
@@ -98,7 +92,7 @@ impl Checks {
                 if answer.err() == Some(ErrorCode::INVALIDACL) {
                     let what = format!(
                         "the target refuses the ACL of {path} because of an entry with the scheme `{}`",
-                        on_one_line(scheme)
+                        escape_control(scheme, &[])
                     );
                     self.add("refused ACLs", Finding::error(what, CHECK_ACL));
                 }
