@@ -170,21 +170,7 @@ pub mod tools {
         pub use zkctl_ops::features::backup::archive::{ArchiveError, pack, unpack};
     }
 
-    pub mod bench {
-        //! A load generator: many sessions in one thread. Requests are encoded once and then copied, to save CPU time.
-        pub use zkctl_client::bench::{
-            BenchError, BenchOptions, BenchReport, Latency, Length, Mix, Opening, ServerUsage, run, run_app,
-            run_as, thread_seconds,
-        };
-
-        pub mod scaling {
-            //! `zkctl bench --scaling`: measures the gain of I/O threads (`zkctl.fronts`) on this machine.
-            //!
-            //! It starts servers with more and more of them and puts each under the same load, both by running the current binary, which must be
-            //! zkctl. With too few cores to show a gain in throughput, the CPU time of the main loop shows the limit: no I/O thread can take it over.
-            pub use zkctl_client::bench::scaling::{HEAD, Row, Scaling, run};
-        }
-    }
+    pub use super::client::bench;
 
     pub mod purge {
         //! `zkctl purge`: deletes old snapshots, and the logs that none of the kept snapshots needs. The rule is the same as

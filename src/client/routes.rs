@@ -65,6 +65,11 @@ pub async fn dial_directly(host: &str, port: u16, attempt: usize) -> io::Result<
     let mut addresses: Vec<SocketAddr> = lookup_host((host, port)).await?.collect();
     let first = attempt % addresses.len().max(1);
     addresses.rotate_left(first);
+    dial_any(addresses).await
+}
+
+/// Connects to the first of these addresses that accepts.
+pub(crate) async fn dial_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
     let mut failure = io::Error::new(io::ErrorKind::InvalidInput, "the name has no address");
     let (mut untried, mut pending) = (addresses.into_iter(), JoinSet::new());
     loop {

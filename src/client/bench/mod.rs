@@ -17,13 +17,14 @@ mod usage;
 pub use report::{BenchReport, Latency, Opening, ServerUsage};
 pub use usage::thread_seconds;
 
+use crate::routes::dial_any;
 use crate::{Authentication, Sasl};
 use app::App;
 use load::Load;
 use null_server::NullServer;
 use rustix::process::{Resource, getrlimit};
 use std::io;
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -185,6 +186,8 @@ const CONNECTIONS_MAX: usize = 50_000;
 const OTHER_FILES: usize = 32;
 /// A session pings after this much idle time.
 const PING_SECONDS: u64 = 8;
+/// How long a server may take to accept a connection before the load begins.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longest data that a server accepts by default, together with a path.
 const VALUE_MAX: usize = zkctl_proto::limits::JUTE_MAX_BUFFER - 1024;
 
@@ -229,16 +232,20 @@ fn check(options: &BenchOptions) -> Result<(), BenchError> {
     Ok(())
 }
 
-/// Of several addresses of a name, the first that accepts a connection is used.
-fn resolve(servers: &[String]) -> Result<Vec<SocketAddr>, BenchError> {
-    let one = |server: &String| {
-        let address = |error| BenchError::Address { server: server.clone(), error };
-        let found: Vec<SocketAddr> = server.to_socket_addrs().map_err(address)?.collect();
-        let accepts = |one: &&SocketAddr| TcpStream::connect_timeout(one, Duration::from_secs(1)).is_ok();
-        let chosen = found.iter().filter(|_| found.len() > 1).find(accepts).or(found.first());
-        chosen.copied().ok_or_else(|| address(io::Error::other("the name has no address")))
-    };
-    servers.iter().map(one).collect()
+/// Of several addresses of a name, the one that a client would connect to. The first one if none accepts.
+fn resolve(server: &String) -> Result<SocketAddr, BenchError> {
+    let address = |error| BenchError::Address { server: server.clone(), error };
+    let found: Vec<SocketAddr> = server.to_socket_addrs().map_err(address)?.collect();
+    let first = *found.first().ok_or_else(|| address(io::Error::other("the name has no address")))?;
+    if found.len() == 1 {
+        return Ok(first);
+    }
+    // The caller's thread may be in a runtime already.
+    let dialing = std::thread::spawn(|| {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        runtime.block_on(async { tokio::time::timeout(CONNECT_TIMEOUT, dial_any(found)).await??.peer_addr() })
+    });
+    Ok(dialing.join().ok().and_then(io::Result::ok).unwrap_or(first))
 }
 
 /// Runs a load and returns the results. The znodes of the run are below `/zkctl-bench-<pid>`. They are deleted at the
@@ -292,7 +299,7 @@ fn run_load(
         server.stop();
         return report;
     }
-    let servers = resolve(&options.servers)?;
+    let servers = options.servers.iter().map(resolve).collect::<Result<Vec<_>, _>>()?;
     let subtree = Subtree::make(options, &servers, authentication)?;
     let app = app(&subtree.root);
     let parents = app.iter().try_for_each(|app| subtree.add(app.parents()));

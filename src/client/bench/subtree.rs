@@ -2,7 +2,7 @@
 
 use super::requests::{creates_dir, framed, handshake, key_path, keys_dir, value};
 use super::socket::{Encryption, Socket};
-use super::{BenchError, BenchOptions, Mix};
+use super::{BenchError, BenchOptions, CONNECT_TIMEOUT, Mix};
 use crate::operations::body;
 use crate::sasl::{Authentication, SaslError};
 use std::collections::BTreeSet;
@@ -45,7 +45,7 @@ struct SetupSession {
 
 impl SetupSession {
     fn open(server: SocketAddr, (encryption, authentication): &Access) -> io::Result<SetupSession> {
-        let stream = TcpStream::connect_timeout(&server, Duration::from_secs(2))?;
+        let stream = TcpStream::connect_timeout(&server, CONNECT_TIMEOUT)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
         let stream = Socket::new(stream, server, encryption)?;
