@@ -12,7 +12,7 @@ pub(crate) mod stdin;
 mod tests;
 pub(crate) mod time;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -133,10 +133,31 @@ impl Invocation {
             .next(format!("if you mean that znode itself, write {znode}")))
     }
 
+    /// Fails if the argument `id`, which is a znode's value, is the second file of `-i inventories/*.yaml`.
+    pub(crate) fn refuse_second_inventory(&self, id: &str) -> Result<(), Failure> {
+        let Some(value) = self.typed(id) else { return Ok(()) };
+        let own = self.own_matches();
+        // The position of an -i in front of the command is counted among other words.
+        let follows_inventory = own.index_of("inventory").map(|at| at + 1) == own.index_of(id)
+            && flags::inventories_before_command(&self.matches).is_empty();
+        if !(follows_inventory && complete::is_yaml(Path::new(value)) && Path::new(value).is_file()) {
+            return Ok(());
+        }
+        let what = format!("{value} follows -i and its file, as if a pattern had matched several inventories");
+        Err(Failure::new(exit::USAGE, what)
+            .state("nothing was changed")
+            .next("run the command once for each inventory; if this is the value, write it before -i"))
+    }
+
+    /// The arguments of the innermost subcommand.
+    fn own_matches(&self) -> &ArgMatches {
+        let levels = std::iter::successors(Some(&self.matches), |it| Some(it.subcommand()?.1));
+        levels.last().unwrap_or(&self.matches)
+    }
+
     /// The text of one of the command's arguments, before it was parsed.
     fn typed(&self, id: &str) -> Option<&str> {
-        let levels = std::iter::successors(Some(&self.matches), |it| Some(it.subcommand()?.1));
-        levels.last()?.try_get_raw(id).ok()??.next()?.to_str()
+        self.own_matches().try_get_raw(id).ok()??.next()?.to_str()
     }
 
     /// Prints a warning on stderr, also with `--quiet`.

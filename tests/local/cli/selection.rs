@@ -78,8 +78,8 @@ fn a_selection_that_would_be_ignored_is_refused() {
         refuses(line, "--server");
     }
     project.write("two.yaml", "");
-    for command in ["set", "create"] {
-        refuses(&format!("{command} /x -i ONE two.yaml"), "as if a pattern had matched several inventories");
+    for command in ["set /x -i", "create /x -i", "set /x -qi", "create -p /x --inventory"] {
+        refuses(&format!("{command} ONE two.yaml"), "as if a pattern had matched several inventories");
     }
     refuses("bench --null SERVER", "cannot be used with");
     refuses("status ONE two.yaml zk1", "the node zk1 cannot be named");

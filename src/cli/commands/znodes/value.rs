@@ -1,13 +1,12 @@
 //! Where `set` and `create` take a value from. Its bytes are never converted.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Read};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
 use crate::cli::commands::prelude::*;
-use crate::cli::invocation::complete::is_yaml;
 use crate::cli::invocation::stdin::{Sharing, has_ended, sharing};
 
 /// Longer input is refused before it fills the memory.
@@ -35,13 +34,9 @@ fn refusal(what: String) -> Failure {
 
 impl ValueSource {
     /// The value for the znode at `path`. `None` if no source is named, and standard input is a terminal, a script or empty.
-    pub(super) fn read(&self, path: &str) -> Result<Option<Vec<u8>>, Failure> {
+    pub(super) fn read(&self, cli: &Invocation, path: &str) -> Result<Option<Vec<u8>>, Failure> {
+        cli.refuse_second_inventory("value")?;
         match (&self.value, &self.file) {
-            (Some(value), _) if is_second_inventory(value) => Err(refusal(format!(
-                "{} follows -i and its file, as if a pattern had matched several inventories",
-                value.display()
-            ))
-            .next("run the command once for each inventory; if this is the value, write it before -i")),
             (Some(value), _) if value != "-" => Ok(Some(value.as_encoded_bytes().to_vec())),
             (_, Some(file)) => read_file(file, path).map(Some),
             (None, None) if io::stdin().is_terminal() => Ok(None),
@@ -49,14 +44,6 @@ impl ValueSource {
             _ => refuse_script(path).and_then(|()| read_stdin()).map(Some),
         }
     }
-}
-
-/// Whether the value is the second file of `-i inventories/*.yaml`.
-fn is_second_inventory(value: &OsStr) -> bool {
-    let words: Vec<OsString> = std::env::args_os().collect();
-    let follows_inventory =
-        |[flag, _, word]: &[OsString; 3]| (flag == "-i" || flag == "--inventory") && word == value;
-    is_yaml(Path::new(value)) && Path::new(value).is_file() && words.array_windows().any(follows_inventory)
 }
 
 /// A failed command leaves an empty file, which must not erase a value.

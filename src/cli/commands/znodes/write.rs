@@ -85,7 +85,7 @@ impl Run for Set {
             .next("pass '' for an empty value, or - to accept empty input")
         };
         let path = &self.path;
-        let value = match cli.refuse_slash("path").and_then(|()| self.source.read(path)?.ok_or_else(none)) {
+        let value = match cli.refuse_slash("path").and_then(|()| self.source.read(&cli, path)?.ok_or_else(none)) {
             Ok(value) => value,
             Err(failure) => return cli.screen.fail(&failure),
         };
@@ -180,7 +180,7 @@ impl Create {
             cli.refuse_slash("path")?;
         }
         let acl = self.acl.iter().map(|text| acl_entry(text)).collect::<Result<_, _>>()?;
-        Ok((acl, self.source.read(&self.path)?.unwrap_or_default()))
+        Ok((acl, self.source.read(cli, &self.path)?.unwrap_or_default()))
     }
 
     /// Returns the path of the znode.
