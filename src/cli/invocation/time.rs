@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use jiff::{Span, SpanRelativeTo, Timestamp};
+use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp, ZonedDateTime};
 
 use crate::cli::output::err;
 use zkctl_proto::text::as_meant;
@@ -24,12 +23,12 @@ pub(crate) fn instant(text: &str) -> Result<Timestamp, String> {
 fn instant_at(text: &str, zone: &TimeZone, now: Timestamp) -> Result<Timestamp, String> {
     let text = as_meant(text);
     let text = text.trim();
-    let ago = || {
-        let length = text.strip_prefix('-').or(text.strip_suffix(" ago")).unwrap_or(text);
-        Some(now.checked_sub(with_units(length)?).unwrap_or(Timestamp::UNIX_EPOCH))
-    };
+    let exact = || text.parse().ok().or_else(|| Some(text.parse::<ZonedDateTime>().ok()?.timestamp()));
+    // jiff would ignore a zone in brackets that it does not know.
+    let local = || zone.to_timestamp(text.parse().ok().filter(|_| !text.contains('['))?).ok();
+    let ago = || Some(now.checked_sub(with_units(text)?.unsigned_abs()).unwrap_or(Timestamp::UNIX_EPOCH));
     let found = if text.eq_ignore_ascii_case("now") { Some(now) } else { since_1970(text) };
-    found.or_else(|| calendar(text, zone)).or_else(ago).ok_or_else(|| TIME_FORMS.to_owned())
+    found.or_else(exact).or_else(local).or_else(ago).ok_or_else(|| TIME_FORMS.to_owned())
 }
 
 /// Tells the operator which instant a flag was taken for.
@@ -58,71 +57,23 @@ fn duration(text: &str, unit: Duration, units: &str) -> Result<Duration, String>
     let text = text.trim();
     let length = match text.parse::<f64>() {
         Ok(number) => Duration::try_from_secs_f64(number * unit.as_secs_f64()).ok(),
-        Err(_) => with_units(text),
+        Err(_) => with_units(text).and_then(|length| length.try_into().ok()),
     };
     length.ok_or_else(|| format!("write a number of {units}, or a duration such as 500ms, 90s or 1h30m"))
 }
 
 /// `1h30m`, `1.5h`, `2 days` or `PT90S`. A day has 24 hours; months and years have no fixed length.
-fn with_units(text: &str) -> Option<Duration> {
+fn with_units(text: &str) -> Option<SignedDuration> {
     // jiff would take the time of day `10:00:00` for ten hours.
     let span: Span = text.parse().ok().filter(|_| !text.contains(':'))?;
-    span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.try_into().ok()
+    span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()
 }
 
-/// `@SECONDS`, or a number with as many digits as the seconds or milliseconds of a recent time. Other numbers could be
-/// dates or durations.
+/// `@SECONDS`, zero, or a number with as many digits as a recent time has. Other numbers could be dates or durations.
 fn since_1970(text: &str) -> Option<Timestamp> {
-    let number = text.strip_prefix('@').unwrap_or(text);
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    if !whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit()) {
-        return None;
-    }
-    let value: i64 = whole.parse().ok()?;
-    match whole.len() {
-        13 => Timestamp::from_millisecond(value).ok(),
-        digits if matches!(digits, 9 | 10) || number != text || value == 0 => {
-            let milliseconds: i64 = format!("{fraction:0<3.3}").parse().ok()?;
-            Timestamp::from_millisecond(value.checked_mul(1000)?.checked_add(milliseconds)?).ok()
-        }
-        _ => None,
-    }
-}
-
-/// A date, year first, with as much of a time as is given, and perhaps an offset or the name of a zone.
-fn calendar(text: &str, zone: &TimeZone) -> Option<Timestamp> {
-    let named = |name: &str| match name.to_ascii_uppercase().as_str() {
-        "UTC" | "GMT" | "Z" => Some(TimeZone::UTC),
-        // Abbreviations such as CST are ambiguous.
-        _ => name.contains('/').then(|| TimeZone::get(name).ok())?,
-    };
-    if let Ok(instant) = text.parse() {
-        return Some(instant);
-    }
-    if let Some((time, name)) = text.strip_suffix(']').and_then(|text| text.split_once('[')) {
-        return calendar(time, &named(name)?);
-    }
-    if let Some((time, last)) = text.rsplit_once(' ') {
-        if let Some(zone) = named(last) {
-            return calendar(time, &zone);
-        }
-        if last.starts_with(['+', '-']) {
-            return format!("{}{last}", time.replace('/', "-")).parse().ok();
-        }
-    }
-    let text = text.replace('/', "-");
-    let text = text.trim_end_matches(['T', ':', '-']);
-    let lenient = |pattern| DateTime::strptime(pattern, text).ok();
-    let civil = match text.len() {
-        7 => format!("{text}-01").parse().ok(),
-        14 if text.bytes().all(|byte| byte.is_ascii_digit()) => lenient("%Y%m%d%H%M%S"),
-        _ => None,
-    };
-    let is_year_first = text.find('-') == Some(4);
-    let unpadded =
-        || ["%Y-%m-%d %H:%M:%S", "%Y-%m-%d %H:%M"].into_iter().find_map(lenient).filter(|_| is_year_first);
-    let civil = || zone.to_timestamp(civil.or_else(|| text.parse().ok()).or_else(unpadded)?).ok();
-    text.parse().ok().or_else(civil)
+    let is_seconds = text == "0" || matches!(text.split('.').next()?.len(), 9 | 10);
+    let seconds = text.strip_prefix('@').or(is_seconds.then_some(text))?;
+    Timestamp::strptime("%s%.f", seconds).ok()
 }
 
 #[cfg(test)]
@@ -142,20 +93,14 @@ mod tests {
             "2026-12-17t10:00:00z",
             "2026-12-17 10:00Z",
             "2026-12-17T11:00:00+01:00",
-            "2026-12-17 11:00:00 +0100",
-            "2026/12/17 05:00:00 -05:00",
-            "2026-12-17 10:00:00 UTC",
             "2026-12-17T10:00[UTC]",
             "20261217T100000Z",
             "2026-12-17T12:00:00",
             "2026-12-17 12:00:00,000",
             " 2026-12-17\u{a0}12:00 ",
             "2026-12-17T12",
-            "2026/12/17 12:00",
-            "20261217120000",
             "1797501600",
             "@1797501600",
-            "1797501600000",
             "2h",
             "+2h",
             "-2h",
@@ -170,8 +115,6 @@ mod tests {
         for (text, expected) in [
             ("2026-12-17", "2026-12-16T22:00:00Z"),
             ("20261217", "2026-12-16T22:00:00Z"),
-            ("2026-12", "2026-11-30T22:00:00Z"),
-            ("2026-1-7 9:05", "2026-01-07T07:05:00Z"),
             ("1797501600.25", "2026-12-17T10:00:00.25Z"),
             ("3d", "2026-12-14T12:00:00Z"),
             ("1w", "2026-12-10T12:00:00Z"),
@@ -187,7 +130,9 @@ mod tests {
     fn what_is_ambiguous_or_no_time_is_refused() {
         let times =
             ["01/02/2026", "01-02-26 10:00", "2026-13-01", "2026-02-30", "2026-12-17 10:00 CST", "10:00:00"];
-        for text in times.into_iter().chain(["", "soon", "10", "2026", "1mo", "20-x"]) {
+        let undocumented = ["2026-12-17 11:00:00 +0100", "2026-12-17 10:00:00 UTC", "2026/12/17 12:00", "2026-1-7 9:05"];
+        let numbers = ["20261217120000", "1797501600000", "2026-12"];
+        for text in times.into_iter().chain(undocumented).chain(numbers).chain(["2026-12-17T10:00[Mars/Olympus]", "", "soon", "10", "2026", "1mo", "20-x"]) {
             assert_eq!(read(text), Err(TIME_FORMS.into()), "{text}");
         }
     }
