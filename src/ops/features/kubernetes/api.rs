@@ -9,6 +9,8 @@ use std::time::Duration;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use serde_json::Value;
+use tungstenite::WebSocket;
+use tungstenite::protocol::Role;
 
 use zkctl_proto::config::{Store, StoreKind, TlsSettings};
 use zkctl_security::{Secrets, check_names, explain, explain_io};
@@ -19,7 +21,8 @@ pub(super) const SILENCE: Duration = Duration::from_secs(15);
 /// Longer heads and bodies of responses are cut, in bytes. No object of the API is larger.
 const RESPONSE_MAX: u64 = 4 << 20;
 
-pub(super) type Connection = BufReader<StreamOwned<ClientConnection, TcpStream>>;
+type Stream = StreamOwned<ClientConnection, TcpStream>;
+type Connection = BufReader<Stream>;
 
 pub(super) struct Api {
     host: String,
@@ -61,14 +64,17 @@ impl Api {
     }
 
     /// Opens a WebSocket with the channels of `pods/exec`.
-    pub(super) fn upgrade(&self, path: &str, silence: Duration) -> Result<Connection, String> {
+    pub(super) fn upgrade(&self, path: &str, silence: Duration) -> Result<WebSocket<Stream>, String> {
         // The key only keeps caches from replaying a response, and TLS leaves no room for one.
         let head = format!(
             "GET {path} HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
              Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Protocol: v4.channel.k8s.io\r\n"
         );
         match self.send(&head, "", silence)? {
-            (connection, 101, _) => Ok(connection),
+            (connection, 101, _) => {
+                let received = connection.buffer().to_vec();
+                Ok(WebSocket::from_partially_read(connection.into_inner(), received, Role::Client, None))
+            }
             (mut connection, status, length) => {
                 Err(refusal(status, read_body(&mut connection, length.unwrap_or(0))))
             }

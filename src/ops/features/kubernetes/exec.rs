@@ -6,6 +6,7 @@ use std::io::{self, Read, Write};
 use std::time::Duration;
 
 use serde_json::Value;
+use tungstenite::{Message, WebSocket};
 
 use super::api::{Api, broken};
 
@@ -14,9 +15,9 @@ const STDOUT: u8 = 1;
 /// Carries the command's result, as a `Status` object.
 const RESULT: u8 = 3;
 /// Bytes of stdin in one message.
-const CHUNK: usize = 32 << 10;
-/// How much is kept of stderr and of the result, in bytes.
-const TEXT_MAX: usize = 64 << 10;
+const STDIN_MESSAGE_BYTES: usize = 32 << 10;
+/// The rest of a longer stderr or result is dropped.
+const TEXT_BYTES_MAX: usize = 64 << 10;
 
 /// Runs `zkctl ARGUMENTS` in the server's container of the pod at `path`. The arguments must need no URL encoding. Fails
 /// unless the API server confirms that it exited with 0.
@@ -29,65 +30,36 @@ pub(super) fn zkctl(
 ) -> Result<(), String> {
     let command: String = arguments.iter().map(|word| format!("&command={word}")).collect();
     let channels = format!("stdin={}&stdout=true&stderr=true", input.is_some());
-    let mut connection =
+    let mut socket =
         api.upgrade(&format!("{path}/exec?container=zookeeper&{channels}&command=zkctl{command}"), silence)?;
     // A command that fails stops reading. Its own message is the better one.
-    let sent = input.map_or(Ok(()), |input| send(input, connection.get_mut()));
-    receive(&mut connection, output).map_err(|e| broken(sent.err().unwrap_or(e)))?
+    let sent = input.map_or(Ok(()), |input| send(input, &mut socket));
+    receive(&mut socket, output).map_err(|e| broken(sent.err().unwrap_or(e)))?
 }
 
-fn send(input: &mut dyn Read, to: &mut impl Write) -> io::Result<()> {
+fn send(input: &mut dyn Read, socket: &mut WebSocket<impl Read + Write>) -> io::Result<()> {
     loop {
-        let mut payload = vec![STDIN];
-        if input.take(CHUNK as u64).read_to_end(&mut payload)? == 0 {
-            return to.flush();
+        let mut message = vec![STDIN];
+        if input.take(STDIN_MESSAGE_BYTES as u64).read_to_end(&mut message)? == 0 {
+            return Ok(());
         }
-        // A final binary frame. Clients must mask it, which behind TLS protects no proxy: zeros leave it as it is.
-        let mut frame = match u8::try_from(payload.len()) {
-            Ok(length @ ..126) => vec![0x82, 0x80 | length],
-            _ => [[0x82, 0x80 | 126], (payload.len() as u16).to_be_bytes()].concat(),
-        };
-        frame.extend([0; 4]);
-        frame.extend(payload);
-        to.write_all(&frame)?;
+        socket.send(Message::binary(message)).map_err(io_error)?;
     }
 }
 
-fn bytes<const N: usize>(from: &mut impl Read) -> io::Result<[u8; N]> {
-    let mut bytes = [0; N];
-    from.read_exact(&mut bytes).map(|()| bytes)
-}
-
 /// Copies stdout until the result has arrived, and returns that.
-fn receive(from: &mut impl Read, output: &mut dyn Write) -> io::Result<Result<(), String>> {
-    let (mut channel, mut stderr, mut result) = (None, Vec::new(), Vec::new());
+fn receive(socket: &mut WebSocket<impl Read + Write>, output: &mut dyn Write) -> io::Result<Result<(), String>> {
+    let (mut stderr, mut result) = (Vec::new(), Vec::new());
     loop {
-        let [first, second] = bytes(from)?;
-        let length = match second & 0x7f {
-            126 => u16::from_be_bytes(bytes(from)?).into(),
-            127 => u64::from_be_bytes(bytes(from)?),
-            short => short.into(),
-        };
-        let mut payload = from.by_ref().take(length);
-        match first & 0x0f {
-            // A continuation.
-            0 => {}
-            1 | 2 => channel = None,
-            8 => return Err(io::ErrorKind::UnexpectedEof.into()),
-            // A ping or pong.
-            _ => drop(io::copy(&mut payload, &mut io::sink())?),
+        let Message::Binary(message) = socket.read().map_err(io_error)? else { continue };
+        match message.split_first() {
+            Some((&STDOUT, bytes)) => output.write_all(bytes)?,
+            Some((&RESULT, bytes)) => result.extend(bytes),
+            Some((_, bytes)) => stderr.extend(bytes),
+            None => {}
         }
-        if channel.is_none() && payload.limit() > 0 {
-            channel = Some(bytes::<1>(&mut payload)?[0]);
-        }
-        let to: &mut dyn Write = match channel {
-            Some(STDOUT) => output,
-            Some(RESULT) => &mut result,
-            _ => &mut stderr,
-        };
-        io::copy(&mut payload, to)?;
-        stderr.truncate(TEXT_MAX);
-        result.truncate(TEXT_MAX);
+        stderr.truncate(TEXT_BYTES_MAX);
+        result.truncate(TEXT_BYTES_MAX);
         if let Ok(status) = serde_json::from_slice::<Value>(&result) {
             return Ok(match String::from_utf8_lossy(&stderr).trim() {
                 _ if status["status"] == "Success" => Ok(()),
@@ -98,9 +70,23 @@ fn receive(from: &mut impl Read, output: &mut dyn Write) -> io::Result<Result<()
     }
 }
 
+fn io_error(error: tungstenite::Error) -> io::Error {
+    match error {
+        tungstenite::Error::Io(error) => error,
+        _ => io::ErrorKind::UnexpectedEof.into(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use tungstenite::protocol::Role;
+
     use super::*;
+
+    /// A connection on which `stream` arrives, and which is then closed.
+    fn socket(stream: &[u8]) -> WebSocket<io::Empty> {
+        WebSocket::from_partially_read(io::empty(), stream.into(), Role::Client, None)
+    }
 
     fn frame(first: u8, payload: &[u8]) -> Vec<u8> {
         let length = match payload.len() {
@@ -126,10 +112,10 @@ mod tests {
         ]
         .concat();
         let mut output = Vec::new();
-        assert_eq!(receive(&mut &stream[..], &mut output).unwrap(), Ok(()));
+        assert_eq!(receive(&mut socket(&stream), &mut output).unwrap(), Ok(()));
         assert_eq!(output, [&b"ab"[..], &[b'x'; 70_300]].concat());
         for cut in (0..400).chain(stream.len() - 40..stream.len()) {
-            assert!(receive(&mut &stream[..cut], &mut io::sink()).is_err(), "cut at {cut}");
+            assert!(receive(&mut socket(&stream[..cut]), &mut io::sink()).is_err(), "cut at {cut}");
         }
     }
 
@@ -138,7 +124,7 @@ mod tests {
         let failure = frame(0x82, b"\x03{\"status\":\"Failure\",\"message\":\"exit code 1\"}");
         for (stderr, expected) in [(&b"\x02"[..], "exit code 1"), (b"\x02error: no room\n", "no room")] {
             let stream = [frame(0x82, stderr), failure.clone()].concat();
-            assert_eq!(receive(&mut &stream[..], &mut io::sink()).unwrap(), Err(expected.into()));
+            assert_eq!(receive(&mut socket(&stream), &mut io::sink()).unwrap(), Err(expected.into()));
         }
     }
 }
