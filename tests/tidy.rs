@@ -19,7 +19,9 @@ const CRATES: &[(&str, &[&str])] = &[
     ("runtime", &["proto", "core", "security", "gssapi", "reports", "web-assets"]),
     ("client", &["proto", "security", "gssapi"]),
     ("ops", &["proto", "security", "gssapi", "client", "reports"]),
-    ("web/server", &["proto", "ops", "client", "reports", "web-assets"]),
+    ("data", &["proto", "client", "ops"]),
+    ("kubernetes", &["proto", "security", "ops"]),
+    ("web/server", &["proto", "ops", "data", "client", "reports", "web-assets"]),
 ];
 
 /// The layers of `core`, lowest first.

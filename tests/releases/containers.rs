@@ -1,5 +1,5 @@
 //! The volumes that each release's image and Helm chart left still open, with all their znodes. No container runs here: the
-//! volumes lie in a directory. `src/ops/features/kubernetes` tests the chart's ConfigMap `NAME-ensemble`, on a simulated cluster.
+//! volumes lie in a directory. `src/kubernetes` tests the chart's ConfigMap `NAME-ensemble`, on a simulated cluster.
 
 use std::fs;
 use std::io::Write as _;

@@ -4,13 +4,13 @@ use std::fs::{self, File};
 use std::io::{self, IsTerminal as _, Write as _};
 
 use super::prelude::*;
+use zkctl_kubernetes::Release;
 use zkctl_ops::base::{git_ignore, planted};
 use zkctl_ops::features::backup::manifest::Manifest;
 use zkctl_ops::features::backup::manifest::Provenance;
 use zkctl_ops::features::backup::retention::{Present, Purged, purge_beside};
 use zkctl_ops::features::backup::store::{self, Stage, oldest_snapshot};
 use zkctl_ops::features::backup::{Copied, backup, backup_here};
-use zkctl_ops::features::kubernetes::Release;
 use zkctl_ops::runner::event::Event;
 use zkctl_proto::format::contents::{Contents, Digest};
 use zkctl_proto::zxid::Zxid;

@@ -8,8 +8,8 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 
 use super::backup::open;
 use super::prelude::*;
+use zkctl_kubernetes::{Hook, Release, Restore, ServerFiles};
 use zkctl_ops::features::backup::store::Stage;
-use zkctl_ops::features::kubernetes::{self, Hook, Release, Restore, ServerFiles};
 use zkctl_ops::hosts::agent::{note_members, write_state};
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
@@ -89,33 +89,33 @@ impl Kubernetes {
     fn run_in(self, release: &Release, exits_on_signal: Arc<AtomicBool>) -> Result<(), Failure> {
         let scale = |hook, HookFlags { values, timeout }| {
             let values = (values.replicas.into(), values.generation);
-            kubernetes::scale(release, hook, values, Duration::from_secs(timeout), info)
+            zkctl_kubernetes::scale(release, hook, values, Duration::from_secs(timeout), info)
         };
         match self {
             Kubernetes::Pod => {
                 // A pod that waits is live.
                 container::claim(&release.run_dir).map_err(failed)?;
-                let files = kubernetes::prepare_server(release, warn).map_err(failed)?;
+                let files = zkctl_kubernetes::prepare_server(release, warn).map_err(failed)?;
                 let run_dir = Some(release.run_dir.clone());
                 let options =
                     ServeOptions { config: Some(files.zoo_cfg.clone()), run_dir, ..ServeOptions::default() };
                 let served = serve(&options, Arc::new(PodRecord { files, exits_on_signal }));
-                if let Err(e) = kubernetes::record_stop(release) {
+                if let Err(e) = zkctl_kubernetes::record_stop(release) {
                     warn(&format!("the last txn was not recorded for the next install: {e}"));
                 }
                 served.map_err(|failure| Failure::new(failure.code, failure.message))
             }
-            Kubernetes::Agent => kubernetes::answer(release, &mut std::io::stdin().lock())
+            Kubernetes::Agent => zkctl_kubernetes::answer(release, &mut std::io::stdin().lock())
                 .map(|text| out(&format!("{text}\n")))
                 .map_err(failed),
             Kubernetes::Found { values, restore_from } => found(release, &values, restore_from.as_deref()),
             Kubernetes::Shrink(flags) => scale(Hook::Shrink, flags),
             Kubernetes::Grow(flags) => scale(Hook::Grow, flags),
             Kubernetes::Control(values) => {
-                kubernetes::control(release, (values.replicas.into(), values.generation), info)
+                zkctl_kubernetes::control(release, (values.replicas.into(), values.generation), info)
             }
-            Kubernetes::Backup { to, keep } => kubernetes::back_up(release, &to, keep as usize, info),
-            Kubernetes::Test(values) => kubernetes::test_service(release, values.replicas.into())
+            Kubernetes::Backup { to, keep } => zkctl_kubernetes::back_up(release, &to, keep as usize, info),
+            Kubernetes::Test(values) => zkctl_kubernetes::test_service(release, values.replicas.into())
                 .map(|text| info(&text))
                 .map_err(failed),
         }
@@ -136,7 +136,7 @@ fn found(release: &Release, values: &Values, backup: Option<&Path>) -> Result<()
             .map_err(|e| format!("the snapshot could not be written: {e}"))
     };
     let restore = backup.map(|file| Restore { file, write: &write });
-    kubernetes::found(release, (values.replicas.into(), values.generation), restore, info)
+    zkctl_kubernetes::found(release, (values.replicas.into(), values.generation), restore, info)
 }
 
 fn failed(why: String) -> Failure {

@@ -4,7 +4,7 @@ use super::container::own_server;
 use super::prelude::*;
 use zkctl_client::shell::HardQuotas;
 use zkctl_client::{Authentication, ServerList, Tls};
-use zkctl_ops::features::data::put_responsive_first;
+use zkctl_data::put_responsive_first;
 use zkctl_ops::features::direct::Login;
 use zkctl_ops::features::{ClientPorts, cluster_of, ensemble_check, hard_quotas};
 

@@ -143,7 +143,8 @@ impl Invocation {
         if !(follows_inventory && complete::is_yaml(Path::new(value)) && Path::new(value).is_file()) {
             return Ok(());
         }
-        let what = format!("{value} follows -i and its file, as if a pattern had matched several inventories");
+        let what =
+            format!("{value} follows -i and its file, as if a pattern had matched several inventories");
         Err(Failure::new(exit::USAGE, what)
             .state("nothing was changed")
             .next("run the command once for each inventory; if this is the value, write it before -i"))
@@ -203,7 +204,7 @@ impl Invocation {
             features::confirm(&context, &question)?;
         }
         let reached = block_on(async {
-            features::data::refuse_renamed_copy(&context, &inventory.ensemble).await?;
+            features::refuse_renamed_copy(&context, &inventory.ensemble).await?;
             let ports = ClientPorts::reach(&context, &inventory.ensemble).await;
             let tls = if given.is_some() { given } else { ports.tls(&context).await? };
             Ok((ports, tls))

@@ -130,9 +130,18 @@ mod tests {
     fn what_is_ambiguous_or_no_time_is_refused() {
         let times =
             ["01/02/2026", "01-02-26 10:00", "2026-13-01", "2026-02-30", "2026-12-17 10:00 CST", "10:00:00"];
-        let undocumented = ["2026-12-17 11:00:00 +0100", "2026-12-17 10:00:00 UTC", "2026/12/17 12:00", "2026-1-7 9:05"];
+        let undocumented =
+            ["2026-12-17 11:00:00 +0100", "2026-12-17 10:00:00 UTC", "2026/12/17 12:00", "2026-1-7 9:05"];
         let numbers = ["20261217120000", "1797501600000", "2026-12"];
-        for text in times.into_iter().chain(undocumented).chain(numbers).chain(["2026-12-17T10:00[Mars/Olympus]", "", "soon", "10", "2026", "1mo", "20-x"]) {
+        for text in times.into_iter().chain(undocumented).chain(numbers).chain([
+            "2026-12-17T10:00[Mars/Olympus]",
+            "",
+            "soon",
+            "10",
+            "2026",
+            "1mo",
+            "20-x",
+        ]) {
             assert_eq!(read(text), Err(TIME_FORMS.into()), "{text}");
         }
     }

@@ -9,8 +9,8 @@ use dialoguer::console::{measure_text_width, truncate_str};
 use serde_json::Value;
 
 use super::streams::paint;
-use zkctl_reports::names::natural_order;
 use zkctl_proto::text::escape_control;
+use zkctl_reports::names::natural_order;
 
 /// Rows of each table where the terminal's height is not the limit.
 const ROWS: usize = 15;
@@ -281,8 +281,11 @@ fn summary(view: &Value) -> Vec<String> {
             remarks.entry(remark).or_default().push(Column::Node.text(node));
         }
     }
-    lines
-        .extend(remarks.iter().map(|(remark, nodes)| format!("{}: {}", nodes.join(", "), escape_control(remark, &[]))));
+    lines.extend(
+        remarks
+            .iter()
+            .map(|(remark, nodes)| format!("{}: {}", nodes.join(", "), escape_control(remark, &[]))),
+    );
     lines
 }
 

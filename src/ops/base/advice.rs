@@ -15,6 +15,7 @@ pub struct Advice {
 }
 
 /// The advice to run one command: `zkctl!("remove", name, "--gone")`. Arguments after a `;` are needed, but not printed.
+#[macro_export]
 macro_rules! zkctl {
     ($($printed:expr),+ $(; $($implied:expr),+)?) => {
         $crate::base::advice::Advice::command(&[$(&$printed),+], &[$($(&$implied),+)?])
@@ -22,6 +23,7 @@ macro_rules! zkctl {
 }
 
 /// Like `format!`. Each positional argument is an `Advice`, whose commands are kept: `advice!("run {} first", zkctl!("deploy"))`.
+#[macro_export]
 macro_rules! advice {
     ($text:literal, $($part:expr),+ $(,)?) => {{
         let mut whole = $crate::base::advice::Advice::default();
@@ -30,7 +32,7 @@ macro_rules! advice {
     }};
 }
 
-pub(crate) use {advice, zkctl};
+pub use {advice, zkctl};
 
 impl Advice {
     pub(crate) fn new(text: String, commands: Vec<Arguments>) -> Advice {
@@ -38,7 +40,7 @@ impl Advice {
     }
 
     /// Implements `zkctl!`.
-    pub(crate) fn command(printed: &[&dyn fmt::Display], implied: &[&dyn fmt::Display]) -> Advice {
+    pub fn command(printed: &[&dyn fmt::Display], implied: &[&dyn fmt::Display]) -> Advice {
         let arguments: Arguments = printed.iter().chain(implied).map(ToString::to_string).collect();
         Advice { text: format!("zkctl {}", arguments[..printed.len()].join(" ")), commands: vec![arguments] }
     }
@@ -60,12 +62,12 @@ impl Advice {
     }
 
     /// The same commands with another text.
-    pub(crate) fn worded(self, text: impl Into<String>) -> Advice {
+    pub fn worded(self, text: impl Into<String>) -> Advice {
         Advice { text: text.into(), ..self }
     }
 
     /// Adds the commands of `part` to this advice, and returns the text of `part`.
-    pub(crate) fn take_commands(&mut self, part: Advice) -> String {
+    pub fn take_commands(&mut self, part: Advice) -> String {
         self.commands.extend(part.commands);
         part.text
     }

@@ -11,7 +11,7 @@ pub(crate) fn unix_seconds() -> u64 {
 }
 
 /// The current time (RFC 3339).
-pub(crate) fn utc_now() -> String {
+pub fn utc_now() -> String {
     zkctl_proto::time::rfc3339(unix_seconds())
 }
 

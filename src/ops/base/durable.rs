@@ -54,13 +54,13 @@ impl Access<'_> {
 }
 
 /// A file that gets its name when it is complete, and is removed if it is dropped before.
-pub(crate) struct PendingFile {
+pub struct PendingFile {
     temporary: NamedTempFile,
     target: PathBuf,
 }
 
 impl PendingFile {
-    pub(crate) fn new(target: &Path, access: Access<'_>) -> io::Result<PendingFile> {
+    pub fn new(target: &Path, access: Access<'_>) -> io::Result<PendingFile> {
         let temporary = tempfile::Builder::new()
             .suffix(TEMPORARY)
             .make_in(directory(target), |path| access.open(path))?;
@@ -74,7 +74,7 @@ impl PendingFile {
         Ok(pending)
     }
 
-    pub(crate) fn file(&self) -> &File {
+    pub fn file(&self) -> &File {
         self.temporary.as_file()
     }
 
@@ -84,13 +84,13 @@ impl PendingFile {
     }
 
     /// Takes the place of the target, even if that is a symlink.
-    pub(crate) fn replace(self) -> io::Result<()> {
+    pub fn replace(self) -> io::Result<()> {
         sync(self.file())?;
         self.temporary.persist(&self.target)?;
         sync_dir(directory(&self.target))
     }
 
-    pub(crate) fn create(self) -> io::Result<()> {
+    pub fn create(self) -> io::Result<()> {
         sync(self.file())?;
         match self.temporary.persist_noclobber(&self.target) {
             // A VM's share has neither an exclusive rename nor hard links. An empty file reserves the name there.
@@ -124,23 +124,23 @@ pub(crate) fn rewrite(path: &Path, bytes: impl AsRef<[u8]>) -> io::Result<()> {
 }
 
 /// The file that a symlink leads to, or else the path itself.
-pub(crate) fn followed(path: &Path) -> PathBuf {
+pub fn followed(path: &Path) -> PathBuf {
     fs::canonicalize(path).unwrap_or_else(|_| path.to_owned())
 }
 
 /// Renames a directory, a symlink or a file whose content is synced already.
-pub(crate) fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
+pub fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     fs::rename(from, &to)?;
     sync_dir(directory(to.as_ref()))
 }
 
 /// Makes a file durable with whichever of `fsync` and `fdatasync` its file system offers, if any.
-pub(crate) fn sync(file: &File) -> io::Result<()> {
+pub fn sync(file: &File) -> io::Result<()> {
     file.sync_all().or_else(|e| if is_unsupported(&e) { if_supported(file.sync_data()) } else { Err(e) })
 }
 
 /// Makes the names in a directory durable, unless the file system cannot, or this user may only write to the directory.
-pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
+pub fn sync_dir(dir: &Path) -> io::Result<()> {
     match File::open(dir) {
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
         opened => if_supported(opened?.sync_all()),

@@ -75,7 +75,7 @@ impl Failure {
     }
 
     /// Like `next`, for advice that may hold commands.
-    pub(crate) fn advise(mut self, advice: Advice) -> Failure {
+    pub fn advise(mut self, advice: Advice) -> Failure {
         self.next = Some(advice.to_string());
         self.commands = advice.commands().to_vec();
         self

@@ -47,7 +47,7 @@ pub struct Finding {
 
 impl Finding {
     /// A finding about the whole ensemble, until `on` names a node.
-    pub(crate) fn new(severity: Severity, what: impl Into<String>, fix: impl Into<Advice>) -> Finding {
+    pub fn new(severity: Severity, what: impl Into<String>, fix: impl Into<Advice>) -> Finding {
         Finding {
             severity,
             nodes: Vec::new(),
@@ -58,11 +58,11 @@ impl Finding {
         }
     }
 
-    pub(crate) fn error(what: impl Into<String>, fix: impl Into<Advice>) -> Finding {
+    pub fn error(what: impl Into<String>, fix: impl Into<Advice>) -> Finding {
         Finding::new(Severity::Error, what, fix)
     }
 
-    pub(crate) fn warning(what: impl Into<String>, fix: impl Into<Advice>) -> Finding {
+    pub fn warning(what: impl Into<String>, fix: impl Into<Advice>) -> Finding {
         Finding::new(Severity::Warning, what, fix)
     }
 
@@ -72,7 +72,7 @@ impl Finding {
     }
 
     /// Adds an affected node.
-    pub(crate) fn on(mut self, node: &str) -> Finding {
+    pub fn on(mut self, node: &str) -> Finding {
         self.nodes.push(node.to_owned());
         self
     }
@@ -92,7 +92,7 @@ impl Finding {
     }
 
     /// The failure of a command that the finding stops.
-    pub(crate) fn into_failure(self, exit: u8) -> Failure {
+    pub fn into_failure(self, exit: u8) -> Failure {
         let failure = Failure::new(exit, self.cause());
         if self.fix.is_empty() { failure } else { failure.advise(self.fix) }
     }

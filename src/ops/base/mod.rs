@@ -3,7 +3,7 @@
 pub mod advice;
 pub(crate) mod checksum;
 pub(crate) mod claim;
-pub(crate) mod clock;
+pub mod clock;
 pub mod durable;
 pub mod failure;
 pub mod finding;

@@ -1,17 +1,16 @@
 //! The features, each in its own folder. A command that changes an ensemble gives the runner an `Operation`.
 
+mod audited;
 pub mod backup;
 pub mod certificates;
 pub mod check;
 mod client_ports;
-pub mod data;
 mod deploy;
 pub(crate) mod deploy_goal;
 pub mod direct;
 pub mod files;
 pub mod import;
 mod inspect;
-pub mod kubernetes;
 mod lifecycle;
 mod members;
 mod migrate;
@@ -21,6 +20,7 @@ pub mod shadow;
 pub(crate) mod tests;
 pub mod top;
 
+pub use audited::{audited, is_audited, refuse_other_cluster, refuse_renamed_copy};
 pub use client_ports::{ClientPorts, ServerPrincipals, cluster_of, ensemble_check, hard_quotas};
 pub use deploy::gone_names::gone_ids;
 pub use deploy::{ConvergeOptions, deploy};

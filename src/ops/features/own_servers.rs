@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
-use crate::features::data::{ACCEPT, OptionalSsh};
+use crate::features::audited::{ACCEPT_TIMEOUT, OptionalSsh};
 use crate::features::direct::Login;
 use crate::hosts::agent::protocol::{Answer, NodeSpec};
 use crate::hosts::agent::{Mode, answer_to_srvr, has_no_server};
@@ -125,7 +125,7 @@ impl OwnServers {
     async fn ask_hosts(&self) -> Vec<NodeView> {
         let fleet = Arc::new(Fleet::new(Arc::new(OptionalSsh)));
         let inquiry = Inquiry { fleet: &fleet, ensemble: &self.ensemble, project: &Project::default() };
-        let views = inquiry.gather(false, FactsTimeout::ForAnswers(ACCEPT)).await;
+        let views = inquiry.gather(false, FactsTimeout::ForAnswers(ACCEPT_TIMEOUT)).await;
         fleet.close().await;
         views
     }

@@ -133,7 +133,8 @@ impl Renderer {
                 Some(path) => {
                     let text = std::fs::File::open(&path).and_then(|file| Kind::Other.read(file));
                     let name = path.display().to_string();
-                    text.map_err(|error| RenderError::Template { name, reason: error.to_string() })?.into_string()
+                    text.map_err(|error| RenderError::Template { name, reason: error.to_string() })?
+                        .into_string()
                 }
             };
             environment.add_template_owned(name, source).map_err(|e| template(name, &e))?;

@@ -9,7 +9,7 @@ use super::invalid;
 /// Fails for a file that begins like an encoding which is not read.
 pub(crate) fn refuse_wide(start: &[u8]) -> io::Result<()> {
     match start {
-        [1.., 0, ..] | [0, 1.., ..] | [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, ..] => {
+        [1..=0xff, 0, ..] | [0, 1..=0xff, ..] | [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, ..] => {
             Err(invalid("has NUL bytes, like UTF-16 without a byte order mark or UTF-32; save it as UTF-8"))
         }
         _ => Ok(()),
@@ -71,7 +71,9 @@ pub fn has_raw_bytes(text: &str) -> bool {
 
 /// `text` in UTF-8, with each placeholder turned back into its byte.
 pub fn with_raw_bytes(text: &str) -> Vec<u8> {
-    text.chars().flat_map(|c| raw_byte(c).map_or_else(|| c.to_string().into_bytes(), |byte| vec![byte])).collect()
+    text.chars()
+        .flat_map(|c| raw_byte(c).map_or_else(|| c.to_string().into_bytes(), |byte| vec![byte]))
+        .collect()
 }
 
 /// `text` with the bytes that are not UTF-8 read as Latin-1, as Java reads zoo.cfg.

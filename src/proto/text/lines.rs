@@ -47,7 +47,8 @@ impl<R: Read> LineReader<R> {
             let end = buffer.get(len).copied();
             self.input.consume(len + usize::from(end.is_some()));
             let Some(end) = end else { continue };
-            let completes_crlf = self.last_end.replace(end) == Some(b'\r') && end == b'\n' && self.line.is_empty();
+            let completes_crlf =
+                self.last_end.replace(end) == Some(b'\r') && end == b'\n' && self.line.is_empty();
             if !completes_crlf {
                 break;
             }

@@ -135,7 +135,8 @@ impl Text {
     /// The line of a secret or password file, with its spaces. Blank lines around it are dropped.
     /// A file of blank lines gives an empty string.
     pub fn one_line(&self) -> io::Result<&str> {
-        let mut lines = self.as_value()?.split('\n').zip(1..).filter(|(line, _)| !as_meant(line).trim().is_empty());
+        let mut lines =
+            self.as_value()?.split('\n').zip(1..).filter(|(line, _)| !as_meant(line).trim().is_empty());
         match (lines.next(), lines.next()) {
             (None, _) => Ok(""),
             (Some(_), Some((_, number))) => {

@@ -29,7 +29,8 @@ fn streamed(input: impl io::Read) -> io::Result<Vec<Vec<u8>>> {
 
 #[test]
 fn every_encoding_and_line_end_gives_the_same_text_and_survives_an_edit() {
-    let (old, new) = ("a: é\n\n# 测试 😀 \u{f780}\u{fffd}\nb: 2", "a: è\n\n# 测试 😀 \u{f780}\u{fffd}\nb: 2\nc: 3\n");
+    let (old, new) =
+        ("a: é\n\n# 测试 😀 \u{f780}\u{fffd}\nb: 2", "a: è\n\n# 测试 😀 \u{f780}\u{fffd}\nb: 2\nc: 3\n");
     let lines: Vec<&[u8]> = old.lines().map(str::as_bytes).collect();
     for end in ["\n", "\r\n", "\r"] {
         let saved = |text: &str| in_each_encoding(&text.replace('\n', end));
@@ -66,7 +67,9 @@ fn an_edit_keeps_unknown_bytes_and_mixed_line_ends() {
 #[test]
 fn undecodable_files_are_refused_with_their_encoding() {
     assert!(Text::decode(b"\xff\xfe1\0\n").err().unwrap().to_string().contains("not UTF-16 throughout"));
-    for bytes in [&b"1\0\n\0"[..], b"\n\x001\0", b"\x001\0\n", b"\xff\xfe\0\x001\0\0\0", b"\0\0\xfe\xff\0\0\x001"] {
+    for bytes in
+        [&b"1\0\n\0"[..], b"\n\x001\0", b"\x001\0\n", b"\xff\xfe\0\x001\0\0\0", b"\0\0\xfe\xff\0\0\x001"]
+    {
         let cause = "like UTF-16 without a byte order mark or UTF-32; save it as UTF-8";
         assert!(Text::decode(bytes).err().unwrap().to_string().ends_with(cause), "{bytes:?}");
         assert!(streamed(bytes).unwrap_err().to_string().ends_with(cause), "{bytes:?}");

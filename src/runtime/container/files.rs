@@ -36,7 +36,8 @@ impl Files for OnDisk {
 
     fn secret(&self, file: &str) -> Result<String, String> {
         let text = File::open(file).and_then(|file| Kind::Secret.read(file));
-        text.and_then(|text| text.as_value().map(str::to_owned)).map_err(|e| denial(file.as_ref()).unwrap_or(e.to_string()))
+        text.and_then(|text| text.as_value().map(str::to_owned))
+            .map_err(|e| denial(file.as_ref()).unwrap_or(e.to_string()))
     }
 
     fn database(&self, dir: &Path) -> Option<Database> {

@@ -340,7 +340,8 @@ pub(super) fn passwords(config: &ServerConfig) -> Result<Passwords> {
 fn key_text(bytes: Vec<u8>) -> std::io::Result<String> {
     String::from_utf8(bytes).or_else(|other| {
         let text = Text::decode(other.as_bytes())?;
-        let in_key = |c| raw_byte(c).and_then(|byte| char::from_u32(0x10_fe00 + u32::from(byte))).unwrap_or(c);
+        let in_key =
+            |c| raw_byte(c).and_then(|byte| char::from_u32(0x10_fe00 + u32::from(byte))).unwrap_or(c);
         Ok(text.as_str().chars().map(in_key).collect())
     })
 }

@@ -16,8 +16,8 @@ use super::{Refusal, Reply, Shared};
 use zkctl_client::subtree::path::{absolute, relative};
 use zkctl_client::subtree::{Batch, DEFAULT_RATE, Detail, Mode, Walk};
 use zkctl_client::{Client, ClientError, ErrorCode};
+use zkctl_data::{Reading, counted};
 use zkctl_ops::base::failure::Failure;
-use zkctl_ops::features::data::{self, Reading, counted};
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::reply::put_multi_end;
 use zkctl_proto::wire::request::{MultiOp, PathIntRequest};
@@ -51,7 +51,7 @@ pub(super) async fn export(
     let failed =
         |failure: Failure| Refusal(StatusCode::BAD_GATEWAY, format!("No export was made: {}", failure.what));
     let access = site.tree.access().await;
-    let servers = data::connect_checked(&access, site.tree.check.clone()).await.map_err(failed)?;
+    let servers = zkctl_data::connect_checked(&access, site.tree.check.clone()).await.map_err(failed)?;
     let reading = Reading {
         context: &site.context,
         detail: Detail { data: true, acl: true },
@@ -63,7 +63,7 @@ pub(super) async fn export(
     let written = async {
         let mut source = reading.live(&servers, &path)?;
         source.missing().await?.map_or(Ok(()), Err)?;
-        data::export(&site.context, &mut source, &mut download, "the download").await
+        zkctl_data::export(&site.context, &mut source, &mut download, "the download").await
     };
     let written = written.await;
     servers.close().await;

@@ -21,7 +21,7 @@ use zkctl_client::{
     AclItem, Authentication, Client, ClientError, CreateMode, EnsembleCheck, ErrorCode, Events, Link,
     NewZnode, Options, ServerList, Stat, open_authenticated,
 };
-use zkctl_ops::features::data::{Access, Credentials};
+use zkctl_data::{Access, Credentials};
 use zkctl_ops::features::direct::Login;
 use zkctl_proto::wire::acl::perms;
 use zkctl_reports::names::sort_naturally;

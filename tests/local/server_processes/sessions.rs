@@ -155,7 +155,10 @@ fn a_key_that_others_can_read_is_refused() {
 #[test]
 fn a_key_file_counts_byte_for_byte() {
     let text = "\u{feff}0123456789abcdef\r\n0123456789abcdef";
-    let binary = (&b"0123456789abcdef\xe9\x800123456789abcdef"[..], "0123456789abcdef\u{10fee9}\u{10fe80}0123456789abcdef");
+    let binary = (
+        &b"0123456789abcdef\xe9\x800123456789abcdef"[..],
+        "0123456789abcdef\u{10fee9}\u{10fe80}0123456789abcdef",
+    );
     let mut ensemble = Ensemble::standalone("session-key-bytes", "");
     let server = &mut ensemble.servers[0];
     let file = server.data().join("session.key");

@@ -113,7 +113,7 @@ imagePullSecrets: {{ toJson $secrets }}
 {{- end }}
 {{- end }}
 
-{{/* What all containers share. It ends with the list `env`. src/ops/features/kubernetes/release.rs reads the variable. */}}
+{{/* What all containers share. It ends with the list `env`. src/kubernetes/release.rs reads the variable. */}}
 {{- define "zkctl.container" -}}
 {{- $name := include "zkctl.fullname" . -}}
 {{- $data := printf "/var/lib/zkctl/%s" .Values.persistence.dataPath | clean -}}

@@ -7,7 +7,7 @@ use crate::cli::commands::prelude::*;
 use crate::cli::commands::snapshot::describe;
 use crate::cli::output::try_out;
 use zkctl_client::subtree::Detail;
-use zkctl_ops::features::data::{self, Filter, Location};
+use zkctl_data::{Filter, Location};
 use zkctl_ops::runner::event::Event;
 
 pub(super) const EVERYTHING: Detail = Detail { data: true, acl: true };
@@ -49,7 +49,7 @@ fn print(line: &str) -> bool {
 
 pub(super) fn du(cli: &Invocation, sides: &Sides, depth: usize, max_buffer: u64) -> u8 {
     sides.run(cli, Detail::default(), async |opener| {
-        let mut usage = data::du(&mut opener.source(0).await?, depth, max_buffer as usize).await?;
+        let mut usage = zkctl_data::du(&mut opener.source(0).await?, depth, max_buffer as usize).await?;
         if cli.screen.json {
             let mut all = usage.json();
             all["schema"] = 1.into();
@@ -59,7 +59,10 @@ pub(super) fn du(cli: &Invocation, sides: &Sides, depth: usize, max_buffer: u64)
             usage.subtrees.truncate(if io::stdout().is_terminal() { ROWS_AT_TERMINAL } else { all });
             out(&usage.table());
             if let more @ 1.. = all - usage.subtrees.len() {
-                out(&format!("and {}; `| less` shows all\n", data::counted(more as u64, "smaller subtree")));
+                out(&format!(
+                    "and {}; `| less` shows all\n",
+                    zkctl_data::counted(more as u64, "smaller subtree")
+                ));
             }
         }
         Ok(0)
@@ -69,7 +72,7 @@ pub(super) fn du(cli: &Invocation, sides: &Sides, depth: usize, max_buffer: u64)
 pub(super) fn find(cli: &Invocation, sides: &Sides, filter: &Filter) -> u8 {
     sides.run(cli, filter.detail(), async |opener| {
         let mut source = opener.source(0).await?;
-        let found = data::find(&mut source, filter, |path, znode| {
+        let found = zkctl_data::find(&mut source, filter, |path, znode| {
             if !cli.screen.json {
                 return print(&format!("{path}\n"));
             }
@@ -99,14 +102,14 @@ pub(super) fn export(
         let (context, mut source) = (opener.reading.context, opener.source(0).await?);
         let Some(file) = to else {
             let mut pipe = Pipe::default();
-            let exported = data::export(context, &mut source, &mut pipe, "standard output").await;
+            let exported = zkctl_data::export(context, &mut source, &mut pipe, "standard output").await;
             return if pipe.is_closed { Ok(0) } else { exported.map(|_| 0) };
         };
-        let znodes = data::export_to(context, &mut source, file).await?;
+        let znodes = zkctl_data::export_to(context, &mut source, file).await?;
         if cli.screen.json {
             print_json(&json!({ "schema": 1, "file": file, "znodes": znodes, "skipped": source.skipped }));
         } else {
-            let text = format!("wrote {} to {}", data::counted(znodes, "znode"), file.display());
+            let text = format!("wrote {} to {}", zkctl_data::counted(znodes, "znode"), file.display());
             context.reporter.report(&Event::Note(text));
         }
         Ok(0)
@@ -123,10 +126,10 @@ pub(super) fn diff(cli: &Invocation, sides: &Sides, all: bool, shows_values: boo
     sides.run(cli, EVERYTHING, async |opener| {
         let (mut paths, mut differs) = (Vec::new(), false);
         let [mut first, mut second] = opener.pair().await.map_err(as_trouble)?;
-        let compared = data::diff_with_values(opener.reading.context, [&mut first, &mut second], all, |path, difference, [a, b]| {
+        let compared = zkctl_data::diff_with_values(opener.reading.context, [&mut first, &mut second], all, |path, difference, [a, b]| {
             let (mut line, mut value) = describe(path, difference, "mode");
             if shows_values {
-                let diff = data::value_diff(a, b);
+                let diff = zkctl_data::value_diff(a, b);
                 line += &indented(&diff);
                 value["diff"] = diff.into();
             }

@@ -14,7 +14,7 @@ use super::prelude::*;
 use super::restore::announced;
 use crate::cli::invocation::time;
 use sources::{Common, Sides};
-use zkctl_ops::features::data::{Filter, Location};
+use zkctl_data::{Filter, Location};
 use zkctl_proto::limits;
 
 /// Measure, search, export, compare and copy subtrees

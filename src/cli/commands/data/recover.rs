@@ -7,8 +7,8 @@ use super::transfer::{WriteFlags, recover};
 use crate::cli::commands::prelude::*;
 use crate::cli::commands::restore::{announced, zxid};
 use crate::cli::invocation::time;
+use zkctl_data::{Recovery, counted, znode_path};
 use zkctl_ops::features::backup::recent::{RecentDeletion, RecentDeletions, recent_deletions};
-use zkctl_ops::features::data::{Recovery, counted, znode_path};
 use zkctl_proto::zxid::Zxid;
 
 /// The flags that mean nothing without a path.

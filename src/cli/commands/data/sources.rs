@@ -10,10 +10,8 @@ use crate::cli::invocation::time;
 use crate::cli::output::progress::with_known_inventory;
 use zkctl_client::subtree::{DEFAULT_RATE, Detail};
 use zkctl_client::{EnsembleCheck, ServerList};
+use zkctl_data::{Access, Credentials, Location, Reading, Selection, Servers, Source, znode_path};
 use zkctl_ops::features::ClientPorts;
-use zkctl_ops::features::data::{
-    self, Access, Credentials, Location, Reading, Selection, Servers, Source, znode_path,
-};
 use zkctl_ops::runner::event::Event;
 use zkctl_proto::zxid::Zxid;
 
@@ -315,9 +313,9 @@ impl Opener<'_> {
         let access =
             self.sides[at].access.as_ref().ok_or_else(|| usage("the target must be a running ensemble"))?;
         let count = self.sessions.len();
-        let access = data::responsive_first(self.reading.context, access.clone()).await;
+        let access = zkctl_data::responsive_first(self.reading.context, access.clone()).await;
         let check = self.check.clone().filter(|_| is_plain_path(&self.sides[at].location));
-        self.sessions.push(data::connect_checked(&access, check).await?);
+        self.sessions.push(zkctl_data::connect_checked(&access, check).await?);
         Ok(&mut self.sessions[count])
     }
 
@@ -357,9 +355,9 @@ impl Opener<'_> {
             .unwrap_or("/");
         match (location, selection.moment) {
             (Location::File(file), _) if *before_delete => {
-                data::before_delete(&reading, Some((file, selection)), top).await
+                zkctl_data::before_delete(&reading, Some((file, selection)), top).await
             }
-            _ if *before_delete => data::before_delete(&reading, None, top).await,
+            _ if *before_delete => zkctl_data::before_delete(&reading, None, top).await,
             (Location::File(file), _) => reading.file(file, selection).await,
             (_, Some(moment)) => reading.past(top, moment).await,
             (_, None) => reading.live(self.connect(at).await?, top),

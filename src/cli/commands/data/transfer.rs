@@ -7,11 +7,9 @@ use super::sources::{Common, NO_PLAIN_PATH, Opener, Sides, is_plain_path};
 use crate::cli::commands::prelude::*;
 use crate::cli::output::prompt::Prompt;
 use zkctl_client::ServerList;
+use zkctl_data::{Action, Location, Plan, PlanOptions, Reading, Recovery, Servers, Undo, counted};
 use zkctl_ops::features::check::Severity;
 use zkctl_ops::features::confirm;
-use zkctl_ops::features::data::{
-    self, Action, Location, Plan, PlanOptions, Reading, Recovery, Servers, Undo, counted,
-};
 use zkctl_ops::inventory;
 use zkctl_ops::runner::event::Event;
 use zkctl_ops::runner::event::Question;
@@ -67,7 +65,7 @@ pub(super) fn copy(
     Ok(sides.run(cli, EVERYTHING, async |opener| {
         if let Some(servers) = opener.named_servers(1)
             && !locations.iter().any(is_plain_path)
-            && !data::is_audited(opener.reading.context, &servers).await
+            && !features::is_audited(opener.reading.context, &servers).await
         {
             cli.refuse_inventory(NO_PLAIN_PATH)?;
         }
@@ -111,7 +109,7 @@ async fn transfer(
     };
     let (reading, context) = (opener.reading, opener.reading.context);
     let mut source = match (opener.source(0).await, recovery.and(target.path())) {
-        (Err(failure), Some(top)) => return Err(data::advise_recovery(context, top, failure).await),
+        (Err(failure), Some(top)) => return Err(zkctl_data::advise_recovery(context, top, failure).await),
         (source, _) => source?,
     };
     let top = target.path().unwrap_or(&source.top).to_owned();
@@ -126,8 +124,8 @@ async fn transfer(
     }
     let mut target = WriteTarget::confirmed(opener, 1, &top).await?;
     let servers = opener.connect(1).await?;
-    data::keep_apart(context, &mut source, (servers, &top), options).await?;
-    let plan = data::plan(&reading, &mut source, (servers, &top), options).await?;
+    zkctl_data::keep_apart(context, &mut source, (servers, &top), options).await?;
+    let plan = zkctl_data::plan(&reading, &mut source, (servers, &top), options).await?;
     drop(source);
     target.must_be_saved = plan.changes + plan.deletes > 0;
     target.cuts_diffs = !flags.values;
@@ -152,7 +150,7 @@ pub(crate) fn delete_subtree(
         let (reading, top) = (opener.reading, opener.location(0).path().unwrap_or("/").to_owned());
         let mut target = WriteTarget::confirmed(opener, 0, &top).await?;
         let servers = opener.connect(0).await?;
-        let plan = data::plan_deletion(&reading, (servers, &top), flags.dry.dry_run).await?;
+        let plan = zkctl_data::plan_deletion(&reading, (servers, &top), flags.dry.dry_run).await?;
         // A single znode is deleted without a copy also when --recursive is not given.
         target.must_be_saved = plan.deletes > 1;
         let question = format!("Delete {top} ({}) in {}?", counted(plan.deletes, "znode"), target.ensemble);
@@ -180,7 +178,7 @@ impl WriteTarget {
     async fn confirmed(opener: &Opener<'_>, at: usize, top: &str) -> Result<WriteTarget, Failure> {
         let named = opener.named_servers(at);
         if named.is_none() {
-            data::refuse_other_cluster(opener.reading.context).await?;
+            features::refuse_other_cluster(opener.reading.context).await?;
         }
         Ok(WriteTarget {
             top: top.into(),
@@ -239,7 +237,7 @@ async fn carry_out(
                 context.reporter.report(&Event::Note(text))
             }
         }
-        data::apply_audited(context, (servers, named.as_deref()), plan, reading.rate).await?;
+        zkctl_data::apply_audited(context, (servers, named.as_deref()), plan, reading.rate).await?;
     }
     outcome["done"] = writes.into();
     if cli.screen.json {

@@ -212,7 +212,9 @@ fn print(output: Output<'_>) -> bool {
         Output::FailureJson(failure) => print_json(&failure_json(&described(failure))),
         Output::Data(data) => {
             let mut stdout = std::io::stdout().lock();
-            let escaped = stdout.is_terminal().then(|| escape_control(&String::from_utf8_lossy(data), LAYOUT).into_bytes());
+            let escaped = stdout
+                .is_terminal()
+                .then(|| escape_control(&String::from_utf8_lossy(data), LAYOUT).into_bytes());
             let data = escaped.as_deref().unwrap_or(data);
             return stdout.write_all(data).and_then(|()| stdout.flush()).is_ok();
         }

@@ -6,7 +6,7 @@ use zkctl_client::shell::{data_json, stat_json};
 use zkctl_client::subtree::path::absolute;
 use zkctl_client::subtree::{DEFAULT_RATE, Detail, Walk};
 use zkctl_client::{ClientError, ErrorCode};
-use zkctl_ops::features::data::znode_path;
+use zkctl_data::znode_path;
 
 pub(super) const READ: &str = "READ on it";
 

@@ -10,7 +10,7 @@ use crate::cli::commands::shell::{described, options};
 use crate::cli::commands::target::Target;
 use zkctl_client::shell::why_no_session;
 use zkctl_client::{Authentication, Client, ClientError, ErrorCode, Events, Options, open_authenticated};
-use zkctl_ops::features::data::session_failure;
+use zkctl_data::session_failure;
 use zkctl_proto::text::{LAYOUT, escape_control};
 
 /// How long the servers may take to hear that a session ends; they find out by themselves otherwise.

@@ -5,7 +5,7 @@ use super::session::{Recursion, Session, print, print_line};
 use crate::cli::commands::prelude::*;
 use zkctl_client::shell::data_json;
 use zkctl_client::{ClientError, ErrorCode, Event, Stat, WatchMode};
-use zkctl_ops::features::data::{session_failure, znode_path};
+use zkctl_data::{session_failure, znode_path};
 use zkctl_proto::wire::reply::EventKind;
 
 /// Print the changes of a znode as they happen

@@ -11,7 +11,7 @@ use crate::cli::invocation::time;
 use zkctl_client::shell::stat_json;
 use zkctl_client::subtree::acl_item;
 use zkctl_client::{AclItem, ClientError, CreateMode, ErrorCode, NewZnode};
-use zkctl_ops::features::data::{counted, is_digest_hash, znode_path};
+use zkctl_data::{counted, is_digest_hash, znode_path};
 
 pub(super) const CREATE: &str = "CREATE on its parent";
 /// If the connection is lost with a longer value, the error names `jute.maxbuffer`.
@@ -85,10 +85,11 @@ impl Run for Set {
             .next("pass '' for an empty value, or - to accept empty input")
         };
         let path = &self.path;
-        let value = match cli.refuse_slash("path").and_then(|()| self.source.read(&cli, path)?.ok_or_else(none)) {
-            Ok(value) => value,
-            Err(failure) => return cli.screen.fail(&failure),
-        };
+        let value =
+            match cli.refuse_slash("path").and_then(|()| self.source.read(&cli, path)?.ok_or_else(none)) {
+                Ok(value) => value,
+                Err(failure) => return cli.screen.fail(&failure),
+            };
         Session::run(&cli, &self.client, async |session| {
             let stat = session.client.set(path, &value, self.condition.version()).await.map_err(|error| {
                 let failure = write_failure(session, error, (path, value.len()), "WRITE on it");

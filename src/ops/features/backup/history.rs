@@ -51,7 +51,7 @@ pub fn missed(moment: Option<Moment>, last: Zxid) -> Option<String> {
 
 /// A warning if `moment` is a time after which the files may lack writes. `has_later_txn` says that they reach beyond the moment.
 /// `taken` is when they were backed up: they have every write until then.
-pub(crate) fn beyond_end(
+pub fn beyond_end(
     moment: Option<Moment>,
     contents: &Contents,
     has_later_txn: bool,
@@ -96,7 +96,7 @@ pub struct History<'a> {
     /// The logs are from another directory than the snapshots.
     pub(super) has_logs_from_elsewhere: bool,
     /// When the files were backed up, if they are a backup's.
-    pub(crate) taken: Option<String>,
+    pub taken: Option<String>,
 }
 
 /// The snapshots and logs in a directory.
@@ -123,7 +123,7 @@ fn snapshot_zxid(file: &Listed) -> Option<Zxid> {
 }
 
 /// `dir/version-2`, or `dir` itself if it has snapshots or logs.
-pub(crate) fn database_dir(dir: &Path) -> Option<PathBuf> {
+pub fn database_dir(dir: &Path) -> Option<PathBuf> {
     let below = dir.join("version-2");
     let is_database = || dir.ends_with("version-2") || list(dir).is_ok_and(|files| !files.is_empty());
     if below.is_dir() { Some(below) } else { is_database().then(|| dir.to_owned()) }
@@ -134,7 +134,7 @@ pub(super) fn aside_name(dir: &Path) -> Option<&str> {
     dir.file_name()?.to_str().filter(|name| name.starts_with("version-2."))
 }
 
-pub(crate) fn only_one_moment(name: &str) -> Failure {
+pub fn only_one_moment(name: &str) -> Failure {
     let what = format!("{name} holds only one point in time; earlier points need txn logs");
     Failure::new(exit::USAGE, what).next("name a backup or a data directory")
 }
@@ -143,7 +143,7 @@ fn stage() -> Result<Stage, String> {
     Stage::new(&std::env::temp_dir()).map_err(|failure| failure.what.clone())
 }
 
-pub(crate) fn time_text(ms: i64) -> String {
+pub fn time_text(ms: i64) -> String {
     rfc3339(u64::try_from(ms / 1000).unwrap_or(0))
 }
 
@@ -200,7 +200,7 @@ impl<'a> History<'a> {
         Ok(History { host: Some((job, node)), ..History::new(files, stage()?) })
     }
 
-    pub(crate) fn has_logs(&self) -> bool {
+    pub fn has_logs(&self) -> bool {
         !self.logs().is_empty()
     }
 
@@ -476,7 +476,7 @@ pub(super) async fn with_current_nodes<T>(
 }
 
 /// What `read` makes of the files of the first node for which it succeeds, with that node's name. It gets the ensemble's last txn.
-pub(super) async fn of_any_node<T>(
+pub async fn of_any_node<T>(
     context: &Context,
     what: &str,
     next: Advice,
@@ -497,7 +497,7 @@ pub(super) async fn of_any_node<T>(
 }
 
 /// The inventory's ensemble at a moment, from the first node whose files reach it. Returns that node's name too.
-pub(crate) async fn of_ensemble(
+pub async fn of_ensemble(
     context: &Context,
     moment: Moment,
     rebuild: Rebuild,

@@ -3,13 +3,13 @@
 //! This crate cannot read a database: the caller passes functions that read and write one.
 
 pub mod archive;
-pub(crate) mod command;
+pub mod command;
 pub mod fetch;
 pub mod history;
 mod local;
 pub mod manifest;
 pub mod recent;
-pub(crate) mod removal;
+pub mod removal;
 pub mod restorable;
 mod restore;
 pub mod retention;

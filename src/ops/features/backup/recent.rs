@@ -117,7 +117,7 @@ async fn deletions_of(
 }
 
 /// The last writes of a value in a subtree, newest first: the time of each, and the command that undoes it.
-pub(crate) async fn last_overwrites(context: &Context, top: &str) -> Result<Vec<(String, Advice)>, Failure> {
+pub async fn last_overwrites(context: &Context, top: &str) -> Result<Vec<(String, Advice)>, Failure> {
     let read = async |history: History<'_>, _| {
         let (mut scan, mut found) = (Scan::new(&history), Vec::new());
         for log in history.logs().into_iter().rev().take(OVERWRITE_LOGS) {

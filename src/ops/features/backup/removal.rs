@@ -12,7 +12,7 @@ use zkctl_proto::zxid::Zxid;
 
 /// The last deletion that removed `top` itself, and the database before it. The logs must reach from there to `newest` without a gap,
 /// in which a later one might be.
-pub(crate) async fn before_removal(
+pub async fn before_removal(
     history: &History<'_>,
     top: &str,
     newest: Option<Zxid>,
@@ -58,7 +58,7 @@ pub(crate) async fn before_removal(
 }
 
 /// The same from the inventory's hosts, with the name of the node whose files were read.
-pub(crate) async fn before_removal_in_ensemble(
+pub async fn before_removal_in_ensemble(
     context: &Context,
     top: &str,
     rebuild: Rebuild,

@@ -78,7 +78,7 @@ pub async fn pack_stage(
 }
 
 /// The name of a backup, without its extension.
-pub(crate) fn archive_name(manifest: &Manifest) -> String {
+pub fn archive_name(manifest: &Manifest) -> String {
     format!("{}-{}", manifest.cluster, manifest.taken.replace([':', '-'], ""))
 }
 

@@ -10,7 +10,7 @@ use zkctl_proto::format::files::SnapshotName;
 use zkctl_proto::format::{snapshot, txn_log};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FileKind {
+pub enum FileKind {
     Backup,
     Snapshot,
     Log,
@@ -43,7 +43,7 @@ impl FileKind {
     }
 
     /// `None` unless it is a regular file that can be read.
-    pub(crate) fn of_regular(file: &Path) -> Option<FileKind> {
+    pub fn of_regular(file: &Path) -> Option<FileKind> {
         let mut head = Vec::new();
         let open = file.is_file().then(|| File::open(file))?.ok()?;
         open.take(FileKind::HEAD).read_to_end(&mut head).ok()?;
@@ -52,12 +52,12 @@ impl FileKind {
 }
 
 /// What messages call a file; `-` is standard input.
-pub(crate) fn name_of(file: &Path) -> String {
+pub fn name_of(file: &Path) -> String {
     if file.as_os_str() == "-" { "standard input".into() } else { file.display().to_string() }
 }
 
 /// Opens a file once, since it may be a pipe, and tells its kind.
-pub(crate) fn sniff(file: &Path) -> io::Result<(FileKind, impl Read + Send + use<>)> {
+pub fn sniff(file: &Path) -> io::Result<(FileKind, impl Read + Send + use<>)> {
     let mut input: Box<dyn Read + Send> = match file.as_os_str() == "-" {
         true => Box::new(io::stdin()),
         false => Box::new(File::open(file)?),
@@ -68,7 +68,7 @@ pub(crate) fn sniff(file: &Path) -> io::Result<(FileKind, impl Read + Send + use
 }
 
 /// The length of a file, and as much of its end as shows whether a snapshot is complete.
-pub(crate) fn tail(path: &Path) -> io::Result<(u64, Vec<u8>)> {
+pub fn tail(path: &Path) -> io::Result<(u64, Vec<u8>)> {
     let (mut file, mut end, most) = (File::open(path)?, Vec::new(), SnapshotName::COMPLETE_LEN as u64);
     let bytes = file.metadata()?.len();
     file.seek(SeekFrom::Start(bytes.saturating_sub(most)))?;

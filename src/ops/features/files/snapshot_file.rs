@@ -69,7 +69,7 @@ impl<'a> Snapshot<'a> {
     }
 
     /// The ACLs of the znodes above `top`, by path.
-    pub(crate) fn ancestor_acls(&self, top: &str) -> BTreeMap<String, Arc<[AclItem]>> {
+    pub fn ancestor_acls(&self, top: &str) -> BTreeMap<String, Arc<[AclItem]>> {
         let acl_of = |path: &str| match self.znodes.get(path)?.acl_id {
             OPEN_ACL_ID => Some(acl_items(AclList::OPEN)),
             id => self.acls.get(&id).copied().map(acl_items),
@@ -79,7 +79,7 @@ impl<'a> Snapshot<'a> {
     }
 
     /// A subtree in tree order, with the stats that clients would see.
-    pub(crate) fn subtree(&self, top: &str, detail: Detail) -> Result<Vec<Znode>, String> {
+    pub fn subtree(&self, top: &str, detail: Detail) -> Result<Vec<Znode>, String> {
         let acls = self.acls.iter().map(|(id, list)| (*id, acl_items(*list)));
         let acls: BTreeMap<_, _> = acls.chain([(OPEN_ACL_ID, acl_items(AclList::OPEN))]).collect();
         let sessions: BTreeSet<i64> = self.sessions.iter().map(|(id, _)| *id).collect();
@@ -144,7 +144,7 @@ pub enum Difference {
 
 impl Difference {
     /// Compares two znodes, each given as its data, its ACL, and what else counts. `None` if they are equal.
-    pub(crate) fn between<Data: PartialEq, Acl: PartialEq, Rest: PartialEq>(
+    pub fn between<Data: PartialEq, Acl: PartialEq, Rest: PartialEq>(
         first: Option<(Data, Acl, Rest)>,
         second: Option<(Data, Acl, Rest)>,
     ) -> Option<Difference> {

@@ -39,7 +39,7 @@ impl fmt::Display for Deletion {
 
 /// A deletion that ends with the top of the subtree.
 #[derive(Clone, Copy)]
-pub(crate) struct Removal {
+pub struct Removal {
     deletion: Deletion,
     last: Zxid,
     /// The txns that wrote to the subtree meanwhile.
@@ -55,7 +55,7 @@ impl fmt::Display for Removal {
 }
 
 impl Removal {
-    pub(crate) fn session(&self) -> SessionId {
+    pub fn session(&self) -> SessionId {
         self.deletion.first.session
     }
 
@@ -71,7 +71,7 @@ impl Removal {
     }
 
     /// Why the subtree of that moment may not be the wanted one.
-    pub(crate) fn doubts(&self) -> impl Iterator<Item = String> {
+    pub fn doubts(&self) -> impl Iterator<Item = String> {
         let advice = "`zkctl txnlog dump --path` lists all changes, and --to-zxid or --to-time chooses another point in time";
         let Deletion { first, earlier_delete, .. } = self.deletion;
         let writes = (self.writes > 0).then(|| {

@@ -18,7 +18,7 @@ use zkctl_proto::wire::order::{self, Order, Outcome, SOCKET};
 const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long to wait for the reply to this admin command before it fails.
-pub(crate) fn time_for(order: &Order) -> Duration {
+pub fn time_for(order: &Order) -> Duration {
     match order {
         // A large snapshot may be written to a slow disk.
         Order::Snapshot => Duration::from_secs(3600),
@@ -49,7 +49,7 @@ async fn send(dir: &Path, order: &str) -> std::io::Result<Option<Outcome>> {
 }
 
 /// Sends an admin command to the server whose control socket is in `dir`.
-pub(crate) async fn give_in(dir: &Path, order: &str) -> Result<String, String> {
+pub async fn give_in(dir: &Path, order: &str) -> Result<String, String> {
     let within = Order::parse(order).map_or(REPLY_TIMEOUT, |order| time_for(&order));
     match tokio::time::timeout(within, send(dir, order)).await {
         Err(_) => Err(format!("{} gave no answer within {} s", dir.join(SOCKET).display(), within.as_secs())),

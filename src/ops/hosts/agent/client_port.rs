@@ -17,7 +17,7 @@ use zkctl_proto::text::Kind;
 use zkctl_proto::wire::errcode::ErrorCode;
 
 /// Address and TLS settings of a server's client port.
-pub(crate) struct ClientPort {
+pub struct ClientPort {
     /// Needed for a relay; a server in a container has none.
     node: Option<NodeSpec>,
     pub(super) host: String,
@@ -54,7 +54,7 @@ impl ClientPort {
     }
 
     /// The port that `config` names, at `host`.
-    pub(crate) fn at(host: String, config: &ServerConfig) -> Option<ClientPort> {
+    pub fn at(host: String, config: &ServerConfig) -> Option<ClientPort> {
         let port = config.client.as_ref().or(config.secure_client.as_ref())?.port;
         let tls = config.client.is_none().then(|| as_server(Some(TlsUse::AsClient.settings(config))));
         Some(ClientPort { node: None, host, port, tls, relay: OnceLock::new() })
@@ -69,7 +69,7 @@ impl ClientPort {
     }
 
     /// Sends a four-letter word and returns the response.
-    pub(crate) async fn word(&self, word: &str, within: Duration) -> Result<String, WordError> {
+    pub async fn word(&self, word: &str, within: Duration) -> Result<String, WordError> {
         let tls = self.tls().map_err(|why| WordError::Other(std::io::Error::other(why)))?;
         let (host, port) = self.address();
         let direct = four_letter_word(&host, port, tls, word, within).await;
@@ -110,7 +110,7 @@ impl ClientPort {
 
     /// Opens a session and commits an empty write, since opening a local session needs no quorum. Returns the time, in
     /// ms.
-    pub(crate) async fn open_session(&self, within: Duration) -> Result<u64, String> {
+    pub async fn open_session(&self, within: Duration) -> Result<u64, String> {
         let begun = Instant::now();
         let options =
             Options { open: within, connect: within, retry: Duration::from_millis(20), ..self.options()? };

@@ -49,13 +49,13 @@ mod unreadable_files;
 mod vitals;
 
 pub use crate::engine::ARCHIVE;
-pub(crate) use admin_commands::{give_in, time_for};
+pub use admin_commands::{give_in, time_for};
 pub(crate) use apache::static_settings;
 pub use apache::{allows_reconfig, client, configuration, members_in, process_facts as apache_process_facts};
 pub(crate) use apache::{client_of_member, lacking_flags};
 pub use changes::Change;
 pub(crate) use charset::Charset;
-pub(crate) use client_port::ClientPort;
+pub use client_port::ClientPort;
 pub(crate) use client_port::answer_to_srvr;
 pub use client_port::ask;
 pub use config_file::{read_config, read_draft};

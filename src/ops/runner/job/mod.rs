@@ -122,11 +122,11 @@ impl Context {
         self.report_all(warnings.iter().map(ToString::to_string), Event::Warning);
     }
 
-    pub(crate) fn note(&self, text: impl Into<String>) {
+    pub fn note(&self, text: impl Into<String>) {
         self.reporter.report(&Event::Note(text.into()));
     }
 
-    pub(crate) fn warning(&self, text: String) {
+    pub fn warning(&self, text: String) {
         self.reporter.report(&Event::Warning(text));
     }
 

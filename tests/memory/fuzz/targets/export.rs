@@ -2,7 +2,7 @@
 
 use super::Target;
 use harness::generate;
-use zkctl_ops::features::data::reformat_export;
+use zkctl_data::reformat_export;
 use zkctl_proto::prng::Prng;
 
 pub(crate) const TARGET: Target = Target { name: "export", run, sample, memory: (256, 1 << 19), runs: 2000 };

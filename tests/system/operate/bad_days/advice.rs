@@ -56,7 +56,7 @@ enum Reading {
     Decide,
 }
 
-/// Phrases from the messages in `src/ops`. The first phrase that an advice contains decides how it is read.
+/// Phrases from the messages of the operator's commands. The first phrase that an advice contains decides how it is read.
 const PHRASES: &[(Reading, &[&str])] = &[
     (Reading::BringBackHosts, &["which may have the last remaining database"]),
     (Reading::ChooseSurvivor, &["Any writes that are missing from that database will be lost"]),

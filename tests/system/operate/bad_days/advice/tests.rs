@@ -19,9 +19,9 @@ fn repeat(flags: &str) -> Step {
 
 /// The source of the operator's commands without tests and comments. Strings that span several lines are joined.
 fn product_source() -> String {
-    let root = harness::paths::root().join("src/ops");
+    let root = harness::paths::root().join("src");
     let mut source = String::new();
-    for file in files_below(&root) {
+    for file in ["ops", "data", "kubernetes"].iter().flat_map(|folder| files_below(&root.join(folder))) {
         let name = file.strip_prefix(&root).unwrap().to_str().unwrap();
         if !name.ends_with(".rs") || name.contains("tests") {
             continue;
@@ -44,7 +44,7 @@ fn the_product_still_has_each_phrase() {
     let phrases = PHRASES.iter().flat_map(|(_, phrases)| phrases.iter().copied());
     let introductions = INTRODUCTIONS.iter().map(|(introduction, _)| *introduction);
     let missing: Vec<&str> = phrases.chain(introductions).filter(|text| !source.contains(text)).collect();
-    assert!(missing.is_empty(), "src/ops no longer says {missing:#?}: update bad_days/advice.rs");
+    assert!(missing.is_empty(), "zkctl no longer says {missing:#?}: update bad_days/advice.rs");
 }
 
 #[test]
