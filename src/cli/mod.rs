@@ -8,7 +8,6 @@
 //! | `help` | the short forms of the help |
 //! | `suggestions` | what an unknown command may have meant |
 //! | `option_hints` | what an unknown option may have meant |
-//! | `compat` | flags and JSON keys of earlier releases |
 
 mod commands;
 mod help;

@@ -31,13 +31,13 @@ pub(super) enum Handshake {
     Expired,
 }
 
-pub(super) struct Refusal {
+pub(super) struct HandshakeError {
     pub(super) reason: String,
-    pub(super) cause: RefusalCause,
+    pub(super) cause: HandshakeCause,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum RefusalCause {
+pub(super) enum HandshakeCause {
     /// There was no connection, or no answer in time.
     Unreachable,
     /// The server closed the connection instead of opening a session.
@@ -52,7 +52,7 @@ pub(super) async fn handshake(
     identity: &Identity,
     options: &Options,
     round: usize,
-) -> Result<Handshake, Refusal> {
+) -> Result<Handshake, HandshakeError> {
     let name = name(server);
     let (read_only, within) = (options.read_only, options.connect);
     let session_ms = i32::try_from(options.session.as_millis()).unwrap_or(i32::MAX);
@@ -76,21 +76,21 @@ pub(super) async fn handshake(
     let (stream, body) = match timeout(within, attempt).await {
         Err(_) => {
             let reason = format!("{name}: no answer within {} ms", within.as_millis());
-            return Err(Refusal { reason, cause: RefusalCause::Unreachable });
+            return Err(HandshakeError { reason, cause: HandshakeCause::Unreachable });
         }
         Ok(Err(error)) => {
             let cause = match error.kind() {
-                ErrorKind::ConnectionRefused | ErrorKind::HostUnreachable => RefusalCause::Unreachable,
-                ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => RefusalCause::Closed,
-                _ => RefusalCause::Other,
+                ErrorKind::ConnectionRefused | ErrorKind::HostUnreachable => HandshakeCause::Unreachable,
+                ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => HandshakeCause::Closed,
+                _ => HandshakeCause::Other,
             };
-            return Err(Refusal { reason: format!("{name}: {}", explain(error)), cause });
+            return Err(HandshakeError { reason: format!("{name}: {}", explain(error)), cause });
         }
         Ok(Ok(done)) => done,
     };
-    let response = ConnectResponse::decode(&body).map_err(|error| Refusal {
+    let response = ConnectResponse::decode(&body).map_err(|error| HandshakeError {
         reason: format!("{name}: {}", refusal(&body, error)),
-        cause: RefusalCause::Other,
+        cause: HandshakeCause::Other,
     })?;
     if response.timeout_ms <= 0 {
         return Ok(Handshake::Expired);

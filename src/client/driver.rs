@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::batch;
-use super::connection::{Handshake, Identity, Refusal, RefusalCause, framed, handshake, read_frame};
+use super::connection::{Handshake, HandshakeCause, HandshakeError, Identity, framed, handshake, read_frame};
 use super::ensemble_check::{EnsembleCheck, MEMBERS_ZNODE, ReachedServer};
 use super::error::ClientError;
 use super::port::mismatch;
@@ -29,7 +29,7 @@ use zkctl_proto::wire::reply::{EventKind, ReplyHeader, WatcherEvent};
 use zkctl_proto::wire::request::{AuthPacket, RequestHeader, WatchedRequest};
 
 /// Length of the queue of requests; senders wait when it is full.
-pub(super) const QUEUE: usize = 1024;
+pub(super) const QUEUED_REQUESTS_MAX: usize = 1024;
 
 /// The least free space in the buffer for received bytes.
 const READ_BYTES: usize = 4 << 10;
@@ -37,10 +37,10 @@ const READ_BYTES: usize = 4 << 10;
 const BATCH_READ_BYTES: usize = 256 << 10;
 
 /// The pause after the client could get no Kerberos ticket.
-const TICKET_RETRY: Duration = Duration::from_secs(1);
+const TICKET_RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// How long a server of another ensemble may take to close the session, and the pause before that server is tried again.
-const STRANGER_PAUSE: Duration = Duration::from_secs(1);
+const OTHER_ENSEMBLE_PAUSE: Duration = Duration::from_secs(1);
 
 /// What a client reports without being asked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -245,7 +245,7 @@ impl Driver {
             if let Some((_, why)) = self.stranger.take_if(|(stranger, _)| stranger == server) {
                 self.link.send_replace(Link::Refused(why.clone()));
                 self.fail_held(ClientError::Refused(why));
-                sleep(STRANGER_PAUSE).await;
+                sleep(OTHER_ENSEMBLE_PAUSE).await;
                 continue;
             }
             self.next = self.next.wrapping_add(1);
@@ -271,16 +271,16 @@ impl Driver {
                     return Ok(stream);
                 }
                 Ok(Handshake::Expired) => return Err(ClientError::Expired),
-                Err(Refusal { reason, cause }) => {
+                Err(HandshakeError { reason, cause }) => {
                     // Each server is asked once. Later its connections end for other reasons.
                     let is_new = self.identity.session == 0 && self.next <= self.servers.len();
-                    if cause != RefusalCause::Unreachable
+                    if cause != HandshakeCause::Unreachable
                         && is_new
                         && let Some(why) = mismatch(server, self.options.tls.is_some()).await
                     {
                         self.mismatch = Some((why, self.mismatch.map_or(1, |(_, servers)| servers + 1)));
                     }
-                    self.refuses_sessions = cause == RefusalCause::Closed && self.mismatch.is_none();
+                    self.refuses_sessions = cause == HandshakeCause::Closed && self.mismatch.is_none();
                     let reason = self.mismatch.map_or(reason, |(why, _)| format!("{server_name}: {why}"));
                     if self.mismatch.is_none_or(|(_, servers)| servers < self.servers.len()) {
                         self.link.send_replace(Link::Connecting(reason));
@@ -345,7 +345,7 @@ impl Driver {
         };
         self.link.send_replace(link);
         if cause.is_some() {
-            sleep(TICKET_RETRY).await;
+            sleep(TICKET_RETRY_PAUSE).await;
         }
         Ok(false)
     }
@@ -488,7 +488,7 @@ impl Driver {
                         while !read_frame(&mut answers).await?.starts_with(&xid.to_be_bytes()) {}
                         Ok::<_, std::io::Error>(())
                     };
-                    let _ = timeout(STRANGER_PAUSE, close).await;
+                    let _ = timeout(OTHER_ENSEMBLE_PAUSE, close).await;
                     return End::Stranger(why);
                 }
                 (waiting.check, self.stranger) = (CheckState::Passed, None);

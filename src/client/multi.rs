@@ -12,7 +12,7 @@ use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::reply::{Stat, put_multi_end};
 use zkctl_proto::wire::request::{MultiOp, PathIntRequest, SetDataRequest};
 
-/// It changes nothing, and appears in no audit log.
+/// An operation that changes nothing, and appears in no audit log.
 const NOTHING: Op<'static> = Op::Check { path: "/zookeeper", version: -1 };
 
 /// One operation of [`Client::multi`]. The version -1 stands for any.

@@ -16,7 +16,7 @@ use super::word::{WordError, four_letter_word};
 const ALERT: u8 = 0x15;
 const HANDSHAKE: u8 = 0x16;
 
-const ANSWER: Duration = Duration::from_secs(1);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Whether a server takes only connections with TLS at this port. `None` if that cannot be seen, such as when it does not run.
 pub async fn takes_only_tls(host: &str, port: u16) -> Option<bool> {
@@ -41,7 +41,7 @@ pub async fn mismatch((host, port): &(String, u16), uses_tls: bool) -> Option<&'
 
 /// Whether a server answers without TLS. One that does not serve answers, too. `None` if it cannot be asked.
 async fn takes_plain(host: &str, port: u16) -> Option<bool> {
-    match four_letter_word(host, port, None, "srvr", ANSWER).await {
+    match four_letter_word(host, port, None, "srvr", ANSWER_TIMEOUT).await {
         Ok(answer) => Some(!answer.is_empty() && !answer.as_bytes().starts_with(&[ALERT])),
         Err(WordError::Refused | WordError::TimedOut(_)) => None,
         Err(WordError::Other(_)) => Some(false),
@@ -55,7 +55,7 @@ async fn speaks_tls(host: &str, port: u16) -> Option<bool> {
         stream.write_all(&hello()?).await.ok()?;
         stream.read_u8().await.ok()
     };
-    Some(matches!(timeout(ANSWER, ask).await.ok()?, Some(ALERT | HANDSHAKE)))
+    Some(matches!(timeout(ANSWER_TIMEOUT, ask).await.ok()?, Some(ALERT | HANDSHAKE)))
 }
 
 /// The first message of a TLS client.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::driver::{Answer, Driver, Event, Link, Operation, QUEUE, Request};
+use super::driver::{Answer, Driver, Event, Link, Operation, QUEUED_REQUESTS_MAX, Request};
 use super::error::ClientError;
 use super::sasl::{Authentication, Sasl};
 use super::servers::ServerList;
@@ -95,7 +95,7 @@ async fn open_session(
         timeout(open, driver.attach()).await.unwrap_or_else(|_| Err(timed_out(open, &link.borrow())));
     let stream =
         attached.map_err(|error| ConnectFailure { error, refuses_sessions: driver.refuses_sessions })?;
-    let (requests, queue) = mpsc::channel(QUEUE);
+    let (requests, queue) = mpsc::channel(QUEUED_REQUESTS_MAX);
     let session = driver.identity.session;
     driver.spawn(Some(stream), queue);
     Ok(Client { requests, link, session, chroot: "".into(), watches, connection_wait: None })
@@ -115,7 +115,7 @@ pub fn open_authenticated(
     (driver.events, driver.sasl) = (Some(report), authentication.sasl.clone());
     driver.identities = authentication.auth_bodies().collect();
     driver.check = authentication.ensemble.clone();
-    let (requests, queue) = mpsc::channel(QUEUE);
+    let (requests, queue) = mpsc::channel(QUEUED_REQUESTS_MAX);
     driver.spawn(None, queue);
     let chroot = list.chroot.as_str().into();
     (Client { requests, link, session: 0, chroot, watches, connection_wait }, events)

@@ -50,7 +50,7 @@ async fn answer(stream: &mut TcpStream, body: &[u8]) {
 enum Busy {
     Idle,
     Reading,
-    /// It sends more than the system's buffers hold.
+    /// The client sends more than the system's buffers hold.
     Writing,
 }
 

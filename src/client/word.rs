@@ -21,7 +21,7 @@ pub enum WordError {
 }
 
 /// Longest answer that is read, in bytes. `mntr` of a large server takes some tens of KB.
-const ANSWER_MAX: u64 = 4 << 20;
+const ANSWER_BYTES_MAX: u64 = 4 << 20;
 
 /// Sends a word and returns the complete answer.
 pub async fn four_letter_word(
@@ -35,7 +35,7 @@ pub async fn four_letter_word(
         let mut stream = connect(&(host.to_owned(), port), tls, 0).await?;
         stream.write_all(word.as_bytes()).await?;
         let mut answer = Vec::new();
-        match (&mut stream).take(ANSWER_MAX).read_to_end(&mut answer).await {
+        match (&mut stream).take(ANSWER_BYTES_MAX).read_to_end(&mut answer).await {
             // The server closes the connection after the answer. It may do so with an error, such as a reset.
             Err(error) if answer.is_empty() => Err(error),
             _ => Ok(String::from_utf8_lossy(&answer).into_owned()),

@@ -17,13 +17,13 @@ use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::features::Context;
 use zkctl_proto::text::Kind;
 
-/// How long the first connection may take. Later ones get `RECONNECT`, which outlasts an election.
-const CONNECT: Duration = Duration::from_secs(15);
-const RECONNECT: Duration = Duration::from_secs(60);
-const CLOSE: Duration = Duration::from_secs(2);
+/// How long the first connection may take. Later ones get `RECONNECT_TIMEOUT`, which outlasts an election.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a server may be silent before the next one is asked too, and before it is given up.
 const HEAD_START: Duration = Duration::from_millis(250);
-const SILENCE: Duration = Duration::from_secs(2);
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An identity for `addauth`. It has no `Debug`, because it holds a password.
 #[derive(Clone)]
@@ -75,7 +75,7 @@ pub async fn put_responsive_first(
         let tls = tls.cloned();
         probes.spawn(async move {
             sleep(HEAD_START * at as u32).await;
-            let answer = four_letter_word(&host, port, tls.as_ref(), "srvr", SILENCE).await;
+            let answer = four_letter_word(&host, port, tls.as_ref(), "srvr", SILENCE_TIMEOUT).await;
             (at, answer.is_ok_and(|text| !text.is_empty() && !text.contains("not currently serving")))
         });
     }
@@ -112,14 +112,14 @@ pub async fn connect_checked(access: &Access, ensemble: Option<EnsembleCheck>) -
     let options = Options {
         session: Duration::from_secs(30),
         retry: Duration::from_millis(250),
-        open: RECONNECT,
+        open: RECONNECT_TIMEOUT,
         tls: access.tls.clone(),
         ..Options::default()
     };
     let list = ServerList { servers: access.servers.clone(), chroot: String::new() };
     let authentication = Authentication { sasl: access.sasl.clone(), identities: Vec::new(), ensemble };
     let (client, _) = open_authenticated(list, options, &authentication);
-    client.connected(CONNECT).await.map_err(failure)?;
+    client.connected(CONNECT_TIMEOUT).await.map_err(failure)?;
     for Credentials { scheme, auth } in &access.credentials {
         client.add_auth(scheme, auth.as_bytes()).await.map_err(failure)?;
     }
@@ -143,7 +143,7 @@ impl Servers {
     }
 
     /// Gives a session without an identity this user's own, with which it can work below znodes that are closed to others.
-    /// It is kept in a file, because the run after an interrupted one needs the same.
+    /// The password is kept in a file, because the run after an interrupted one needs the same identity.
     pub(super) async fn identify(&mut self, need: IdentityNeed) -> Result<(), Failure> {
         if self.has_identity {
             return Ok(());
@@ -168,7 +168,7 @@ impl Servers {
     }
 
     pub async fn close(self) {
-        let _ = timeout(CLOSE, self.client.close()).await;
+        let _ = timeout(CLOSE_TIMEOUT, self.client.close()).await;
     }
 }
 

@@ -6,7 +6,7 @@ use super::access::{Servers, failure};
 use super::checks::CHECK_ACL;
 use super::plan::Plan;
 use super::progress::Progress;
-use super::spool::{PHASES, Phase, REQUEST_HEADER, Request, Stage};
+use super::spool::{PHASES, Phase, REQUEST_HEADER_BYTES, Request, Stage};
 use zkctl_client::subtree::path::absolute;
 use zkctl_client::subtree::{Answers, Batch, Pace};
 use zkctl_client::{Client, ClientError, ErrorCode, Stat};
@@ -254,7 +254,7 @@ fn lost(error: ClientError, groups: &[&[&Request]]) -> Failure {
         None => failure(error),
         Some(Request { path, body, .. }) => failure(error).next(format!(
             "run the same command again. If it fails here again, raise the target's jute.maxbuffer: writing {path} takes {} bytes",
-            body.len() + REQUEST_HEADER
+            body.len() + REQUEST_HEADER_BYTES
         )),
     }
 }

@@ -1,4 +1,4 @@
-//! The findings of a plan, and those about the ACLs that it writes: what the target would refuse, or nobody can have meant.
+//! The findings of a plan, and those about the ACLs that it writes: what the target would refuse, or is surely a mistake.
 
 use std::collections::BTreeMap;
 
@@ -16,8 +16,8 @@ use zkctl_proto::wire::acl::{AclBuf, AclEntry};
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::request::SetAclRequest;
 
-/// Unless it is a dry run, a plan lists so many changes and findings of each kind.
-pub(super) const LISTED: u64 = 20;
+/// Unless it is a dry run, a plan lists at most this number of changes and findings of each kind.
+pub(super) const LISTED_MAX: u64 = 20;
 pub(super) const CHECK_ACL: &str =
     "check the ids in the ACL, and check that the ACL's schemes are enabled on the target";
 
@@ -26,7 +26,7 @@ const HASH_BYTES: [usize; 6] = [16, 20, 28, 32, 48, 64];
 /// Servers check a new ACL before they look for its znode. This one does not exist, and would not have this version.
 const NOWHERE: (&str, i32) = ("/zookeeper/zkctl-check/acl", i32::MAX);
 /// The ids that the target is asked about at once.
-const ASKED_MAX: usize = 500;
+const CHECKED_IDS_MAX: usize = 500;
 
 /// Whether the part of a digest id after its user is a hash. Users often write the password there.
 pub fn is_digest_hash(text: &str) -> bool {
@@ -51,7 +51,7 @@ impl Checks {
     pub(super) fn add(&mut self, kind: &'static str, finding: Finding) {
         let count = self.counts.entry(kind).or_default();
         *count += 1;
-        if self.lists_all || *count <= LISTED {
+        if self.lists_all || *count <= LISTED_MAX {
             self.findings.push(finding);
         }
     }
@@ -79,7 +79,7 @@ impl Checks {
     /// Asks the target which ids it refuses, and returns all findings.
     pub(super) async fn finish(mut self, target: &Client) -> Result<Vec<Finding>, Failure> {
         let ids: Vec<_> = std::mem::take(&mut self.ids).into_iter().collect();
-        for ids in ids.chunks(ASKED_MAX) {
+        for ids in ids.chunks(CHECKED_IDS_MAX) {
             let mut batch = Batch::default();
             for ((scheme, id), _) in ids {
                 let mut acl = AclBuf::new();
@@ -98,8 +98,10 @@ impl Checks {
                 }
             }
         }
-        for (kind, count) in self.counts.into_iter().filter(|(_, count)| !self.lists_all && *count > LISTED) {
-            let what = format!("and {} about {kind}", counted(count - LISTED, "more finding"));
+        for (kind, count) in
+            self.counts.into_iter().filter(|(_, count)| !self.lists_all && *count > LISTED_MAX)
+        {
+            let what = format!("and {} about {kind}", counted(count - LISTED_MAX, "more finding"));
             self.findings.push(Finding::warning(what, "--dry-run lists all"));
         }
         Ok(self.findings)

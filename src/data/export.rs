@@ -21,7 +21,7 @@ use zkctl_proto::wire::acl::perms;
 /// The first word of an export, and the version that follows it.
 pub(super) const FORMAT: (&str, u32) = ("zkctl-export", 1);
 /// The bytes on one `base64` line: 76 characters.
-const BASE64_LINE: usize = 57;
+const BASE64_LINE_BYTES: usize = 57;
 
 /// The longest line of an export that is read, in bytes. It is 128 times the default `jute.maxbuffer`.
 pub(super) const LINE_BYTES_MAX: usize = 128 << 20;
@@ -101,7 +101,9 @@ pub(super) fn put_znode(out: &mut String, path: &str, znode: &Znode) {
     let fits = |text: &&str| text.split('\n').all(|line| line.len() <= LINE_BYTES_MAX / 8);
     match as_text(data).filter(fits) {
         Some(text) => text.split('\n').for_each(|line| put(out, "  data", line)),
-        None => data.chunks(BASE64_LINE).for_each(|chunk| put(out, "  base64", &STANDARD.encode(chunk))),
+        None => {
+            data.chunks(BASE64_LINE_BYTES).for_each(|chunk| put(out, "  base64", &STANDARD.encode(chunk)))
+        }
     }
 }
 

@@ -7,7 +7,7 @@
 //! | `export`, `export_reader` | the export format |
 //! | `inspect` | `du`, `find` and `diff` |
 //! | `plan`, `spool`, `apply` | `import` and `copy`: what to write, where it waits for consent, and writing it |
-//! | `overlap`, `checks` | whether their sides are one ensemble; what the target would refuse, or nobody can have meant |
+//! | `overlap`, `checks` | whether their sides are one ensemble; what the target would refuse, or is surely a mistake |
 //! | `undo` | the export of the target that they save first |
 //! | `recovery` | the warnings and advice of `recover` |
 //! | `values` | changes of values as text |

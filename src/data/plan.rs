@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::access::{IdentityNeed, Servers, failure};
-use super::checks::{Checks, LISTED};
+use super::checks::{Checks, LISTED_MAX};
 use super::open::Reading;
 use super::progress::counted;
 use super::recovery::{Recovery, Replaced, diff_heading};
@@ -376,7 +376,7 @@ impl Planner {
             Action::Advance(_) => &mut self.plan.advances,
         };
         *count += 1;
-        if self.options.is_dry_run || *count <= LISTED {
+        if self.options.is_dry_run || *count <= LISTED_MAX {
             if self.options.shows_values
                 || self.options.shows_changes && matches!(action, Action::Change { data: true, .. })
             {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use zkctl_ops::runner::event::{Event, Reporter};
 
-const INTERVAL: Duration = Duration::from_secs(2);
+const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(super) struct Progress {
     reporter: Arc<dyn Reporter>,
@@ -19,7 +19,7 @@ impl Progress {
     }
 
     pub(super) fn report(&mut self, text: impl FnOnce() -> String) {
-        if self.reported.elapsed() >= INTERVAL {
+        if self.reported.elapsed() >= REPORT_INTERVAL {
             self.reported = Instant::now();
             self.reporter.report(&Event::Working { node: self.subject.clone(), text: text() });
         }

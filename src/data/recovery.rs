@@ -18,7 +18,7 @@ use zkctl_ops::features::backup::recent::last_overwrites;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Recovery {
     BeforeDeletion,
-    /// That of `--to-time` or `--to-zxid`.
+    /// The state at `--to-time` or `--to-zxid`.
     AtMoment,
 }
 

@@ -15,8 +15,8 @@ use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::base::finding::Finding;
 use zkctl_ops::features::Context;
 
-/// After so many znodes, other tasks get a turn: pings and Ctrl-C.
-const TURN: u64 = 256;
+/// After this number of znodes, other tasks get a turn: pings and Ctrl-C.
+const ZNODES_PER_YIELD: u64 = 256;
 
 pub(super) const THROUGH_A_FILE: &str = "export the source to a file, and import that file";
 
@@ -127,7 +127,7 @@ impl Source {
             };
             let Some(znode) = next else { return Ok(None) };
             self.count += 1;
-            if self.count.is_multiple_of(TURN) {
+            if self.count.is_multiple_of(ZNODES_PER_YIELD) {
                 self.progress.report(|| format!("{} znodes read", self.count));
                 tokio::task::yield_now().await;
             }

@@ -9,7 +9,7 @@ use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::wire::opcode::OpCode;
 
 /// The bytes of a request's xid and opcode.
-pub(super) const REQUEST_HEADER: usize = 8;
+pub(super) const REQUEST_HEADER_BYTES: usize = 8;
 
 /// A file without a name, which only this process can read.
 pub(super) fn temporary_file() -> Result<File, Failure> {
@@ -91,7 +91,7 @@ impl Spool {
                 file.write_all(&(record.len() as u32).to_be_bytes()).and_then(|()| file.write_all(record));
             written.map_err(temporary_failure)?;
         }
-        Ok(REQUEST_HEADER + record.len() - head)
+        Ok(REQUEST_HEADER_BYTES + record.len() - head)
     }
 
     /// The requests of each phase.

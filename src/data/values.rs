@@ -10,7 +10,7 @@ use super::export::{as_text, is_invisible};
 use super::progress::counted;
 
 /// After this time a diff is no longer the shortest one.
-const SEARCH: Duration = Duration::from_secs(1);
+const DIFF_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A unified diff of two texts, or size and hash of each value if one is binary. Empty if they are equal; `None` is null.
 pub fn value_diff(old: Option<&[u8]>, new: Option<&[u8]>) -> String {
@@ -27,7 +27,7 @@ pub fn value_diff(old: Option<&[u8]>, new: Option<&[u8]>) -> String {
     };
     // With a line end after both, one that only one of them has shows as an empty line.
     let [a, b] = [a, b].map(|text| if text.is_empty() { String::new() } else { visible(text) + "\n" });
-    TextDiff::configure().timeout(SEARCH).diff_lines(&a, &b).unified_diff().to_string()
+    TextDiff::configure().timeout(DIFF_TIMEOUT).diff_lines(&a, &b).unified_diff().to_string()
 }
 
 /// Escapes what a terminal would hide or obey.

@@ -49,7 +49,7 @@ pub(super) struct PodStatus {
     pub(super) mode: Option<String>,
     /// The last decided list that the running server knows, or that a held member has stored.
     pub(super) members: Option<String>,
-    /// It is a member that waits until the volumes are compared.
+    /// The pod is a member that waits until the volumes are compared.
     #[serde(default)]
     pub(super) is_held: bool,
     /// The ticket that an earlier pod has left unused beside a database.

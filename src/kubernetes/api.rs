@@ -17,9 +17,9 @@ use zkctl_security::{Secrets, check_names, explain, explain_io};
 
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// Longest silence of the API server before a request fails.
-pub(super) const SILENCE: Duration = Duration::from_secs(15);
+pub(super) const SILENCE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Longer heads and bodies of responses are cut, in bytes. No object of the API is larger.
-const RESPONSE_MAX: u64 = 4 << 20;
+const RESPONSE_BYTES_MAX: u64 = 4 << 20;
 
 type Stream = StreamOwned<ClientConnection, TcpStream>;
 type Connection = BufReader<Stream>;
@@ -54,8 +54,8 @@ impl Api {
         // The response to HTTP/1.0 is not chunked.
         let head =
             format!("{method} {path} HTTP/1.0\r\nContent-Type: {kind}\r\nContent-Length: {}\r\n", body.len());
-        let (mut connection, status, length) = self.send(&head, &body, SILENCE)?;
-        let object = read_body(&mut connection, length.unwrap_or(RESPONSE_MAX));
+        let (mut connection, status, length) = self.send(&head, &body, SILENCE_TIMEOUT)?;
+        let object = read_body(&mut connection, length.unwrap_or(RESPONSE_BYTES_MAX));
         match status {
             200..=299 => object.map(Some).ok_or_else(|| "the API server's response is incomplete".into()),
             404 => Ok(None),
@@ -106,7 +106,7 @@ impl Api {
 
     fn connect(&self, silence: Duration) -> io::Result<Connection> {
         let address = (self.host.as_str(), self.port).to_socket_addrs()?.next();
-        let mut tcp = TcpStream::connect_timeout(&address.ok_or(io::ErrorKind::NotFound)?, SILENCE)?;
+        let mut tcp = TcpStream::connect_timeout(&address.ok_or(io::ErrorKind::NotFound)?, SILENCE_TIMEOUT)?;
         tcp.set_nodelay(true)?;
         tcp.set_read_timeout(Some(silence))?;
         tcp.set_write_timeout(Some(silence))?;
@@ -132,7 +132,7 @@ pub(super) fn broken(error: io::Error) -> String {
 }
 
 fn read_head(connection: &mut Connection) -> io::Result<(u16, Option<u64>)> {
-    let (mut head, mut limited) = (Vec::new(), connection.take(RESPONSE_MAX));
+    let (mut head, mut limited) = (Vec::new(), connection.take(RESPONSE_BYTES_MAX));
     while !head.ends_with(b"\r\n\r\n") {
         if limited.read_until(b'\n', &mut head)? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -149,7 +149,7 @@ fn read_head(connection: &mut Connection) -> io::Result<(u16, Option<u64>)> {
 /// A truncated body is no JSON, so it does not matter how the connection ends.
 fn read_body(connection: &mut Connection, length: u64) -> Option<Value> {
     let mut body = Vec::new();
-    let _ = connection.take(length.min(RESPONSE_MAX)).read_to_end(&mut body);
+    let _ = connection.take(length.min(RESPONSE_BYTES_MAX)).read_to_end(&mut body);
     serde_json::from_slice(&body).ok()
 }
 

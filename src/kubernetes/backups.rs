@@ -17,7 +17,7 @@ use zkctl_ops::features::backup::retention::{Present, purge_beside};
 use zkctl_ops::features::backup::store::{Stage, archive_name};
 
 /// A pod sends nothing until it has copied its database and read it back.
-const SILENCE: Duration = Duration::from_secs(3600);
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Writes a backup into `dir`, and deletes all but the newest `keep`.
 pub fn back_up(release: &Release, dir: &Path, keep: usize, log: Log) -> Result<(), Failure> {
@@ -35,7 +35,7 @@ pub fn back_up(release: &Release, dir: &Path, keep: usize, log: Log) -> Result<(
     let io = |e: std::io::Error| failed(format!("{}: {e}", dir.display()));
     let file = File::options().write(true).create_new(true).mode(0o600).open(&part).map_err(io)?;
     let mut output = BufWriter::new(&file);
-    let taken = cluster.zkctl(ordinal, &["backup", "--to", "-"], (None, &mut output), SILENCE);
+    let taken = cluster.zkctl(ordinal, &["backup", "--to", "-"], (None, &mut output), BACKUP_TIMEOUT);
     taken.map_err(|why| failed(format!("{}: {why}", release.pod(ordinal))))?;
     output.flush().and_then(|()| durable::sync(&file)).map_err(io)?;
     let manifest =

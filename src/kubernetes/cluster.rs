@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::agent::{PodRequest, PodStatus};
-use super::api::{Api, SILENCE};
+use super::api::{Api, SILENCE_TIMEOUT};
 use super::exec;
 use super::release::Release;
 use super::volume::{COMPARED, Ticket};
@@ -18,7 +18,7 @@ use zkctl_ops::hosts::agent::time_for;
 use zkctl_proto::wire::order::Order;
 
 /// How long a pod may read a txn log, which can have gigabytes.
-const LOG_READING: Duration = Duration::from_secs(600);
+const LOG_READ_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The ConfigMap `NAME-ensemble`. Helm does not know it, so it outlives an uninstall, as the claims do.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -215,9 +215,9 @@ impl Cluster for Kubernetes {
             None => Box::new(line.as_bytes()),
         };
         let silence = match request {
-            PodRequest::Status => SILENCE,
-            PodRequest::HistoryEnd | PodRequest::TxnUpTo(_) => LOG_READING,
-            _ => SILENCE + time_for(&Order::Members(String::new())),
+            PodRequest::Status => SILENCE_TIMEOUT,
+            PodRequest::HistoryEnd | PodRequest::TxnUpTo(_) => LOG_READ_TIMEOUT,
+            _ => SILENCE_TIMEOUT + time_for(&Order::Members(String::new())),
         };
         let mut answer = Vec::new();
         self.zkctl(ordinal, &["kubernetes", "agent"], (Some(&mut input), &mut answer), silence)?;

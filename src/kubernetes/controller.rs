@@ -8,21 +8,24 @@ use std::time::Duration;
 use super::cluster::{Cluster, Kubernetes};
 use super::release::Release;
 use super::scaling::{Hook, Scaling};
-use super::steps::{Halt, Log, Step, repeat};
+use super::steps::{Halt, Log, Progress, repeat};
 use zkctl_ops::base::failure::{Failure, exit};
 
 /// Open while the ensemble has the size that the values ask for. The readiness probe connects to it.
 const READY_PORT: u16 = 8081;
 /// How often a StatefulSet that has its size is looked at.
-const WATCH: Duration = Duration::from_secs(3);
+const WATCH_INTERVAL: Duration = Duration::from_secs(3);
 
-pub(super) fn step(scaling: &mut Scaling, cluster: &dyn Cluster) -> Result<Step, Halt> {
+pub(super) fn step(scaling: &mut Scaling, cluster: &dyn Cluster) -> Result<Progress, Halt> {
     let running = cluster.replicas()?.ok_or_else(|| "the StatefulSet does not exist".to_owned())?;
     scaling.hook = if running == scaling.replicas { Hook::Grow } else { Hook::Shrink };
     match scaling.step(cluster).map_err(Halt::patient)? {
-        Step::Finished(_) if scaling.hook == Hook::Shrink => {
+        Progress::Finished(_) if scaling.hook == Hook::Shrink => {
             cluster.set_replicas(scaling.replicas)?;
-            Ok(Step::Changed(format!("scaled the StatefulSet from {running} to {} pods", scaling.replicas)))
+            Ok(Progress::Changed(format!(
+                "scaled the StatefulSet from {running} to {} pods",
+                scaling.replicas
+            )))
         }
         step => Ok(step),
     }
@@ -41,7 +44,7 @@ pub fn control(release: &Release, (replicas, generation): (usize, u32), log: Log
         let ready = ready.map_err(|e| failed(format!("port {READY_PORT}: {e}")))?;
         while !cluster.replicas().is_ok_and(|running| running != Some(replicas)) {
             while ready.accept().is_ok() {}
-            thread::sleep(WATCH);
+            thread::sleep(WATCH_INTERVAL);
         }
     }
 }

@@ -10,7 +10,7 @@ use super::admission::{admit, withdraw_interrupted};
 use super::agent::{PodRequest, PodStatus};
 use super::cluster::{Cluster, Kubernetes, Pods, Record};
 use super::release::{REPLICAS_MAX, Release};
-use super::steps::{Halt, Log, Step, repeat};
+use super::steps::{Halt, Log, Progress, repeat};
 use super::takeover::{self, chosen_volume};
 use super::volume::{Content, Origin, Snapshot, Takeover, Ticket};
 use zkctl_ops::base::failure::{Failure, exit};
@@ -149,13 +149,13 @@ pub(super) fn beginning(
 }
 
 impl Founding<'_> {
-    pub(super) fn step(&self, cluster: &dyn Cluster) -> Result<Step, Halt> {
+    pub(super) fn step(&self, cluster: &dyn Cluster) -> Result<Progress, Halt> {
         let record = cluster.record()?;
         if record.generation >= self.generation {
             return match record.ticket.as_ref().filter(|ticket| ticket.generation == record.generation) {
                 Some(ticket) => begin(cluster, ticket, &record),
                 None => admit(cluster, &record, self.replicas)
-                    .map(|()| Step::Finished(format!("generation {} is founded", record.generation))),
+                    .map(|()| Progress::Finished(format!("generation {} is founded", record.generation))),
             };
         }
         let pods = cluster.pods(self.replicas);
@@ -163,7 +163,7 @@ impl Founding<'_> {
         let is_unrecorded = |content| record.generation == 0 && content == Content::Member;
         if pods.iter().flatten().any(|pod| pod.leads() || is_unrecorded(pod.content)) {
             cluster.replace_record(&Record { generation: self.generation, ticket: None, ..record })?;
-            return Ok(Step::Changed("the ensemble exists, and keeps its data".into()));
+            return Ok(Progress::Changed("the ensemble exists, and keeps its data".into()));
         }
         if pods.iter().flatten().any(|pod| pod.is_held) {
             admit(cluster, &record, self.replicas)?;
@@ -192,7 +192,7 @@ impl Founding<'_> {
                 }
             };
             cluster.replace_record(&Record { ticket: Some(Ticket { id: new_id(), ..ticket }), ..record })?;
-            return Ok(Step::Changed(text));
+            return Ok(Progress::Changed(text));
         }
         let epoch = self.prepare(cluster, &ticket, &pods, Epoch(record.epoch))?;
         // A hook may have written its name meanwhile.
@@ -201,7 +201,7 @@ impl Founding<'_> {
             return Err("another Job has changed the ensemble's ConfigMap".to_owned().into());
         }
         cluster.replace_record(&Record { generation: self.generation, epoch: epoch.0, ..record })?;
-        Ok(Step::Changed(format!("all {} pods are prepared", self.replicas)))
+        Ok(Progress::Changed(format!("all {} pods are prepared", self.replicas)))
     }
 
     /// Puts the ticket onto the volumes. Returns the epoch for the record.
@@ -245,7 +245,7 @@ fn restored(restore: &Restore<'_>, last: Epoch) -> Result<(PathBuf, Snapshot), H
 }
 
 /// Tells the prepared pods that the founding is decided. When none is left, removes the ticket from the record.
-fn begin(cluster: &dyn Cluster, ticket: &Ticket, record: &Record) -> Result<Step, Halt> {
+fn begin(cluster: &dyn Cluster, ticket: &Ticket, record: &Record) -> Result<Progress, Halt> {
     let (release, pods) = (cluster.release(), cluster.pods(ticket.voters));
     withdraw_interrupted(cluster, record, &pods)?;
     let mut problem = unknown(release, &pods);
@@ -261,5 +261,5 @@ fn begin(cluster: &dyn Cluster, ticket: &Ticket, record: &Record) -> Result<Step
         }
     }
     problem.map_or_else(|| cluster.replace_record(&Record { ticket: None, ..record.clone() }), Err)?;
-    Ok(Step::Changed("the first voters have begun".into()))
+    Ok(Progress::Changed("the first voters have begun".into()))
 }

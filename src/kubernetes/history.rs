@@ -20,7 +20,7 @@ use zkctl_proto::wire::txn::TxnHeader;
 use zkctl_proto::zxid::Zxid;
 
 /// Bytes of a log that are read at once.
-const CHUNK: usize = 1 << 20;
+const READ_BYTES: usize = 1 << 20;
 /// In the data directory: the `TxnMark` with which this chart's server last stopped.
 const STOPPED: &str = "zkctl.stopped";
 
@@ -49,7 +49,7 @@ pub(super) struct HistoryEnd {
 /// The last txn of a log that is not after `limit`. The log may end with a torn record.
 fn last_in(path: &Path, limit: Zxid) -> io::Result<Option<TxnMark>> {
     let (mut file, mut bytes) = (File::open(path)?, Vec::new());
-    let mut at_eof = file.by_ref().take(CHUNK as u64).read_to_end(&mut bytes)? < CHUNK;
+    let mut at_eof = file.by_ref().take(READ_BYTES as u64).read_to_end(&mut bytes)? < READ_BYTES;
     if bytes.len() < HEADER_LEN || (at_eof && is_zero(&bytes)) {
         return Ok(None);
     }
@@ -66,7 +66,7 @@ fn last_in(path: &Path, limit: Zxid) -> io::Result<Option<TxnMark>> {
                 (last, at, offset) = (Some(header), at + used, offset + used as u64);
                 continue;
             }
-            Step::More(missing) => missing.max(CHUNK) as u64,
+            Step::More(missing) => missing.max(READ_BYTES) as u64,
             // Only the rest of the file shows whether records follow.
             Step::End(_) if !at_eof => u64::MAX,
             Step::End(end) => match damage(&end).filter(|_| end.follows != Follows::Nothing) {

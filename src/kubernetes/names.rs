@@ -9,9 +9,9 @@ use super::steps::Log;
 use zkctl_ops::hosts::agent::read_config;
 
 /// How long a server's start is put off for a DNS cache. Most keep an answer for 30 s.
-const NAME_WAIT: Duration = Duration::from_secs(45);
-/// How long it is put off before the log says so.
-const QUIET_WAIT: Duration = Duration::from_secs(10);
+const DNS_TIMEOUT: Duration = Duration::from_secs(45);
+/// How long the start is put off before the log says so.
+const DNS_LOG_DELAY: Duration = Duration::from_secs(10);
 
 /// The addresses of a name, all of one family: a pod may have one of each.
 pub(super) fn look_up(name: &str) -> Vec<IpAddr> {
@@ -50,12 +50,12 @@ pub(super) fn check_own_name(release: &Release) -> Result<(), String> {
 pub(super) fn await_own_name(release: &Release, log: Log) {
     let is_alone = || look_up(&format!("{}.", release.domain)).len() == 1;
     let (begun, mut is_logged) = (Instant::now(), false);
-    while begun.elapsed() < NAME_WAIT
+    while begun.elapsed() < DNS_TIMEOUT
         && let Err(why) = check_own_name(release)
         && !is_alone()
     {
-        if begun.elapsed() > QUIET_WAIT && !std::mem::replace(&mut is_logged, true) {
-            log(&format!("{why}. The server starts after {} s at most", NAME_WAIT.as_secs()));
+        if begun.elapsed() > DNS_LOG_DELAY && !std::mem::replace(&mut is_logged, true) {
+            log(&format!("{why}. The server starts after {} s at most", DNS_TIMEOUT.as_secs()));
         }
         thread::sleep(Duration::from_millis(250));
     }

@@ -13,7 +13,7 @@ use super::cluster::{Cluster, Kubernetes, Pods, Record};
 use super::fixed::{self, FixedField};
 use super::founding::{beginning, unknown};
 use super::release::{REPLICAS_MAX, Release, own_pod};
-use super::steps::{Halt, Log, Step, repeat};
+use super::steps::{Halt, Log, Progress, repeat};
 use super::takeover::chosen_volume;
 use super::volume::Content;
 use zkctl_ops::base::failure::{Failure, exit};
@@ -121,7 +121,7 @@ impl Scaling {
         Scaling { hook, replicas, generation, name: own_pod(), is_recorded: false, choice, fixed }
     }
 
-    pub(super) fn step(&mut self, cluster: &dyn Cluster) -> Result<Step, Halt> {
+    pub(super) fn step(&mut self, cluster: &dyn Cluster) -> Result<Progress, Halt> {
         let release = cluster.release();
         let record = self.record(cluster)?;
         // Pods outlive a StatefulSet that is deleted with --cascade=orphan, as for larger volumes.
@@ -164,7 +164,7 @@ impl Scaling {
                     .is_some_and(|list| list.is_same_but_for_clients(&now))
             };
             if running <= self.replicas || now.is_quorum(knows) {
-                return Ok(Step::Finished(format!("the ensemble has {}", arithmetic(&now))));
+                return Ok(Progress::Finished(format!("the ensemble has {}", arithmetic(&now))));
             }
         }
         let next = next_list(release, &pods, &now, &goal).ok_or_else(|| not_serving(release, &pods))?;
@@ -172,7 +172,7 @@ impl Scaling {
         self.record(cluster)?;
         let changed = cluster.ask(leader, &PodRequest::Reconfigure(next.to_dynamic_text()), None);
         changed.map_err(|why| format!("{} did not change the members: {why}", release.pod(leader)))?;
-        Ok(Step::Changed(format!("changed the members to {}", arithmetic(&next))))
+        Ok(Progress::Changed(format!("changed the members to {}", arithmetic(&next))))
     }
 
     /// Reads the record. Fails if a later hook has started: helm may have been interrupted, and run again with another goal.
@@ -189,7 +189,7 @@ impl Scaling {
         Ok(record)
     }
 
-    fn without_leader(&self, cluster: &dyn Cluster, record: &Record, pods: &Pods) -> Result<Step, Halt> {
+    fn without_leader(&self, cluster: &dyn Cluster, record: &Record, pods: &Pods) -> Result<Progress, Halt> {
         let release = cluster.release();
         let newest = pods.iter().flatten().filter_map(|pod| pod.members()).max_by_key(|list| list.version);
         let is_among = |sid: Sid, count: usize| release.replicas_for(sid) <= count;
@@ -204,7 +204,7 @@ impl Scaling {
                 || are_all_empty
                 || (record.generation == 0 && !has_member)
             {
-                return Ok(Step::Finished("no member has to leave".into()));
+                return Ok(Progress::Finished("no member has to leave".into()));
             }
         }
         if let Some(list) = newest.filter(|list| !list.is_quorum(|sid| is_among(sid, pods.len()))) {

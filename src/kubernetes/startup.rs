@@ -18,7 +18,7 @@ use zkctl_proto::config::{MemberList, Role};
 use zkctl_proto::wire::words::ServerReport;
 
 /// How long another pod may take to answer.
-const ANSWER: Duration = Duration::from_secs(2);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a pod is without a leader before its log says what to do, and how often that is repeated.
 const ADVICE: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(60));
 
@@ -63,7 +63,7 @@ pub fn prepare_server(release: &Release, log: Log) -> Result<ServerFiles, String
         // A slow name server must not delay a founding.
         search.get_or_insert_with(|| {
             let (release, settings) = (release.clone(), settings.clone());
-            thread::spawn(move || find_leader(&release, &settings).or_else(|| pause(ANSWER / 4)))
+            thread::spawn(move || find_leader(&release, &settings).or_else(|| pause(ANSWER_TIMEOUT / 4)))
         });
         thread::sleep(Duration::from_millis(50));
     };
@@ -137,7 +137,7 @@ fn client_port(release: &Release, settings: &str, host: String) -> Result<Client
 }
 
 async fn members_at(port: &ClientPort) -> Result<MemberList, String> {
-    let conf = port.word("conf", ANSWER).await.map_err(|e| e.to_string())?;
+    let conf = port.word("conf", ANSWER_TIMEOUT).await.map_err(|e| e.to_string())?;
     let list = conf
         .split_once("membership: \n")
         .and_then(|(_, list)| MemberList::from_dynamic_text("conf", list).ok());
@@ -149,7 +149,7 @@ async fn members_at(port: &ClientPort) -> Result<MemberList, String> {
 fn find_leader(release: &Release, settings: &str) -> Option<MemberList> {
     let ask = |host: String| async move {
         let port = client_port(release, settings, host).ok()?;
-        let srvr = port.word("srvr", ANSWER).await.ok()?;
+        let srvr = port.word("srvr", ANSWER_TIMEOUT).await.ok()?;
         ServerReport::parse(&srvr).ok().filter(|report| report.mode == Mode::Leader)?;
         // A cached address may belong to another release by now.
         members_at(&port).await.ok().filter(|list| release.foreign_member(list).is_none())
@@ -240,7 +240,7 @@ pub fn test_service(release: &Release, replicas: usize) -> Result<String, String
     let settings = settings::prepare(release)?;
     let port = client_port(release, &settings, release.name.clone())?;
     let tested = block_on(async {
-        port.open_session(ANSWER * 15).await?;
+        port.open_session(ANSWER_TIMEOUT * 15).await?;
         members_at(&port).await
     });
     let voters = tested.map_err(|why| format!("service {}: {why}", release.name))?.voters().count();
@@ -262,7 +262,7 @@ pub fn test_service(release: &Release, replicas: usize) -> Result<String, String
                     "{pods} pods serve, but the ensemble has {voters} voters; {MEND_VOTERS}"
                 ));
             }
-            _ => thread::sleep(ANSWER / 2),
+            _ => thread::sleep(ANSWER_TIMEOUT / 2),
         }
     }
 }

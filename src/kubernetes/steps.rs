@@ -12,7 +12,7 @@ use zkctl_ops::base::finding::{Finding, Severity};
 pub type Log = fn(&str);
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum Progress {
     /// Something was changed, and more is to do.
     Changed(String),
     Finished(String),
@@ -21,7 +21,7 @@ pub(super) enum Step {
 /// Why a step has not moved on.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Halt {
-    /// It may pass by itself, as does every error of the API server or of a pod, or be mended while the Job runs.
+    /// The cause may pass by itself, as does every error of the API server or of a pod, or be mended while the Job runs.
     Wait(Box<Finding>),
     /// The Job fails with this exit code.
     Fail(u8, Box<Finding>),
@@ -53,16 +53,16 @@ impl From<String> for Halt {
 pub(super) fn repeat(
     timeout: Duration,
     log: Log,
-    mut step: impl FnMut() -> Result<Step, Halt>,
+    mut step: impl FnMut() -> Result<Progress, Halt>,
 ) -> Result<(), Failure> {
     let (begun, mut logged) = (Instant::now(), String::new());
     loop {
         let mut finding = match step() {
-            Ok(Step::Changed(text)) => {
+            Ok(Progress::Changed(text)) => {
                 log(&text);
                 continue;
             }
-            Ok(Step::Finished(text)) => {
+            Ok(Progress::Finished(text)) => {
                 log(&text);
                 return Ok(());
             }

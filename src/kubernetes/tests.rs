@@ -16,7 +16,7 @@ use super::founding::{Founding, Restore};
 use super::release::Release;
 use super::scaling::{Hook, Scaling};
 use super::startup::{joining, open_volume};
-use super::steps::{Halt, Step};
+use super::steps::{Halt, Progress};
 use super::volume::{Content, Volume};
 use zkctl_proto::config::MemberList;
 use zkctl_proto::zxid::{Epoch, Zxid};
@@ -128,11 +128,11 @@ impl Simulated {
         (0..self.with(|state| state.replicas)).filter(starts).collect()
     }
 
-    fn run(&self, mut step: impl FnMut(&Simulated) -> Result<Step, Halt>) -> Result<(), String> {
+    fn run(&self, mut step: impl FnMut(&Simulated) -> Result<Progress, Halt>) -> Result<(), String> {
         for _ in 0..10 {
             match step(self) {
-                Ok(Step::Changed(_)) => {}
-                Ok(Step::Finished(_)) => return Ok(()),
+                Ok(Progress::Changed(_)) => {}
+                Ok(Progress::Finished(_)) => return Ok(()),
                 Err(Halt::Wait(finding) | Halt::Fail(_, finding)) => return Err(finding.to_string()),
             }
         }

@@ -94,7 +94,7 @@ pub(super) enum Content {
     Foreign {
         has_log: bool,
     },
-    /// Its server starts without further help.
+    /// The volume's server starts without further help.
     Member,
 }
 

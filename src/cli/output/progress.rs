@@ -20,7 +20,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) enum Plans {
     /// On stderr: before a question always, else unless quiet.
     Here,
-    /// They are the result, on stdout.
+    /// Plans are the command's result, on stdout.
     Elsewhere,
     /// Nowhere.
     Silent,

@@ -21,9 +21,9 @@ use zkctl_ops::runner::event::{Event, Reporter as _};
 use zkctl_runtime::own_binary;
 
 /// How often the terminal is read. macOS cannot wait for /dev/tty, and a blocked thread could not be cancelled.
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a prompt that Ctrl-C has ended waits for the signal to end the command.
-const INTERRUPT: Duration = Duration::from_secs(1);
+const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) struct LoginTerminal {
     progress: Arc<Progress>,
@@ -71,7 +71,7 @@ impl Terminal for LoginTerminal {
             match read_line(prompt, echo).await {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {
                     let _ = kill_current_process_group(Signal::INT);
-                    sleep(INTERRUPT).await;
+                    sleep(INTERRUPT_TIMEOUT).await;
                     None
                 }
                 line => line.ok(),
@@ -115,7 +115,7 @@ async fn read_line(prompt: &str, echo: bool) -> io::Result<String> {
             Ok(_) if b"\r\n".contains(&byte[0]) => return Ok(String::from_utf8_lossy(&line).into_owned()),
             Ok(_) => line.push(byte[0]),
             Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => {
-                sleep(POLL).await
+                sleep(POLL_INTERVAL).await
             }
             Err(error) => return Err(error),
         }

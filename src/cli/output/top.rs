@@ -37,7 +37,7 @@ pub(crate) enum Column {
 }
 
 impl Column {
-    /// Its key in JSON, and its heading.
+    /// The column's key in JSON, and its heading.
     fn names(self) -> (&'static str, &'static str) {
         match self {
             Column::Requests => ("requests_per_s", "REQ/S"),
@@ -88,7 +88,7 @@ pub(crate) enum List {
 }
 
 impl List {
-    /// Its key in JSON, and its columns.
+    /// The list's key in JSON, and its columns.
     fn parts(self) -> (&'static str, &'static [Column]) {
         use Column::*;
         match self {

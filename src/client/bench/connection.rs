@@ -15,7 +15,7 @@ use zkctl_proto::wire::frame;
 
 pub(super) const SESSION_MS: i32 = 30_000;
 /// Upper limit for the length of the answer to a handshake.
-const HANDSHAKE_MAX: usize = 1024;
+const HANDSHAKE_BYTES_MAX: usize = 1024;
 
 /// Kinds of requests that are measured separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -260,7 +260,7 @@ impl Connection {
         let State::Opening(_, answer) = &mut self.state else { return None };
         let invalid =
             |e| Some(Received::Invalid(format!("the server's answer to the handshake is invalid: {e}")));
-        let payload = match frame::next(answer, HANDSHAKE_MAX) {
+        let payload = match frame::next(answer, HANDSHAKE_BYTES_MAX) {
             Ok((payload, _)) => payload,
             Err(jute::Error::Short(_)) => return None,
             Err(e) => return invalid(e),

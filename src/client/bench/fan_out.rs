@@ -11,7 +11,7 @@ pub(super) enum Next {
 }
 
 /// Sessions that set their watches concurrently. More would only queue, and delay other clients.
-const AT_ONCE: usize = 64;
+const WATCH_REQUESTS_MAX: usize = 64;
 
 #[derive(Debug)]
 pub(super) struct FanOut {
@@ -34,7 +34,9 @@ impl FanOut {
 
     /// The session that is to set its watch now.
     pub(super) fn next_to_watch(&mut self) -> Option<usize> {
-        let may = self.change.is_none() && self.asked < self.sessions && self.asked - self.watching < AT_ONCE;
+        let may = self.change.is_none()
+            && self.asked < self.sessions
+            && self.asked - self.watching < WATCH_REQUESTS_MAX;
         may.then(|| {
             self.asked += 1;
             self.asked - 1
@@ -74,15 +76,15 @@ mod tests {
 
     #[test]
     fn a_change_begins_when_all_watch_and_ends_when_all_have_heard() {
-        let mut fan_out = FanOut::new(AT_ONCE + 1);
+        let mut fan_out = FanOut::new(WATCH_REQUESTS_MAX + 1);
         for at in [5, 7] {
-            assert!((0..AT_ONCE).all(|n| fan_out.next_to_watch() == Some(n)));
+            assert!((0..WATCH_REQUESTS_MAX).all(|n| fan_out.next_to_watch() == Some(n)));
             assert_eq!(fan_out.next_to_watch(), None);
             assert_eq!(fan_out.on_watching(at), Next::Wait);
-            assert_eq!(fan_out.next_to_watch(), Some(AT_ONCE));
-            assert!((1..AT_ONCE).all(|_| fan_out.on_watching(at) == Next::Wait));
+            assert_eq!(fan_out.next_to_watch(), Some(WATCH_REQUESTS_MAX));
+            assert!((1..WATCH_REQUESTS_MAX).all(|_| fan_out.on_watching(at) == Next::Wait));
             assert_eq!(fan_out.on_watching(at), Next::Change);
-            assert!((0..AT_ONCE).all(|_| fan_out.on_event() == Next::Wait));
+            assert!((0..WATCH_REQUESTS_MAX).all(|_| fan_out.on_event() == Next::Wait));
             assert_eq!(fan_out.next_to_watch(), None, "it would disturb the change that is measured");
             assert_eq!(fan_out.on_event(), Next::Heard(at));
         }

@@ -21,7 +21,7 @@ use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::opcode::xid;
 
 const TIMER: Token = Token(usize::MAX);
-const BUFFER: usize = 256 << 10;
+const BUFFER_BYTES: usize = 256 << 10;
 /// Pause between two attempts to connect.
 const RETRY_NS: u64 = 5_000_000;
 /// The same while the first sessions are opened, so that a server that refuses thousands is not kept busy.
@@ -119,7 +119,7 @@ impl<'a> Load<'a> {
             opening: Opening::default(),
             usage: Usage::default(),
             used: Usage::default(),
-            buffer: vec![0; BUFFER],
+            buffer: vec![0; BUFFER_BYTES],
         })
     }
 

@@ -189,7 +189,7 @@ const PING_SECONDS: u64 = 8;
 /// How long a server may take to accept a connection before the load begins.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longest data that a server accepts by default, together with a path.
-const VALUE_MAX: usize = zkctl_proto::limits::JUTE_MAX_BUFFER - 1024;
+const VALUE_BYTES_MAX: usize = zkctl_proto::limits::JUTE_MAX_BUFFER - 1024;
 
 fn check(options: &BenchOptions) -> Result<(), BenchError> {
     let refuse = |text: String| Err(BenchError::Option(text));
@@ -207,10 +207,10 @@ fn check(options: &BenchOptions) -> Result<(), BenchError> {
     if options.pipeline == 0 {
         return refuse("a pipeline of 0 requests would send nothing; use 1 or more".into());
     }
-    if options.value_bytes > VALUE_MAX {
+    if options.value_bytes > VALUE_BYTES_MAX {
         let got = options.value_bytes;
         return refuse(format!(
-            "{got} bytes of data: servers accept at most {VALUE_MAX} by default (jute.maxbuffer)"
+            "{got} bytes of data: servers accept at most {VALUE_BYTES_MAX} by default (jute.maxbuffer)"
         ));
     }
     if options.keys == 0 || options.keys > requests::KEYS_MAX {

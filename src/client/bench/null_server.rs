@@ -19,7 +19,7 @@ use zkctl_proto::wire::request::RequestHeader;
 
 const LISTENER: Token = Token(usize::MAX);
 const WAKER: Token = Token(usize::MAX - 1);
-const FRAME_MAX: usize = 64 << 20;
+const FRAME_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Debug)]
 pub(super) struct NullServer {
@@ -105,7 +105,7 @@ struct NullClient {
     opened: bool,
     /// The client has sent closeSession.
     ends: bool,
-    /// It has changed something, and its watchers are not notified yet.
+    /// The client has changed a znode, and the watchers are not notified yet.
     changed: bool,
 }
 
@@ -200,7 +200,7 @@ fn send(client: &mut NullClient) -> io::Result<()> {
 
 fn answer(client: &mut NullClient, answers: &Answers) {
     let mut used = 0;
-    while let Ok((payload, n)) = frame::next(&client.inbound[used..], FRAME_MAX) {
+    while let Ok((payload, n)) = frame::next(&client.inbound[used..], FRAME_BYTES_MAX) {
         used += n;
         if !client.opened {
             client.opened = true;

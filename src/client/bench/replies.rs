@@ -4,7 +4,7 @@ use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::reply::REPLY_HEADER_LEN;
 
 /// Bytes of a reply's length and header.
-const HEAD: usize = 4 + REPLY_HEADER_LEN;
+const HEAD_BYTES: usize = 4 + REPLY_HEADER_LEN;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Head {
@@ -16,7 +16,7 @@ pub(super) struct Head {
 #[derive(Debug, Default)]
 pub(super) struct Replies {
     /// The beginning of a header whose rest has not arrived.
-    held: [u8; HEAD],
+    held: [u8; HEAD_BYTES],
     have: usize,
     /// Bytes of the present body that are still to be skipped.
     skip: usize,
@@ -40,16 +40,16 @@ impl Replies {
             if bytes.is_empty() {
                 return Ok(());
             }
-            let head = if self.have == 0 && bytes.len() >= HEAD {
-                let (head, rest) = bytes.split_at(HEAD);
+            let head = if self.have == 0 && bytes.len() >= HEAD_BYTES {
+                let (head, rest) = bytes.split_at(HEAD_BYTES);
                 bytes = rest;
                 head
             } else {
-                let wanted = (HEAD - self.have).min(bytes.len());
+                let wanted = (HEAD_BYTES - self.have).min(bytes.len());
                 self.held[self.have..self.have + wanted].copy_from_slice(&bytes[..wanted]);
                 self.have += wanted;
                 bytes = &bytes[wanted..];
-                if self.have < HEAD {
+                if self.have < HEAD_BYTES {
                     return Ok(());
                 }
                 self.have = 0;

@@ -11,11 +11,11 @@ use zkctl_proto::wire::errcode::ErrorCode;
 
 /// Longer latencies are counted as this one.
 const LATENCY_MAX_NS: u64 = 600_000_000_000;
-const DIGITS: u8 = 3;
+const SIGNIFICANT_DIGITS: u8 = 3;
 
 fn histogram() -> Histogram<u64> {
     // Cannot fail: the bounds are constants, and valid.
-    Histogram::new_with_bounds(1, LATENCY_MAX_NS, DIGITS)
+    Histogram::new_with_bounds(1, LATENCY_MAX_NS, SIGNIFICANT_DIGITS)
         .unwrap_or_else(|e| unreachable!("a histogram's bounds: {e}"))
 }
 

@@ -22,7 +22,7 @@ use crate::four_letter_word;
 use zkctl_proto::limits;
 
 /// With fewer cores, the clients run on the same ones as the server.
-const APART_FROM: usize = 4;
+const PINNING_CORES_MIN: usize = 4;
 /// The most bytes that the znodes of a run take together, and how many there are at most: each server gets them anew.
 const KEYS_BYTES: usize = 32 << 20;
 const KEYS_MAX: u64 = 100_000;
@@ -30,7 +30,7 @@ const CLIENT_FAILED: &str = "a client failed; its message is above";
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long clients may take to make their znodes and to open their sessions.
 const CLIENTS_TIMEOUT: Duration = Duration::from_secs(60);
-const SHORTEST: Duration = Duration::from_millis(100);
+const DURATION_MIN: Duration = Duration::from_millis(100);
 
 /// The measurements of one server.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -75,7 +75,7 @@ impl Drop for TempDir {
     }
 }
 
-struct Server {
+struct ServerProcess {
     // Dropped in this order.
     process: Process,
     port: u16,
@@ -132,8 +132,8 @@ fn pause(length: Duration, stop: &AtomicBool) -> io::Result<()> {
     Ok(())
 }
 
-impl Server {
-    fn start(fronts: usize, cores: &[usize], stop: &AtomicBool) -> io::Result<Server> {
+impl ServerProcess {
+    fn start(fronts: usize, cores: &[usize], stop: &AtomicBool) -> io::Result<ServerProcess> {
         let nanos = UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
         let dir = std::env::temp_dir().join(format!("zkctl-scaling-{}-{nanos}", std::process::id()));
         let named = |e: io::Error| io::Error::new(e.kind(), format!("cannot make {}: {e}", dir.display()));
@@ -151,7 +151,7 @@ impl Server {
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("serve").arg(dir.join("zoo.cfg")).stdin(Stdio::null());
         command.stdout(fs::File::create(dir.join("log"))?).stderr(Stdio::null());
-        let server = Server { process: spawn(cores, &mut command)?, port, _dir: temp };
+        let server = ServerProcess { process: spawn(cores, &mut command)?, port, _dir: temp };
         let began = Instant::now();
         while server.received().is_none() {
             if began.elapsed() > START_TIMEOUT {
@@ -234,7 +234,7 @@ fn measure(
     servers: &[usize],
     clients: &[&[usize]],
 ) -> io::Result<Row> {
-    let server = Server::start(fronts, servers, &options.stop)?;
+    let server = ServerProcess::start(fronts, servers, &options.stop)?;
     let each = options.connections / clients.len();
     let keys = options.keys.min((KEYS_BYTES / options.value_bytes.max(1)) as u64).min(KEYS_MAX);
     let start = |cores: &&[usize]| {
@@ -269,13 +269,13 @@ pub fn run(options: &BenchOptions, mut each: impl FnMut(&Row)) -> io::Result<Sca
     let Length::Time(length) = options.length else {
         return Err(io::Error::other("--scaling measures for a duration, not a number of operations"));
     };
-    if length < SHORTEST {
+    if length < DURATION_MIN {
         return Err(io::Error::other("--scaling needs a duration of at least a tenth of a second (-t 0.1)"));
     }
     let own = affinity::get()?;
     // A container may have less processor time than cores.
     let count = own.len().min(thread::available_parallelism()?.get());
-    let apart = count >= APART_FROM;
+    let apart = count >= PINNING_CORES_MIN;
     let (servers, clients): (&[usize], Vec<&[usize]>) = if apart {
         let (servers, clients) = own[..count].split_at(count / 2);
         (servers, clients.chunks(1).take(options.connections.max(1)).collect())

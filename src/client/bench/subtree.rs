@@ -20,16 +20,16 @@ use zkctl_proto::wire::reply::ReplyHeader;
 use zkctl_proto::wire::request::{CreateRequest, PathIntRequest, WatchedRequest};
 
 /// Most requests that are sent together before their answers are read.
-const BATCH: usize = 200;
+const BATCH_REQUESTS_MAX: usize = 200;
 /// Approximate upper limit for the bytes of requests sent together.
 const BATCH_BYTES: usize = 1 << 20;
 /// Largest length of an answer: the names of a znode's children can take much space.
-const FRAME_MAX: usize = 1 << 30;
+const FRAME_BYTES_MAX: usize = 1 << 30;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to try to open the first session.
-const FIRST: Duration = Duration::from_secs(10);
+const FIRST_SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to try again before the run fails.
-const RETRY: Duration = Duration::from_secs(30);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 const SESSION_MS: i32 = 30_000;
 
 /// How a session is encrypted and authenticated.
@@ -83,7 +83,7 @@ impl SetupSession {
     fn frame(&mut self) -> io::Result<Vec<u8>> {
         let mut buffer = [0; 64 << 10];
         loop {
-            match frame::next(&self.inbound, FRAME_MAX) {
+            match frame::next(&self.inbound, FRAME_BYTES_MAX) {
                 Ok((payload, used)) => {
                     let payload = payload.to_vec();
                     self.inbound.drain(..used);
@@ -191,7 +191,7 @@ impl Subtree {
             servers: servers.to_vec(),
             access: (options.tls.clone(), authentication.clone()),
         };
-        let session = open_any(servers, &subtree.access, FIRST, Some(&options.stop))?;
+        let session = open_any(servers, &subtree.access, FIRST_SESSION_TIMEOUT, Some(&options.stop))?;
         let made = subtree.fill(options, session);
         if made.is_err() {
             let _ = subtree.remove();
@@ -201,7 +201,7 @@ impl Subtree {
 
     /// Creates more parents below the root.
     pub(super) fn add(&self, paths: impl Iterator<Item = String>) -> Result<(), BenchError> {
-        let mut session = open_any(&self.servers, &self.access, RETRY, None)?;
+        let mut session = open_any(&self.servers, &self.access, RETRY_TIMEOUT, None)?;
         self.create_all(&mut session, paths, b"").map(|()| session.close())
     }
 
@@ -226,7 +226,7 @@ impl Subtree {
         session.close();
         // Followers may lag behind. After a sync, no getData can miss a znode.
         for &server in BTreeSet::from_iter(&self.servers) {
-            let mut session = open_any(&[server], &self.access, RETRY, None)?;
+            let mut session = open_any(&[server], &self.access, RETRY_TIMEOUT, None)?;
             session.send(&[sync()]).map_err(|e| self.failed("cannot sync", e))?;
             session.close();
         }
@@ -239,7 +239,7 @@ impl Subtree {
         mut paths: impl Iterator<Item = String>,
         data: &[u8],
     ) -> Result<(), BenchError> {
-        let batch = (BATCH_BYTES / (data.len() + 100)).clamp(1, BATCH);
+        let batch = (BATCH_BYTES / (data.len() + 100)).clamp(1, BATCH_REQUESTS_MAX);
         loop {
             let requests: Vec<_> = paths.by_ref().take(batch).map(|p| create(&p, data)).collect();
             if requests.is_empty() {
@@ -256,13 +256,15 @@ impl Subtree {
     pub(super) fn remove(&self) -> Result<(), BenchError> {
         let began = Instant::now();
         loop {
-            let mut session = open_any(&self.servers, &self.access, RETRY, None)?;
+            let mut session = open_any(&self.servers, &self.access, RETRY_TIMEOUT, None)?;
             match self.delete_all(&mut session) {
                 Ok(()) => {
                     session.close();
                     return Ok(());
                 }
-                Err(error) if began.elapsed() >= RETRY => return Err(self.failed("cannot remove", error)),
+                Err(error) if began.elapsed() >= RETRY_TIMEOUT => {
+                    return Err(self.failed("cannot remove", error));
+                }
                 Err(_) => {}
             }
         }
@@ -288,7 +290,7 @@ impl Subtree {
                 all.push(child);
             }
         }
-        for batch in all.rchunks(BATCH) {
+        for batch in all.rchunks(BATCH_REQUESTS_MAX) {
             let requests: Vec<_> = batch.iter().rev().map(|p| delete(p)).collect();
             let answers = session.send(&requests)?;
             let bad = answers.iter().find(|(e, _)| !e.is_ok() && *e != ErrorCode::NONODE);

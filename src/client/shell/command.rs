@@ -200,7 +200,7 @@ pub(super) enum Request {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Wrong {
+pub(super) enum UsageError {
     /// There is no command of this name; the nearest one.
     Unknown(String, Option<&'static str>),
     /// The command cannot be used like this.
@@ -214,13 +214,13 @@ pub(super) fn find(name: &str) -> Option<&'static Spec> {
 }
 
 /// Understands the words of a command, and says what in them is deprecated.
-pub(super) fn parse(words: &[String]) -> Result<(Command, Option<&'static str>), Wrong> {
+pub(super) fn parse(words: &[String]) -> Result<(Command, Option<&'static str>), UsageError> {
     let Some((name, rest)) = words.split_first() else { return Ok((Command::Help(None), None)) };
     let Some(spec) = find(name) else {
         let known = nearest(name, COMMANDS.iter().map(|spec| spec.name));
-        return Err(Wrong::Unknown(name.clone(), known));
+        return Err(UsageError::Unknown(name.clone(), known));
     };
-    let wrong = |what: String| Wrong::Usage(spec.name, what);
+    let wrong = |what: String| UsageError::Usage(spec.name, what);
     let is_reconfig = spec.name == "reconfig";
     let rest = if is_reconfig { &reconfig::with_letters(rest) } else { rest };
     let parsed = Parsed::read(rest, spec.flags, spec.valued).map_err(wrong)?;
@@ -356,9 +356,9 @@ impl Parsed {
         }
         let ttl_ms = self.number('t')?.unwrap_or(0);
         // What fits beside the mark of a TTL in `ephemeralOwner`.
-        const TTL_MAX: i64 = (1 << 40) - 1;
-        if ttl && !(1..=TTL_MAX).contains(&ttl_ms) {
-            return Err(format!("ttl must be positive and cannot be larger than: {TTL_MAX}"));
+        const TTL_MAX_MS: i64 = (1 << 40) - 1;
+        if ttl && !(1..=TTL_MAX_MS).contains(&ttl_ms) {
+            return Err(format!("ttl must be positive and cannot be larger than: {TTL_MAX_MS}"));
         }
         let mode = match (e, s, c, ttl) {
             (true, true, ..) => CreateMode::EphemeralSequential,
@@ -434,7 +434,7 @@ impl Parsed {
 mod tests {
     use super::*;
 
-    fn read(line: &str) -> Result<(Command, Option<&'static str>), Wrong> {
+    fn read(line: &str) -> Result<(Command, Option<&'static str>), UsageError> {
         parse(&line.split(' ').map(str::to_owned).collect::<Vec<_>>())
     }
 
@@ -524,11 +524,11 @@ mod tests {
             ("reconfig -members x -file y", "-file and -members cannot be combined"),
         ] {
             match read(line) {
-                Err(Wrong::Usage(_, said)) => assert_eq!(said, why, "{line}"),
+                Err(UsageError::Usage(_, said)) => assert_eq!(said, why, "{line}"),
                 other => panic!("{line}: {other:?}"),
             }
         }
-        assert_eq!(read("lss /"), Err(Wrong::Unknown("lss".into(), Some("ls"))));
+        assert_eq!(read("lss /"), Err(UsageError::Unknown("lss".into(), Some("ls"))));
     }
 
     #[test]

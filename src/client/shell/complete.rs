@@ -5,7 +5,7 @@ use super::words::is_blank;
 
 /// The candidates for the last word of a line.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Wanted {
+pub enum Candidates {
     /// One of these words.
     Words(Vec<String>),
     /// A child of this znode whose name begins like this.
@@ -13,12 +13,12 @@ pub enum Wanted {
 }
 
 /// Where the last word of a line begins, and what can complete it.
-pub fn wanted(line: &str) -> (usize, Wanted) {
+pub fn wanted(line: &str) -> (usize, Candidates) {
     let start = word_start(line);
     let word = &line[start..];
     let before: Vec<&str> = line[..start].split(is_blank).filter(|word| !word.is_empty()).collect();
     let words = |all: &mut dyn Iterator<Item = &str>| {
-        Wanted::Words(all.filter(|one| one.starts_with(word)).map(|one| format!("{one} ")).collect())
+        Candidates::Words(all.filter(|one| one.starts_with(word)).map(|one| format!("{one} ")).collect())
     };
     let wanted = match before.as_slice() {
         [] | ["help"] => words(&mut COMMANDS.iter().map(|spec| spec.name)),
@@ -32,9 +32,9 @@ pub fn wanted(line: &str) -> (usize, Wanted) {
         _ => match word.trim_start_matches(['"', '\'']).rsplit_once('/') {
             Some((parent, prefix)) if word.trim_start_matches(['"', '\'']).starts_with('/') => {
                 let parent = if parent.is_empty() { "/" } else { parent };
-                Wanted::Child { parent: parent.into(), prefix: prefix.into() }
+                Candidates::Child { parent: parent.into(), prefix: prefix.into() }
             }
-            _ => Wanted::Words(Vec::new()),
+            _ => Candidates::Words(Vec::new()),
         },
     };
     (start, wanted)
@@ -80,9 +80,9 @@ mod tests {
 
     #[test]
     fn the_last_word_decides() {
-        let words = |all: &[&str]| Wanted::Words(all.iter().map(|w| format!("{w} ")).collect());
+        let words = |all: &[&str]| Candidates::Words(all.iter().map(|w| format!("{w} ")).collect());
         let child =
-            |parent: &str, prefix: &str| Wanted::Child { parent: parent.into(), prefix: prefix.into() };
+            |parent: &str, prefix: &str| Candidates::Child { parent: parent.into(), prefix: prefix.into() };
         for (line, start, wants) in [
             ("del", 0, words(&["delete", "deleteall", "delquota"])),
             ("help li", 5, words(&["listquota"])),

@@ -1,6 +1,6 @@
 //! What the shell says of errors and events: Apache ZooKeeper's words, and what to do next where that helps.
 
-use super::command::{COMMANDS, Request, Spec, Wrong, find, options_of};
+use super::command::{COMMANDS, Request, Spec, UsageError, find, options_of};
 use super::failure::{Failure, exit};
 use crate::{ClientError, ErrorCode, Event, WatchKind};
 use zkctl_proto::container::advice;
@@ -211,9 +211,9 @@ fn with_advice(failure: Failure, code: ErrorCode, path: &str, request: &Request)
     }
 }
 
-pub(super) fn wrong(wrong: &Wrong) -> Failure {
+pub(super) fn wrong(wrong: &UsageError) -> Failure {
     match wrong {
-        Wrong::Unknown(name, nearest) => {
+        UsageError::Unknown(name, nearest) => {
             let failure = Failure::new(exit::USAGE, format!("Command not found: {name}"));
             // A likeness of spelling is no reason to delete something.
             match nearest.filter(|near| !near.starts_with("del")) {
@@ -222,7 +222,7 @@ pub(super) fn wrong(wrong: &Wrong) -> Failure {
                 None => failure.next("`help` lists the commands"),
             }
         }
-        Wrong::Usage(name, why) => {
+        UsageError::Usage(name, why) => {
             let usage = find(name).map(usage).unwrap_or_default();
             Failure::new(exit::USAGE, format!("{name}: {why}\n{usage}"))
         }
@@ -242,7 +242,7 @@ pub(super) fn help(name: Option<&str>) -> Result<String, Failure> {
     };
     let spec = find(name).ok_or_else(|| {
         let nearest = zkctl_proto::config::nearest(name, COMMANDS.iter().map(|spec| spec.name));
-        wrong(&Wrong::Unknown(name.to_owned(), nearest))
+        wrong(&UsageError::Unknown(name.to_owned(), nearest))
     })?;
     let options = options_of(spec.name).iter().map(|(option, about)| format!("  {option:14}  {about}\n"));
     Ok(format!("{}\n{}\n{}", usage(spec), spec.about, options.collect::<String>()))

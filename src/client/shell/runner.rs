@@ -8,7 +8,7 @@ use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::command::{Command, Request, Wrong, parse};
+use super::command::{Command, Request, UsageError, parse};
 use super::execute::{Walk, execute};
 use super::failure::{Failure, exit};
 use super::quota::HardQuotas;
@@ -24,7 +24,7 @@ use zkctl_proto::wire::words::{Mode, ReportError, ServerReport};
 /// How many lines `history` shows before the newest, as Apache ZooKeeper does.
 const HISTORY_SHOWN: usize = 10;
 /// How long the servers may take to hear that a session ends; they find out by themselves otherwise.
-const CLOSE: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Apache ZooKeeper's exit code for an unknown command; it has 1 for every other failure.
 const APACHE_NOT_FOUND: u8 = 127;
@@ -221,7 +221,7 @@ impl Shell {
             Ok(parsed) => parsed,
             Err(wrong) => {
                 let code = self.failed(&messages::wrong(&wrong));
-                let unknown = matches!(wrong, Wrong::Unknown(..)) && self.style == OutputStyle::Apache;
+                let unknown = matches!(wrong, UsageError::Unknown(..)) && self.style == OutputStyle::Apache;
                 return Next::Line(if unknown { APACHE_NOT_FOUND } else { code });
             }
         };
@@ -294,7 +294,7 @@ impl Shell {
     pub async fn end(&mut self) -> bool {
         let Some(client) = self.client.send_replace(None) else { return false };
         if matches!(client.link(), Link::Connected { .. }) {
-            let _ = timeout(CLOSE, client.close()).await;
+            let _ = timeout(CLOSE_TIMEOUT, client.close()).await;
         }
         true
     }

@@ -6,10 +6,10 @@ use tokio::time::{Instant, sleep_until};
 
 /// Znodes per second, unless the operator names a rate.
 pub const DEFAULT_RATE: u32 = 10_000;
-/// So many bytes of values count as one more znode.
+/// This number of bytes in values counts as one more znode.
 const BYTES_PER_ZNODE: usize = 4 << 10;
 /// Under a limit, a batch holds the work of this time. Other clients wait behind at most one batch.
-const SLICE: Duration = Duration::from_millis(5);
+const BATCH_DURATION: Duration = Duration::from_millis(5);
 /// The most znodes and the most bytes of values in a batch. One larger value goes alone.
 const BATCH_MAX: (usize, usize) = (4096, 2 << 20);
 
@@ -29,7 +29,7 @@ impl Pace {
     pub fn znodes(&self) -> usize {
         match self.rate {
             0 => BATCH_MAX.0,
-            rate => ((SLICE * rate).as_secs() as usize).clamp(1, BATCH_MAX.0),
+            rate => ((BATCH_DURATION * rate).as_secs() as usize).clamp(1, BATCH_MAX.0),
         }
     }
 

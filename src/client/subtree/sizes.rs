@@ -74,7 +74,7 @@ impl Usage {
 
 /// A znode whose descendants are still to come.
 struct Ancestor {
-    /// Its path is this prefix of the last znode's.
+    /// The ancestor's path is the start of the last znode's path, with this length.
     path_len: usize,
     size: Size,
     children: u64,

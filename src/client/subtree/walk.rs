@@ -30,7 +30,7 @@ pub struct Detail {
 
 enum State {
     Unlisted,
-    /// Its children follow it in `Walk::pending`.
+    /// The znode's children follow it in `Walk::pending`.
     Listed(Box<Stat>),
     Unreadable,
 }

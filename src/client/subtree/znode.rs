@@ -26,7 +26,7 @@ pub enum Hidden {
     Masked,
 }
 
-/// It has no `Debug`, because data and ACL may hold secrets.
+/// This type has no `Debug`, because data and ACL may hold secrets.
 #[derive(Clone, Default)]
 pub struct Znode {
     /// Relative to the top of the subtree.

@@ -11,7 +11,7 @@ mod writes;
 pub use writes::Writes;
 
 use crate::session::SessionTable;
-use crate::tree::charsets::Charset;
+use crate::tree::charsets::DigestCharset;
 use crate::tree::{DigestCheck, Loader, Tree, TreeOptions};
 use crate::zab::{Message, Proposal};
 use bytes::Bytes;
@@ -178,7 +178,7 @@ impl Shadow {
 
     /// The charset in which the leader computes its digests, if that is not UTF-8.
     pub fn digest_charset(&self) -> Option<&'static str> {
-        Charset::of_digests(&self.tree).map(Charset::name)
+        DigestCharset::of_digests(&self.tree).map(DigestCharset::name)
     }
 
     /// Ends the run. Returns false while the shadow must stay on its link, for the txns that the leader has proposed until now.

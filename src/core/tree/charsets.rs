@@ -7,29 +7,29 @@ use super::{Tree, content_crc, node_digest};
 
 /// A JVM's default charset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Charset {
+pub enum DigestCharset {
     /// Of the locale `C`, which systemd and most container images leave to a process.
     Ascii,
     Latin1,
 }
 
-impl Charset {
-    const ALL: [Charset; 2] = [Charset::Ascii, Charset::Latin1];
+impl DigestCharset {
+    const ALL: [DigestCharset; 2] = [DigestCharset::Ascii, DigestCharset::Latin1];
 
     pub fn name(self) -> &'static str {
         match self {
-            Charset::Ascii => "ASCII",
-            Charset::Latin1 => "ISO-8859-1",
+            DigestCharset::Ascii => "ASCII",
+            DigestCharset::Latin1 => "ISO-8859-1",
         }
     }
 
     /// The charset that has explained a digest which differed from the tree's own.
-    pub fn of_digests(tree: &Tree) -> Option<Charset> {
+    pub fn of_digests(tree: &Tree) -> Option<DigestCharset> {
         tree.charsets.matched
     }
 
     fn encode(self, path: &str) -> Vec<u8> {
-        let is_known = |byte: &u8| self == Charset::Latin1 || byte.is_ascii();
+        let is_known = |byte: &u8| self == DigestCharset::Latin1 || byte.is_ascii();
         path.chars().map(|letter| u8::try_from(letter).ok().filter(is_known).unwrap_or(b'?')).collect()
     }
 }
@@ -38,10 +38,10 @@ impl Charset {
 pub(super) struct CharsetDigests {
     /// A path that is not ASCII was ever created. Otherwise all charsets give the same digest.
     pub(super) can_differ: bool,
-    /// By how much the digest in each of `Charset::ALL` exceeds the tree's own. It is kept only after a first mismatch, so
+    /// By how much the digest in each of `DigestCharset::ALL` exceeds the tree's own. It is kept only after a first mismatch, so
     /// that it costs nothing among servers that agree.
     excess: Option<[u64; 2]>,
-    matched: Option<Charset>,
+    matched: Option<DigestCharset>,
 }
 
 /// Whether a server with the same znodes as `tree` can have computed `digest`.
@@ -62,7 +62,7 @@ impl Tree {
         }
         let excess = self.charsets.excess.unwrap_or_default();
         let found = excess.iter().position(|excess| self.digest.wrapping_add(*excess) == digest);
-        self.charsets.matched = found.map(|at| Charset::ALL[at]).or(self.charsets.matched);
+        self.charsets.matched = found.map(|at| DigestCharset::ALL[at]).or(self.charsets.matched);
         found.is_some()
     }
 
@@ -86,7 +86,7 @@ impl Tree {
         if path.is_ascii() || node.is_outside_digest() {
             return;
         }
-        for (excess, charset) in self.charsets.excess.iter_mut().flatten().zip(Charset::ALL) {
+        for (excess, charset) in self.charsets.excess.iter_mut().flatten().zip(DigestCharset::ALL) {
             let digest = node_digest(content_crc(&charset.encode(&path), node.data()), &node.stat());
             *excess = change(*excess, u64::from(digest).wrapping_sub(node.digest().into()));
         }

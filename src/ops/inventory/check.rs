@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::ensemble::{Become, Connection, Ensemble, Node, Scope, may_clash, one_address};
 use super::secrets::{is_elsewhere, is_secret};
-use super::spans::Step;
+use super::spans::PathPart;
 use super::walk::At;
 use zkctl_proto::config::{Draft, MyId, SESSION_KEY_MIN, is_loopback, names_members};
 
@@ -15,7 +15,7 @@ pub(super) fn check(top: &At<'_>, ensemble: &Ensemble) {
     let place = |index: usize, key: &str| At {
         document: top.document,
         value: top.value,
-        path: vec![Step::Key("nodes".into()), Step::Index(index), Step::Key(key.into())],
+        path: vec![PathPart::Key("nodes".into()), PathPart::Index(index), PathPart::Key(key.into())],
     };
     let node_place = |index: usize, key: &str| {
         let at = place(index, key);

@@ -42,7 +42,7 @@ pub struct DraftOptions {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Login {
-    /// Its server's id; its position by default.
+    /// The node's server id; its position by default.
     pub id: Option<usize>,
     pub user: Option<String>,
     pub port: Option<u16>,

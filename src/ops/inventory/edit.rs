@@ -12,7 +12,7 @@ use super::ensemble::{Ensemble, Node};
 use super::layout::{append_item, place_in, remove_item, remove_key};
 use super::parse::{PORTS, parse};
 use super::problem::InventoryProblem;
-use super::spans::Step;
+use super::spans::PathPart;
 use super::walk::same_word;
 use super::yaml::{self, Value};
 use crate::engine::Engine;
@@ -41,14 +41,14 @@ pub struct NewNode {
     pub address: Option<String>,
     pub engine: Engine,
     pub role: Role,
-    /// Its client, quorum and election port, where they differ from the defaults.
+    /// The node's client, quorum and election port, where they differ from the defaults.
     pub ports: [Option<u16>; 3],
     /// When it takes over its id (`Node::joined`).
     pub joined: i64,
 }
 
-fn path(steps: &[&str], index: Option<usize>) -> Vec<Step> {
-    steps.iter().map(|key| Step::Key((*key).into())).chain(index.map(Step::Index)).collect()
+fn path(steps: &[&str], index: Option<usize>) -> Vec<PathPart> {
+    steps.iter().map(|key| PathPart::Key((*key).into())).chain(index.map(PathPart::Index)).collect()
 }
 
 /// Gives a node a role.

@@ -185,10 +185,10 @@ pub enum HostKeys {
 /// How commands become root.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Become {
-    /// They run as the ssh user.
+    /// Commands run as the ssh user.
     #[default]
     No,
-    /// They run under sudo.
+    /// Commands run under sudo.
     Sudo,
 }
 
@@ -244,7 +244,7 @@ impl ApacheStart {
 /// The Apache ZooKeeper that zkctl installs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Apache {
-    /// Its -bin archive: an absolute path on the operator's machine, or a URL. The same for all nodes.
+    /// Apache ZooKeeper's -bin archive: an absolute path on the operator's machine, or a URL. The same for all nodes.
     pub archive: Option<String>,
     /// SHA-512 of the archive, if the inventory has it.
     pub sha512: Option<String>,
@@ -322,7 +322,7 @@ impl Node {
         self.config.get(key).is_some_and(|found| found.trim().eq_ignore_ascii_case(value))
     }
 
-    /// Its entry in the member list.
+    /// The node's entry in the member list.
     pub fn member(&self) -> Member {
         Member {
             sid: self.sid,

@@ -32,7 +32,7 @@ pub(crate) const KRB5_CONF: &str = "java.security.krb5.conf";
 /// The start of the settings that the JAAS file is made of. The zoo.cfg of either engine has them.
 pub(crate) const OF_JAAS: &str = "zkctl.jaas.";
 pub(crate) const KEYTAB: &str = "zkctl.jaas.keytab";
-/// Its value keeps `_HOST`, so that a node's settings do not depend on its address.
+/// The value of this setting keeps `_HOST`, so that a node's settings do not depend on its address.
 pub(crate) const PRINCIPAL: &str = "zkctl.jaas.principal";
 /// `accepted` or `required`; absent if clients do not use Kerberos.
 pub(crate) const CLIENTS: &str = "zkctl.jaas.clients";
@@ -48,7 +48,7 @@ const REQUIRED: &str = "sessionRequireClientSASLAuth";
 const PROVIDER: (&str, &str) =
     ("authProvider.sasl", "org.apache.zookeeper.server.auth.SASLAuthenticationProvider");
 const ALLOW_DIGEST: &str = "zkctl.kerberos.allowDigest";
-/// They would choose other sections than the JAAS file has.
+/// These settings would choose other sections than the JAAS file has.
 const SECTIONS: [&str; 3] =
     ["sasl.serverconfig", "quorum.auth.learner.saslLoginContext", "quorum.auth.server.saslLoginContext"];
 

@@ -4,7 +4,7 @@
 
 use std::ops::Range;
 
-use super::spans::{self, Kind, Step, Tree, dash_before, line_start};
+use super::spans::{self, Kind, PathPart, Tree, dash_before, line_start};
 
 /// The offset after the line break that follows `at`.
 fn line_end(text: &str, at: usize) -> usize {
@@ -73,7 +73,13 @@ fn insert_lines(text: &mut String, at: usize, lines: &str) {
 }
 
 /// Sets a key of the mapping at `at`. A new key goes after the first of `anchors` that exists, else after the last key.
-pub(super) fn place_in(text: &str, at: &[Step], anchors: &[&str], key: &str, value: &str) -> Option<String> {
+pub(super) fn place_in(
+    text: &str,
+    at: &[PathPart],
+    anchors: &[&str],
+    key: &str,
+    value: &str,
+) -> Option<String> {
     let tree = spans::parse(text).ok()??;
     let Kind::Map { pairs, flow } = &tree.at(at)?.kind else { return None };
     let mut out = text.to_owned();
@@ -98,13 +104,13 @@ pub(super) fn place_in(text: &str, at: &[Step], anchors: &[&str], key: &str, val
 }
 
 /// Removes a key from a mapping, and the mapping with its last key. A missing key is no error.
-pub(super) fn remove_key(text: &str, at: &[Step], key: &str) -> Option<String> {
+pub(super) fn remove_key(text: &str, at: &[PathPart], key: &str) -> Option<String> {
     let tree = spans::parse(text).ok()??;
     let Some(Kind::Map { pairs, flow }) = tree.at(at).map(|found| &found.kind) else {
         return Some(text.to_owned());
     };
     let Some(index) = pairs.iter().position(|pair| pair.key == key) else { return Some(text.to_owned()) };
-    if let ([_], Some((Step::Key(parent), above))) = (&pairs[..], at.split_last()) {
+    if let ([_], Some((PathPart::Key(parent), above))) = (&pairs[..], at.split_last()) {
         return remove_key(text, above, parent);
     }
     let all: Vec<Range<usize>> = pairs.iter().map(spans::Pair::span).collect();
@@ -113,7 +119,7 @@ pub(super) fn remove_key(text: &str, at: &[Step], key: &str) -> Option<String> {
 }
 
 /// Removes an item of the list at `at`. `name` is what comments would call it.
-pub(super) fn remove_item(text: &str, at: &[Step], index: usize, name: &str) -> Option<String> {
+pub(super) fn remove_item(text: &str, at: &[PathPart], index: usize, name: &str) -> Option<String> {
     let tree = spans::parse(text).ok()??;
     let Kind::Seq { items, flow } = &tree.at(at)?.kind else { return None };
     let span = |item: &Tree| match flow {
@@ -180,7 +186,7 @@ fn with_comma(
 }
 
 /// Appends a mapping to the list at `at`, in the style of the last item.
-pub(super) fn append_item(text: &str, at: &[Step], entries: &[String]) -> Option<String> {
+pub(super) fn append_item(text: &str, at: &[PathPart], entries: &[String]) -> Option<String> {
     let tree = spans::parse(text).ok()??;
     let Kind::Seq { items, flow } = &tree.at(at)?.kind else { return None };
     let last = items.last()?;

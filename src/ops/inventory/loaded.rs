@@ -11,7 +11,7 @@ use super::secrets;
 #[derive(Clone)]
 pub struct Inventory {
     pub ensemble: Ensemble,
-    /// Its text, for edits. Lines end in `\n`, whatever the file has.
+    /// The inventory's text, for edits. Lines end in `\n`, whatever the file has.
     pub text: String,
     pub warnings: Vec<InventoryProblem>,
     /// `cluster_id`.
@@ -27,7 +27,7 @@ impl Inventory {
         self.extra.get(node).cloned().unwrap_or_default()
     }
 
-    /// Its values that earlier releases read in another way.
+    /// The inventory's values that earlier releases read in another way.
     pub(crate) fn rereadings(&self) -> Vec<Rereading> {
         [self.rereadings.clone(), secrets::rereadings(&self.ensemble)].concat()
     }

@@ -18,25 +18,25 @@ const NO_STATE: &str = "/dev/null/.zkctl";
 
 /// How the inventory was selected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Why {
-    /// It was given on the command line.
+pub enum SelectedBy {
+    /// The inventory was given on the command line.
     Argument,
     /// `ZKCTL_INVENTORY` names it.
     Environment,
-    /// It was the last one deployed from this project.
+    /// The inventory was the last one deployed from this project.
     Current,
-    /// It is the only file in `inventories/`.
+    /// The inventory is the only file in `inventories/`.
     Only,
 }
 
-impl Why {
+impl SelectedBy {
     /// The reason, as shown to the operator.
     pub fn remark(self) -> &'static str {
         match self {
-            Why::Argument => "as given",
-            Why::Environment => "from ZKCTL_INVENTORY",
-            Why::Current => "deployed from here last",
-            Why::Only => "the only one in inventories/",
+            SelectedBy::Argument => "as given",
+            SelectedBy::Environment => "from ZKCTL_INVENTORY",
+            SelectedBy::Current => "deployed from here last",
+            SelectedBy::Only => "the only one in inventories/",
         }
     }
 }
@@ -194,12 +194,12 @@ pub fn locate(
     directory: &Path,
     argument: Option<&Path>,
     environment: Option<&Path>,
-) -> Result<(PathBuf, Why), NotLocated> {
+) -> Result<(PathBuf, SelectedBy), NotLocated> {
     if let Some(path) = argument {
-        return Ok((by_name(directory, path)?, Why::Argument));
+        return Ok((by_name(directory, path)?, SelectedBy::Argument));
     }
     if let Some(path) = environment.filter(|p| !p.as_os_str().is_empty()) {
-        return Ok((by_name(directory, path)?, Why::Environment));
+        return Ok((by_name(directory, path)?, SelectedBy::Environment));
     }
     // The check comes second, so that it covers a file that appears during the search.
     let found = search(directory);
@@ -208,14 +208,14 @@ pub fn locate(
 }
 
 /// The project's last deployed inventory, or else its only one.
-fn search(directory: &Path) -> Result<(PathBuf, Why), NotLocated> {
+fn search(directory: &Path) -> Result<(PathBuf, SelectedBy), NotLocated> {
     let project = nearest_project(directory);
     let from_here = |path: PathBuf| path.strip_prefix(directory).map(Path::to_owned).unwrap_or(path);
     let current = current_file(project);
     if let Some(recorded) = read_path(&current) {
         let current = current.strip_prefix(directory).unwrap_or(&current).display();
         return match last_deployed(project, &recorded) {
-            Ok(path) => Ok((from_here(path), Why::Current)),
+            Ok(path) => Ok((from_here(path), SelectedBy::Current)),
             Err(what) => Err(NotLocated(format!(
                 "{current} names {what}; name an inventory with -i, or remove {current}"
             ))),
@@ -223,7 +223,7 @@ fn search(directory: &Path) -> Result<(PathBuf, Why), NotLocated> {
     }
     let mut found: Vec<PathBuf> = candidates(project).into_iter().map(from_here).collect();
     match found.len() {
-        1 => Ok((found.remove(0), Why::Only)),
+        1 => Ok((found.remove(0), SelectedBy::Only)),
         0 if zkctl_proto::container::run_dir().is_some() => Err(NotLocated(
             "no inventory: a container does not use one. Use `zkctl health` or `zkServer.sh status` to \
              see the server's state, and `zkctl shell` to browse znodes. Start, stop and configure the \

@@ -60,7 +60,7 @@ pub use ensemble::{
 };
 pub(crate) use ensemble::{LISTEN_ON_ALL, is_wildcard};
 pub use loaded::Inventory;
-pub use locate::{NotLocated, Why, current_file, locate, locate_if_any, remember, state_dir};
+pub use locate::{NotLocated, SelectedBy, current_file, locate, locate_if_any, remember, state_dir};
 pub(crate) use locate::{create_state_dir, current_inventory};
 pub use parse::{Parsed, parse};
 pub(crate) use paths::{normal, secret_file};

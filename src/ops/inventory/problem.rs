@@ -4,13 +4,13 @@ use std::fmt;
 use std::ops::Range;
 
 use super::secrets::is_secret;
-use super::spans::{self, Step, line_and_column, line_start};
+use super::spans::{self, PathPart, line_and_column, line_start};
 use zkctl_proto::text::raw_byte;
 
 /// Characters of a source line that are shown on each side of the position.
-const CONTEXT_MAX: usize = 120;
+const CONTEXT_CHARS_MAX: usize = 120;
 /// Characters of a message, which may quote a value of any length.
-const MESSAGE_MAX: usize = 400;
+const MESSAGE_CHARS_MAX: usize = 400;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InventoryProblem {
@@ -49,7 +49,7 @@ impl InventoryProblem {
         message: String,
         help: Option<String>,
     ) -> InventoryProblem {
-        let shown = |text: String| shortened(&text, MESSAGE_MAX);
+        let shown = |text: String| shortened(&text, MESSAGE_CHARS_MAX);
         InventoryProblem {
             file: file.into(),
             place: span.as_ref().map(|span| line_and_column(text, span.start)),
@@ -66,8 +66,8 @@ impl InventoryProblem {
         let mut subject = Subject { node: None, keys: Vec::new() };
         for step in path {
             match step {
-                Step::Index(node) => subject = Subject { node: Some(node), keys: Vec::new() },
-                Step::Key(key) => subject.keys.push(key),
+                PathPart::Index(node) => subject = Subject { node: Some(node), keys: Vec::new() },
+                PathPart::Key(key) => subject.keys.push(key),
             }
         }
         subject
@@ -89,8 +89,9 @@ impl Snippet {
             (Some(secret), at) if at >= secret => (secret + 1, "(hidden)".len()),
             (_, at) => (at.min(whole.len()), text[span].lines().next().unwrap_or("").chars().count()),
         };
-        let from = line[..at].char_indices().rev().nth(CONTEXT_MAX).map_or(0, |(from, _)| from);
-        let (head, tail) = (shortened(&line[from..at], CONTEXT_MAX + 1), shortened(&line[at..], CONTEXT_MAX));
+        let from = line[..at].char_indices().rev().nth(CONTEXT_CHARS_MAX).map_or(0, |(from, _)| from);
+        let (head, tail) =
+            (shortened(&line[from..at], CONTEXT_CHARS_MAX + 1), shortened(&line[at..], CONTEXT_CHARS_MAX));
         let before = head.chars().map(|c| if c == '\t' { '\t' } else { ' ' }).collect();
         Snippet { offset, width: width.min(tail.chars().count()).max(1), line: head + &tail, before }
     }

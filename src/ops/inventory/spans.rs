@@ -38,7 +38,7 @@ impl Pair {
 
 /// One component of the path to a nested value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum PathPart {
     Key(String),
     Index(usize),
 }
@@ -55,20 +55,20 @@ pub(super) struct Duplicate {
 
 impl Tree {
     /// The value at `path`, if any.
-    pub(super) fn at(&self, path: &[Step]) -> Option<&Tree> {
+    pub(super) fn at(&self, path: &[PathPart]) -> Option<&Tree> {
         match (path.split_first(), &self.kind) {
             (None, _) => Some(self),
-            (Some((Step::Key(key), rest)), Kind::Map { pairs, .. }) => {
+            (Some((PathPart::Key(key), rest)), Kind::Map { pairs, .. }) => {
                 pairs.iter().find(|p| p.key == *key)?.value.at(rest)
             }
-            (Some((Step::Index(i), rest)), Kind::Seq { items, .. }) => items.get(*i)?.at(rest),
+            (Some((PathPart::Index(i), rest)), Kind::Seq { items, .. }) => items.get(*i)?.at(rest),
             _ => None,
         }
     }
 
     /// The mapping entry at `path`, if the path ends in a key.
-    pub(super) fn key_at(&self, path: &[Step]) -> Option<&Pair> {
-        let (Step::Key(key), parent) = path.split_last()? else { return None };
+    pub(super) fn key_at(&self, path: &[PathPart]) -> Option<&Pair> {
+        let (PathPart::Key(key), parent) = path.split_last()? else { return None };
         match &self.at(parent)?.kind {
             Kind::Map { pairs, .. } => pairs.iter().find(|p| p.key == *key),
             _ => None,
@@ -76,16 +76,16 @@ impl Tree {
     }
 
     /// The path of the innermost entry that holds the byte at `offset`.
-    pub(super) fn path_to(&self, offset: usize) -> Vec<Step> {
+    pub(super) fn path_to(&self, offset: usize) -> Vec<PathPart> {
         let inner = match &self.kind {
             Kind::Scalar => None,
             Kind::Map { pairs, .. } => {
                 let pair = pairs.iter().find(|pair| pair.span().contains(&offset));
-                pair.map(|pair| (Step::Key(pair.key.clone()), &pair.value))
+                pair.map(|pair| (PathPart::Key(pair.key.clone()), &pair.value))
             }
             Kind::Seq { items, .. } => {
                 let at = items.iter().position(|item| item.span.contains(&offset));
-                at.map(|at| (Step::Index(at), &items[at]))
+                at.map(|at| (PathPart::Index(at), &items[at]))
             }
         };
         inner.map(|(step, value)| [vec![step], value.path_to(offset)].concat()).unwrap_or_default()
@@ -282,11 +282,11 @@ mod tests {
     const TEXT: &str = "# head\ncluster: prod # name\nssh:\n  user: 'o''p'\n  jump: [a, \"b:c\"]\nnodes:\n\
         - name: zk1\n  id: 1\n-   { name: zk2, id: 2, config: { a.b: 1 } }\n# tail\nnote: |\n  x: y\nend: z\n";
 
-    fn key(k: &str) -> Step {
-        Step::Key(k.into())
+    fn key(k: &str) -> PathPart {
+        PathPart::Key(k.into())
     }
 
-    fn at<'a>(text: &'a str, path: &[Step]) -> &'a str {
+    fn at<'a>(text: &'a str, path: &[PathPart]) -> &'a str {
         let tree = parse(text).unwrap().unwrap();
         &text[tree.at(path).unwrap().span.clone()]
     }
@@ -295,13 +295,13 @@ mod tests {
     fn values_are_found_where_they_stand() {
         assert_eq!(at(TEXT, &[key("cluster")]), "prod");
         assert_eq!(at(TEXT, &[key("ssh"), key("user")]), "'o''p'");
-        assert_eq!(at(TEXT, &[key("ssh"), key("jump"), Step::Index(1)]), "\"b:c\"");
-        assert_eq!(at(TEXT, &[key("nodes"), Step::Index(0), key("id")]), "1");
-        assert_eq!(at(TEXT, &[key("nodes"), Step::Index(1), key("config"), key("a.b")]), "1");
-        assert_eq!(at(TEXT, &[key("nodes"), Step::Index(0)]), "name: zk1\n  id: 1");
+        assert_eq!(at(TEXT, &[key("ssh"), key("jump"), PathPart::Index(1)]), "\"b:c\"");
+        assert_eq!(at(TEXT, &[key("nodes"), PathPart::Index(0), key("id")]), "1");
+        assert_eq!(at(TEXT, &[key("nodes"), PathPart::Index(1), key("config"), key("a.b")]), "1");
+        assert_eq!(at(TEXT, &[key("nodes"), PathPart::Index(0)]), "name: zk1\n  id: 1");
         assert_eq!(at(TEXT, &[key("end")]), "z");
         let tree = parse(TEXT).unwrap().unwrap();
-        let pair = tree.key_at(&[key("nodes"), Step::Index(1), key("name")]).unwrap();
+        let pair = tree.key_at(&[key("nodes"), PathPart::Index(1), key("name")]).unwrap();
         assert_eq!(line_and_column(TEXT, pair.key_span.start), (9, 7));
     }
 
@@ -341,7 +341,7 @@ mod tests {
             let text: String = keys.iter().map(|(k, v)| format!("{k}: {v}\n")).collect();
             let tree = parse(&text).unwrap().unwrap();
             for (k, v) in &keys {
-                let span = tree.at(&[Step::Key(k.clone())]).unwrap().span.clone();
+                let span = tree.at(&[PathPart::Key(k.clone())]).unwrap().span.clone();
                 proptest::prop_assert_eq!(&text[span], v.as_str());
             }
         }

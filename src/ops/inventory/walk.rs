@@ -6,7 +6,7 @@ use std::ops::{Range, RangeInclusive};
 use super::earlier::Rereading;
 use super::limits::PROBLEMS_MAX;
 use super::problem::InventoryProblem;
-use super::spans::{Step, Tree};
+use super::spans::{PathPart, Tree};
 use super::yaml::{MERGE_KEY, Value};
 use crate::base::finding::{Finding, Severity};
 use zkctl_proto::config::nearest;
@@ -82,11 +82,11 @@ impl Findings {
 pub(super) struct At<'a> {
     pub(super) document: &'a Document<'a>,
     pub(super) value: &'a Value,
-    pub(super) path: Vec<Step>,
+    pub(super) path: Vec<PathPart>,
 }
 
 impl<'a> At<'a> {
-    fn child(&self, step: Step, value: &'a Value) -> At<'a> {
+    fn child(&self, step: PathPart, value: &'a Value) -> At<'a> {
         let mut path = self.path.clone();
         path.push(step);
         At { document: self.document, value, path }
@@ -130,7 +130,7 @@ impl<'a> At<'a> {
 
     /// The value under a key, even if it is null.
     pub(super) fn entry(&self, key: &str) -> Option<At<'a>> {
-        Some(self.child(Step::Key(key.into()), self.value.get(key)?))
+        Some(self.child(PathPart::Key(key.into()), self.value.get(key)?))
     }
 
     /// The value under a key; `None` when absent or null.
@@ -151,7 +151,7 @@ impl<'a> At<'a> {
         for (name, value) in
             entries.iter().filter(|(name, _)| !known.contains(&name.as_str()) && !is_free(name))
         {
-            let at = self.child(Step::Key(name.clone()), value);
+            let at = self.child(PathPart::Key(name.clone()), value);
             if self.document.problems.is_full() {
                 break;
             } else if name == MERGE_KEY {
@@ -182,7 +182,10 @@ impl<'a> At<'a> {
             self.problem("a mapping is expected here", Some("write `key: value`, one on each line".into()));
             return Vec::new();
         };
-        entries.iter().map(|(key, value)| (key.clone(), self.child(Step::Key(key.clone()), value))).collect()
+        entries
+            .iter()
+            .map(|(key, value)| (key.clone(), self.child(PathPart::Key(key.clone()), value)))
+            .collect()
     }
 
     pub(super) fn items(&self) -> Vec<At<'a>> {
@@ -190,7 +193,7 @@ impl<'a> At<'a> {
             self.problem("a list is expected here", Some("start each item with a dash and a space".into()));
             return Vec::new();
         };
-        items.iter().enumerate().map(|(i, value)| self.child(Step::Index(i), value)).collect()
+        items.iter().enumerate().map(|(i, value)| self.child(PathPart::Index(i), value)).collect()
     }
 
     /// A scalar as it was typed.

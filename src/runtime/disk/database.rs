@@ -12,7 +12,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use zkctl_core::session::SessionTable;
 use zkctl_core::storage::{self, Dir, Disk, FileRef, LogReader, RecoveryOptions, SnapshotName};
-use zkctl_core::tree::charsets::{self, Charset};
+use zkctl_core::tree::charsets::{self, DigestCharset};
 use zkctl_core::tree::{ExtendedTypes, Tree};
 use zkctl_proto::format::contents::{Contents, Digest};
 use zkctl_proto::format::{files, snapshot, txn_log};
@@ -167,7 +167,7 @@ impl Database {
     /// The charset in which Apache ZooKeeper has computed the digests, if that was not UTF-8.
     #[doc(hidden)]
     pub fn digest_charset(&self) -> Option<&'static str> {
-        Charset::of_digests(&self.tree).map(Charset::name)
+        DigestCharset::of_digests(&self.tree).map(DigestCharset::name)
     }
 
     /// The first txn of the logs that was left out.

@@ -1,4 +1,4 @@
-//! Replaces the ACL of a znode, and stops the mistakes that nobody but a super user could undo.
+//! Replaces the ACL of a znode, and stops the mistakes that only a super user could undo.
 
 use axum::Json;
 use axum::extract::State;
@@ -9,13 +9,13 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::tree::{explain, writer_of};
-use super::{Refusal, Reply, Shared};
+use super::{HttpError, Reply, Shared};
 use zkctl_client::subtree::acl_item;
 use zkctl_client::{AclItem, ClientError, ErrorCode};
 use zkctl_proto::wire::acl::perms;
 
 /// The length of a SHA-1 hash, the shortest that servers use for `digest`.
-const HASH_MIN: usize = 20;
+const HASH_BYTES_MIN: usize = 20;
 
 #[derive(Deserialize)]
 pub(super) struct AclEdit {
@@ -47,7 +47,7 @@ fn parse(text: &str) -> Result<Vec<AclItem>, String> {
         let item = acl_item(entry).map_err(|_| {
             format!("Line {number} is not `scheme:id:perms`, with the permissions c, d, r, w and a.")
         })?;
-        let is_hash = |hash: &str| BASE64.decode(hash).is_ok_and(|bytes| bytes.len() >= HASH_MIN);
+        let is_hash = |hash: &str| BASE64.decode(hash).is_ok_and(|bytes| bytes.len() >= HASH_BYTES_MIN);
         if item.scheme == "digest" && !item.id.split_once(':').is_some_and(|(_, hash)| is_hash(hash)) {
             return Err(format!(
                 "Line {number}: a digest id is a user and a hash, not a password. Authenticate as that user and write \
@@ -79,7 +79,7 @@ fn keeps_admin(old: &[AclItem], new: &[AclItem], identities: &[(String, String)]
 
 pub(super) async fn set_acl(State(site): Shared, Json(edit): Json<AclEdit>) -> Reply {
     let (client, path) = (writer_of(&site, &edit.path, edit.czxid.as_deref()).await?, &edit.path);
-    let new = parse(&edit.acl).map_err(|why| Refusal(StatusCode::BAD_REQUEST, why))?;
+    let new = parse(&edit.acl).map_err(|why| HttpError(StatusCode::BAD_REQUEST, why))?;
     let (old, _) = client.acl(path).await.map_err(|error| explain(&error, path))?;
     if !edit.force && !keeps_admin(&old, &new, &client.who_am_i().await.unwrap_or_default()) {
         let warning =
@@ -91,7 +91,7 @@ pub(super) async fn set_acl(State(site): Shared, Json(edit): Json<AclEdit>) -> R
         Err(ClientError::Server(ErrorCode::INVALIDACL)) => {
             let why = "The server refuses this ACL: it does not know a scheme, an id is not valid for its scheme, or `auth` is \
                        used without authentication.";
-            Err(Refusal(StatusCode::BAD_REQUEST, why.into()))
+            Err(HttpError(StatusCode::BAD_REQUEST, why.into()))
         }
         Err(error) => Err(explain(&error, path)),
     }

@@ -14,7 +14,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::tree::explain;
-use super::{Refusal, Reply, Shared};
+use super::{HttpError, Reply, Shared};
 use zkctl_client::{Tls, four_letter_word};
 use zkctl_ops::base::stragglers::{LAG, Requests, SUSPECT};
 use zkctl_ops::features::direct::{Direct, Survey};
@@ -28,63 +28,63 @@ use zkctl_proto::wire::order::Order;
 use zkctl_proto::wire::words::{ServerReport, Word};
 use zkctl_reports::znode::{MODE_COMMAND, ZnodeWanted};
 
-/// Pages that ask within this time get the same answer: servers are not asked more often because more pages are open.
-const FRESH: Duration = Duration::from_secs(1);
+/// Browser tabs that ask within this time get the same answer, so more tabs put no more load on the servers.
+const CACHE_TTL: Duration = Duration::from_secs(1);
 /// How old the answer may be if only what seldom changes is of interest.
-const RECENT: Duration = Duration::from_secs(60);
+const SLOW_CACHE_TTL: Duration = Duration::from_secs(60);
 /// How long the agent on a host may take, and a server for a four-letter word.
-const ANSWER: Duration = Duration::from_secs(5);
-const WORD: Duration = Duration::from_secs(3);
-const CHANGES: usize = 1000;
+const AGENT_TIMEOUT: Duration = Duration::from_secs(5);
+const WORD_TIMEOUT: Duration = Duration::from_secs(3);
+const CHANGES_MAX: usize = 1000;
 const NO_HOSTS: &str =
     "this feature needs access to the servers' hosts; create an inventory with `zkctl import`";
 
 /// How the servers are asked.
-pub(super) enum Way {
+pub(super) enum Channel {
     /// Through the agents of an inventory's nodes, which have these client ports.
     Hosts(Context, Arc<Ensemble>, Vec<(String, u16)>),
     Ports(Direct),
 }
 
-/// Asks the servers while a page is open.
+/// Asks the servers while the web UI is open.
 pub(super) struct Observer {
-    pub(super) way: Way,
+    pub(super) channel: Channel,
     /// Held while the servers are asked. Views that can use the last answer do not wait for it.
     asking: Mutex<()>,
-    last: std::sync::Mutex<Option<Arc<Seen>>>,
+    last: std::sync::Mutex<Option<Arc<EnsembleState>>>,
 }
 
 /// The state of all servers at one time.
-pub(super) struct Seen {
+pub(super) struct EnsembleState {
     at: Instant,
     pub(super) survey: Survey,
     /// The connections to the hosts, which stay open.
     pub(super) hosts: Option<(Arc<Fleet>, Arc<Ensemble>)>,
 }
 
-/// One server of a `Seen`.
+/// One server of a `EnsembleState`.
 #[derive(Clone)]
-pub(super) struct Server {
-    seen: Arc<Seen>,
+pub(super) struct ServerState {
+    seen: Arc<EnsembleState>,
     at: usize,
 }
 
 impl Observer {
-    pub(super) fn new(way: Way) -> Observer {
-        Observer { way, asking: Mutex::default(), last: std::sync::Mutex::default() }
+    pub(super) fn new(channel: Channel) -> Observer {
+        Observer { channel, asking: Mutex::default(), last: std::sync::Mutex::default() }
     }
 
-    /// Connects to the hosts. A page shows which of them have failed.
+    /// Connects to the hosts. The web UI shows which of them have failed.
     pub(super) async fn log_in(&self) {
-        let _ = self.look(FRESH).await;
+        let _ = self.look(CACHE_TTL).await;
     }
 
-    fn last(&self) -> Option<Arc<Seen>> {
+    fn last(&self) -> Option<Arc<EnsembleState>> {
         self.last.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// The state of all servers. It may be `within` old.
-    async fn look(&self, within: Duration) -> Result<Arc<Seen>, Refusal> {
+    async fn look(&self, within: Duration) -> Result<Arc<EnsembleState>, HttpError> {
         let known = || self.last().filter(|seen| seen.at.elapsed() < within);
         if let Some(seen) = known() {
             return Ok(seen);
@@ -93,15 +93,15 @@ impl Observer {
         if let Some(seen) = known() {
             return Ok(seen);
         }
-        let (survey, hosts) = match &self.way {
-            Way::Ports(direct) => (direct.survey(true).await, None),
-            Way::Hosts(context, ensemble, ports) => {
+        let (survey, hosts) = match &self.channel {
+            Channel::Ports(direct) => (direct.survey(true).await, None),
+            Channel::Hosts(context, ensemble, ports) => {
                 let fleet = self
                     .whole_fleet()
                     .unwrap_or_else(|| Arc::new(Fleet::new(Arc::clone(&context.transport))));
                 let status = features::show_through(context, &fleet, &[])
                     .await
-                    .map_err(|failure| Refusal(StatusCode::INTERNAL_SERVER_ERROR, failure.to_string()))?;
+                    .map_err(|failure| HttpError(StatusCode::INTERNAL_SERVER_ERROR, failure.to_string()))?;
                 let port = |row: &Row| {
                     ports.get(ensemble.nodes.iter().position(|node| node.name == row.node)?).cloned()
                 };
@@ -109,7 +109,7 @@ impl Observer {
                 (Survey { status, addresses }, Some((fleet, Arc::clone(ensemble))))
             }
         };
-        let seen = Arc::new(Seen { at: Instant::now(), survey, hosts });
+        let seen = Arc::new(EnsembleState { at: Instant::now(), survey, hosts });
         // A fleet that is replaced closes its connections when its last request has ended.
         *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&seen));
         Ok(seen)
@@ -127,20 +127,20 @@ impl Observer {
     }
 
     /// For views that need only the way to the servers, which does not change while they run.
-    pub(super) async fn recent(&self) -> Result<Arc<Seen>, Refusal> {
-        self.look(RECENT).await
+    pub(super) async fn recent(&self) -> Result<Arc<EnsembleState>, HttpError> {
+        self.look(SLOW_CACHE_TTL).await
     }
 }
 
-impl Seen {
-    fn servers(self: &Arc<Seen>) -> impl Iterator<Item = Server> {
-        (0..self.survey.status.nodes.len()).map(|at| Server { seen: Arc::clone(self), at })
+impl EnsembleState {
+    fn servers(self: &Arc<EnsembleState>) -> impl Iterator<Item = ServerState> {
+        (0..self.survey.status.nodes.len()).map(|at| ServerState { seen: Arc::clone(self), at })
     }
 
     /// Asks all servers at once, and returns each result with the server's name. One that hangs does not hold up the others.
     pub(super) async fn ask_all<T: Send + 'static, F: Future<Output = Result<T, String>> + Send + 'static>(
-        self: &Arc<Seen>,
-        ask: impl Fn(Server) -> F,
+        self: &Arc<EnsembleState>,
+        ask: impl Fn(ServerState) -> F,
     ) -> Vec<(String, Result<T, String>)> {
         let mut requests = Requests::default();
         for server in self.servers() {
@@ -155,8 +155,8 @@ impl Seen {
     }
 
     /// The servers in the order in which to ask for what each of them has. The leader has it first.
-    fn by_preference(self: &Arc<Seen>) -> Vec<Server> {
-        let mut servers: Vec<Server> = self.servers().collect();
+    fn by_preference(self: &Arc<EnsembleState>) -> Vec<ServerState> {
+        let mut servers: Vec<ServerState> = self.servers().collect();
         servers.sort_by_key(|server| {
             (server.row().state != NodeState::Serving, server.row().mode.as_deref() != Some("leader"))
         });
@@ -164,7 +164,7 @@ impl Seen {
     }
 }
 
-impl Server {
+impl ServerState {
     pub(super) fn row(&self) -> &Row {
         &self.seen.survey.status.nodes[self.at]
     }
@@ -176,7 +176,7 @@ impl Server {
             .iter()
             .find(|node| node.name == self.row().node)
             .ok_or("the server is not in the inventory")?;
-        fleet.ask(ensemble, node, &request(NodeSpec::of(ensemble, node)), ANSWER).await
+        fleet.ask(ensemble, node, &request(NodeSpec::of(ensemble, node)), AGENT_TIMEOUT).await
     }
 
     /// Sends an admin command to a running server, and parses its JSON answer.
@@ -191,16 +191,16 @@ impl Server {
     pub(super) async fn word(&self, tls: Option<&Tls>, word: Word) -> Result<String, String> {
         let (host, port) =
             self.seen.survey.addresses[self.at].as_ref().ok_or("the server's client port is not known")?;
-        four_letter_word(host, *port, tls, word.text(), WORD).await.map_err(|error| error.to_string())
+        four_letter_word(host, *port, tls, word.text(), WORD_TIMEOUT).await.map_err(|error| error.to_string())
     }
 }
 
 pub(super) async fn ensemble(State(site): Shared) -> impl IntoResponse {
-    site.observer.look(FRESH).await.map(|seen| Json(seen.survey.status.clone()))
+    site.observer.look(CACHE_TTL).await.map(|seen| Json(seen.survey.status.clone()))
 }
 
 #[derive(Deserialize)]
-pub(super) struct HistoryWanted {
+pub(super) struct HistoryQuery {
     /// The second up to which the web UI knows it.
     after: u64,
 }
@@ -210,13 +210,14 @@ fn by_name(told: Vec<(String, Result<Value, String>)>) -> Json<Value> {
 }
 
 /// How busy each server was, second by second. Servers that do not keep it are left out.
-pub(super) async fn history(State(site): Shared, Query(wanted): Query<HistoryWanted>) -> Reply {
-    let ask = |server: Server| async move { server.tell(Order::History(wanted.after).to_string()).await };
+pub(super) async fn history(State(site): Shared, Query(wanted): Query<HistoryQuery>) -> Reply {
+    let ask =
+        |server: ServerState| async move { server.tell(Order::History(wanted.after).to_string()).await };
     Ok(by_name(site.observer.recent().await?.ask_all(ask).await))
 }
 
 #[derive(Deserialize)]
-pub(super) struct GaugesWanted {
+pub(super) struct GaugesQuery {
     /// Names, separated by commas.
     nodes: String,
     /// Whether `mntr` is tried. A server logs each word that it refuses.
@@ -224,8 +225,8 @@ pub(super) struct GaugesWanted {
 }
 
 /// What the charts need of servers that keep no history. Without `mntr`, that is only the number of znodes.
-pub(super) async fn gauges(State(site): Shared, Query(wanted): Query<GaugesWanted>) -> Reply {
-    let ask = |server: Server| {
+pub(super) async fn gauges(State(site): Shared, Query(wanted): Query<GaugesQuery>) -> Reply {
+    let ask = |server: ServerState| {
         let (login, is_wanted) =
             (Arc::clone(&site.tree.login), wanted.nodes.split(',').any(|name| name == server.row().node));
         async move {
@@ -254,7 +255,9 @@ pub(super) async fn gauges(State(site): Shared, Query(wanted): Query<GaugesWante
 pub(super) async fn mode(State(site): Shared, Query(ZnodeWanted { path }): Query<ZnodeWanted>) -> Reply {
     site.tree.client().await.acl(&path).await.map_err(|error| explain(&error, &path))?;
     for server in site.observer.recent().await?.by_preference() {
-        if let Ok(Ok(mode)) = timeout(WORD, server.tell(format!("{MODE_COMMAND}{}", json!(path)))).await {
+        if let Ok(Ok(mode)) =
+            timeout(WORD_TIMEOUT, server.tell(format!("{MODE_COMMAND}{}", json!(path)))).await
+        {
             return Ok(Json(mode));
         }
     }
@@ -265,11 +268,11 @@ pub(super) async fn mode(State(site): Shared, Query(ZnodeWanted { path }): Query
 pub(super) async fn changes(State(site): Shared) -> Reply {
     let (mut reasons, seen) = (Vec::new(), site.observer.recent().await?);
     if seen.hosts.is_none() {
-        return Err(Refusal(StatusCode::NOT_FOUND, format!("No txn log can be read: {NO_HOSTS}")));
+        return Err(HttpError(StatusCode::NOT_FOUND, format!("No txn log can be read: {NO_HOSTS}")));
     }
     for server in seen.by_preference() {
         let name = &server.row().node;
-        match server.ask(|node| Request::Changes { node, count: CHANGES }).await {
+        match server.ask(|node| Request::Changes { node, count: CHANGES_MAX }).await {
             Ok(Response::Changes(mut changes)) => {
                 let paths = changes.iter().map(|change| change.path.clone()).collect();
                 let known = site.tree.known(paths).await;
@@ -280,7 +283,7 @@ pub(super) async fn changes(State(site): Shared) -> Reply {
             Err(why) => reasons.push(format!("{name}: {why}")),
         }
         // The next request then begins with a server that answers.
-        site.observer.look(ANSWER).await?;
+        site.observer.look(AGENT_TIMEOUT).await?;
     }
-    Err(Refusal(StatusCode::BAD_GATEWAY, format!("No txn log can be read. {}", reasons.join("; "))))
+    Err(HttpError(StatusCode::BAD_GATEWAY, format!("No txn log can be read. {}", reasons.join("; "))))
 }

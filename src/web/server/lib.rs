@@ -25,7 +25,7 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::sync::Mutex;
 
-use ensemble::{Observer, Way};
+use ensemble::{Channel, Observer};
 use guard::Guard;
 use sessions::SessionCache;
 use tree::Tree;
@@ -41,7 +41,7 @@ use zkctl_web_assets::FILES;
 struct Site {
     /// The cluster's name.
     name: String,
-    /// It reports nothing.
+    /// A context that reports nothing.
     context: Context,
     observer: Observer,
     tree: Tree,
@@ -53,21 +53,21 @@ struct Site {
 
 type Shared = State<Arc<Site>>;
 
-/// Why a request is not answered, for people.
-struct Refusal(StatusCode, String);
+/// The status of a failed request, and a message for the user.
+struct HttpError(StatusCode, String);
 
-impl IntoResponse for Refusal {
+impl IntoResponse for HttpError {
     fn into_response(self) -> Response {
         (self.0, Json(json!({ "error": self.1 }))).into_response()
     }
 }
 
-type Reply = Result<Json<Value>, Refusal>;
+type Reply = Result<Json<Value>, HttpError>;
 
 /// The web UI has no terminal to report to: it shows the state itself.
-struct Silent;
+struct SilentReporter;
 
-impl Reporter for Silent {
+impl Reporter for SilentReporter {
     fn report(&self, _: &Event<'_>) {}
 }
 
@@ -75,14 +75,14 @@ impl Reporter for Silent {
 #[doc(hidden)]
 pub struct Servers {
     name: String,
-    way: Way,
+    channel: Channel,
     tree: Tree,
     /// Keeps ssh tunnels open.
     _ports: Option<ClientPorts>,
 }
 
 impl Servers {
-    /// Those of the inventory. `user` gives the SASL user for them, if there is one.
+    /// The servers of the inventory. `user` gives the SASL user for them, if there is one.
     pub async fn of_inventory(
         context: &Context,
         mut login: Login,
@@ -98,16 +98,16 @@ impl Servers {
                 None
             });
         }
-        let context = Context { reporter: Arc::new(Silent), argument: Some(file), ..context.clone() };
+        let context = Context { reporter: Arc::new(SilentReporter), argument: Some(file), ..context.clone() };
         Ok(Servers {
             name: inventory.ensemble.name.clone(),
             tree: Tree::new(ports.servers(), Arc::new(login), Some(ensemble_check(&ports))),
-            way: Way::Hosts(context, Arc::new(inventory.ensemble), ports.servers()),
+            channel: Channel::Hosts(context, Arc::new(inventory.ensemble), ports.servers()),
             _ports: Some(ports),
         })
     }
 
-    /// Those of `--server`, and the members that they name.
+    /// The servers of `--server`, and the members that they name.
     pub async fn of_ports(direct: Direct) -> Servers {
         let Survey { status, addresses } = direct.survey(false).await;
         let mut found: Vec<_> = status.nodes.iter().zip(addresses).collect();
@@ -117,7 +117,7 @@ impl Servers {
         found.sort_by_key(|(row, _)| row.state != NodeState::Serving);
         let servers = found.into_iter().filter_map(|(_, address)| address).collect();
         let tree = Tree::new(servers, Arc::clone(&direct.login), None);
-        Servers { name: direct.name(), tree, way: Way::Ports(direct), _ports: None }
+        Servers { name: direct.name(), tree, channel: Channel::Ports(direct), _ports: None }
     }
 }
 
@@ -125,7 +125,7 @@ impl Servers {
 /// browser in.
 pub async fn serve_on(
     context: &Context,
-    Servers { name, way, tree, _ports }: Servers,
+    Servers { name, channel, tree, _ports }: Servers,
     port: u16,
     allow_changes: bool,
     opened: impl FnOnce(&str),
@@ -134,14 +134,15 @@ pub async fn serve_on(
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(failed)?;
     let port = listener.local_addr().map_err(failed)?.port();
     let guard = Arc::new(Guard::new(port).map_err(failed)?);
-    let needs_login = matches!(&way, Way::Hosts(_, ensemble, _) if ensemble.connection == Connection::Ssh);
+    let needs_login =
+        matches!(&channel, Channel::Hosts(_, ensemble, _) if ensemble.connection == Connection::Ssh);
     let site = Site {
         name,
-        context: Context { reporter: Arc::new(Silent), ..context.clone() },
+        context: Context { reporter: Arc::new(SilentReporter), ..context.clone() },
         tree,
         sessions: SessionCache::default(),
         load: Mutex::default(),
-        observer: Observer::new(way),
+        observer: Observer::new(channel),
         allow_changes,
     };
     // Passwords are asked for now, while the operator still looks at the terminal.
@@ -184,9 +185,9 @@ fn routes() -> Router<Arc<Site>> {
 }
 
 async fn about(State(site): Shared) -> Json<Value> {
-    let inventory = match &site.observer.way {
-        Way::Hosts(context, ..) => context.argument.as_ref().map(|file| file.to_string_lossy()),
-        Way::Ports(_) => None,
+    let inventory = match &site.observer.channel {
+        Channel::Hosts(context, ..) => context.argument.as_ref().map(|file| file.to_string_lossy()),
+        Channel::Ports(_) => None,
     };
     Json(json!({
         "cluster": site.name,
@@ -196,7 +197,7 @@ async fn about(State(site): Shared) -> Json<Value> {
         "top": true,
         "sizes": true,
         "subtrees": true,
-        "hosts": matches!(site.observer.way, Way::Hosts(..)),
+        "hosts": matches!(site.observer.channel, Channel::Hosts(..)),
         "inventory": inventory,
     }))
 }

@@ -9,7 +9,7 @@ use axum::extract::{Query, State};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use super::ensemble::{Seen, Server};
+use super::ensemble::{EnsembleState, ServerState};
 use super::{Reply, Shared, Site};
 use zkctl_ops::base::stragglers::LAG;
 use zkctl_ops::features::direct::Login;
@@ -19,15 +19,15 @@ use zkctl_proto::wire::words::{NOT_SERVING, Word, refusal};
 use zkctl_reports::sessions::{Sessions, SessionsWanted};
 
 /// How long an answer of the servers is used: a search sends a request for each key.
-const FRESH: Duration = Duration::from_secs(4);
+const CACHE_TTL: Duration = Duration::from_secs(4);
 /// The servers rest for this multiple of the time that they took: long lists are made by the threads that serve.
-const REST: u32 = 10;
+const PAUSE_FACTOR: u32 = 10;
 
 /// The last session list, and when it was fetched.
 #[derive(Default)]
 pub(super) struct SessionCache(Mutex<Option<(Instant, Arc<Sessions>)>>);
 
-async fn ask(server: Server, login: Arc<Login>) -> Result<Sessions, String> {
+async fn ask(server: ServerState, login: Arc<Login>) -> Result<Sessions, String> {
     let word = async |word: Word| match server.tell(Order::List(word).to_string()).await {
         Ok(text) => Ok(text),
         Err(why) => match server.word(login.tls.as_ref(), word).await {
@@ -61,7 +61,7 @@ async fn ask(server: Server, login: Arc<Login>) -> Result<Sessions, String> {
     Ok(told)
 }
 
-async fn ask_all(site: &Site, seen: &Arc<Seen>) -> Sessions {
+async fn ask_all(site: &Site, seen: &Arc<EnsembleState>) -> Sessions {
     let mut all = Sessions::default();
     for (name, told) in seen.ask_all(|server| ask(server, Arc::clone(&site.tree.login))).await {
         let told = told.unwrap_or_else(|why| Sessions {
@@ -86,7 +86,7 @@ pub(super) async fn sessions(State(site): Shared, Query(wanted): Query<SessionsW
             // Waiting for a server that hangs has cost the others nothing.
             let took =
                 begun.elapsed().saturating_sub(if all.problems.is_empty() { Duration::ZERO } else { LAG });
-            let until = Instant::now() + FRESH.max(took * REST);
+            let until = Instant::now() + CACHE_TTL.max(took * PAUSE_FACTOR);
             Arc::clone(&told.insert((until, all)).1)
         }
     };

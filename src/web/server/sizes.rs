@@ -13,9 +13,9 @@ use zkctl_client::subtree::path::relative;
 use zkctl_client::subtree::{DEFAULT_RATE, Usage, measure};
 
 /// `Count::Small` walks no tree with more znodes.
-const SMALL: i32 = 5000;
+const SMALL_ZNODES_MAX: i32 = 5000;
 /// Deeper znodes count for their ancestors, and have no size of their own.
-const DEPTH: usize = 64;
+const DEPTH_MAX: usize = 64;
 
 /// Whether the tree is walked again.
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -27,12 +27,12 @@ enum Count {
 }
 
 #[derive(Deserialize)]
-pub(super) struct SizesWanted {
+pub(super) struct SizesQuery {
     paths: Vec<String>,
     count: Count,
 }
 
-pub(super) async fn sizes(State(site): Shared, Json(wanted): Json<SizesWanted>) -> Reply {
+pub(super) async fn sizes(State(site): Shared, Json(wanted): Json<SizesQuery>) -> Reply {
     let (client, kept) = site.tree.client_and_sizes().await;
     let mut kept = kept.lock().await;
     let failed = |error| explain(&error, "/");
@@ -40,9 +40,9 @@ pub(super) async fn sizes(State(site): Shared, Json(wanted): Json<SizesWanted>) 
         (Count::Always, _) | (Count::Never, Some(_)) => 0,
         _ => client.all_children_number("/").await.map_err(failed)?,
     };
-    if wanted.count != Count::Never && znodes <= SMALL {
+    if wanted.count != Count::Never && znodes <= SMALL_ZNODES_MAX {
         let at = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64);
-        let usage = measure(&client, "/", DEPTH, DEFAULT_RATE).await.map_err(failed)?;
+        let usage = measure(&client, "/", DEPTH_MAX, DEFAULT_RATE).await.map_err(failed)?;
         let large = Usage { large: usage.large, ..Usage::default() }.json()["large"].take();
         *kept = Some(Sizes {
             at,

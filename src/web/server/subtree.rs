@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
 use super::tree::{explain, writer};
-use super::{Refusal, Reply, Shared};
+use super::{HttpError, Reply, Shared};
 use zkctl_client::subtree::path::{absolute, relative};
 use zkctl_client::subtree::{Batch, DEFAULT_RATE, Detail, Mode, Walk};
 use zkctl_client::{Client, ClientError, ErrorCode};
@@ -47,9 +47,10 @@ impl Write for Download {
 pub(super) async fn export(
     State(site): Shared,
     Query(ZnodeWanted { path }): Query<ZnodeWanted>,
-) -> Result<Vec<u8>, Refusal> {
-    let failed =
-        |failure: Failure| Refusal(StatusCode::BAD_GATEWAY, format!("No export was made: {}", failure.what));
+) -> Result<Vec<u8>, HttpError> {
+    let failed = |failure: Failure| {
+        HttpError(StatusCode::BAD_GATEWAY, format!("No export was made: {}", failure.what))
+    };
     let access = site.tree.access().await;
     let servers = zkctl_data::connect_checked(&access, site.tree.check.clone()).await.map_err(failed)?;
     let reading = Reading {
@@ -104,8 +105,8 @@ struct Census {
     fingerprint: String,
 }
 
-async fn census(client: &Client, top: &str) -> Result<Census, Refusal> {
-    let refuse = |why: String| Err(Refusal(StatusCode::FORBIDDEN, why));
+async fn census(client: &Client, top: &str) -> Result<Census, HttpError> {
+    let refuse = |why: String| Err(HttpError(StatusCode::FORBIDDEN, why));
     if top == "/" || relative("/zookeeper", top).is_some() {
         return refuse(format!("The web UI does not delete {top} recursively: the servers need it."));
     }
@@ -139,7 +140,7 @@ pub(super) async fn count(State(site): Shared, Json(ZnodeWanted { path }): Json<
 #[derive(Deserialize)]
 pub(super) struct Deletion {
     path: String,
-    /// That of the count which the user has agreed to.
+    /// The fingerprint of the count which the user has agreed to.
     fingerprint: String,
 }
 
@@ -151,7 +152,7 @@ pub(super) async fn delete_all(State(site): Shared, Json(wanted): Json<Deletion>
         let why = format!(
             "Another client has changed {top} or a znode below it since the subtree was counted. Nothing was deleted."
         );
-        return Err(Refusal(StatusCode::CONFLICT, why));
+        return Err(HttpError(StatusCode::CONFLICT, why));
     }
     let all = znodes.len();
     while !znodes.is_empty() {
@@ -180,7 +181,7 @@ pub(super) async fn delete_all(State(site): Shared, Json(wanted): Json<Deletion>
             }
             _ => format!("At least {deleted} of {} were deleted.", counted(all as u64, "znode")),
         };
-        return Err(Refusal(StatusCode::CONFLICT, format!("{why} {state}")));
+        return Err(HttpError(StatusCode::CONFLICT, format!("{why} {state}")));
     }
     Ok(Json(json!({ "znodes": all })))
 }

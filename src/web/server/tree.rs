@@ -15,7 +15,7 @@ use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::{Refusal, Reply, Shared, Site};
+use super::{HttpError, Reply, Shared, Site};
 use zkctl_client::subtree::Size;
 use zkctl_client::{
     AclItem, Authentication, Client, ClientError, CreateMode, EnsembleCheck, ErrorCode, Events, Link,
@@ -28,18 +28,18 @@ use zkctl_reports::names::sort_naturally;
 use zkctl_reports::znode::{self, ChildrenWanted, FindWanted, Search, ZnodeWanted};
 
 /// A long list of names is read again after this multiple of the time that it took, so that it does not delay other clients.
-const REST: u32 = 50;
+const PAUSE_FACTOR: u32 = 50;
 /// Requests in flight during a search.
-const AT_ONCE: usize = 64;
-/// How long a page waits for a server.
-const PATIENCE: Duration = Duration::from_secs(6);
+const SEARCH_REQUESTS_MAX: usize = 64;
+/// How long the web UI waits for a server.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(6);
 /// The client leaves a hung server after two thirds of this, in time to repeat a read elsewhere.
-const SESSION: Duration = Duration::from_secs(6);
+const SESSION_TIMEOUT: Duration = Duration::from_secs(6);
 
 pub(super) struct Tree {
     /// The client port of each node.
     servers: Vec<(String, u16)>,
-    /// That of every connection.
+    /// The authentication of every connection.
     pub(super) login: Arc<Login>,
     /// `None` without an inventory.
     pub(super) check: Option<EnsembleCheck>,
@@ -120,8 +120,12 @@ impl Tree {
 
     fn connect(&self) -> Session {
         let list = ServerList { servers: self.servers.clone(), chroot: String::new() };
-        let options =
-            Options { open: PATIENCE, session: SESSION, tls: self.login.tls.clone(), ..Options::default() };
+        let options = Options {
+            open: ANSWER_TIMEOUT,
+            session: SESSION_TIMEOUT,
+            tls: self.login.tls.clone(),
+            ..Options::default()
+        };
         let sasl = self.login.sasl.as_ref().map(|(_, sasl)| sasl.clone());
         let authentication = Authentication { sasl, identities: Vec::new(), ensemble: self.check.clone() };
         let (client, events) = open_authenticated(list, options, &authentication);
@@ -170,7 +174,7 @@ impl Tree {
         let (client, mut open) = (self.client().await, BTreeSet::new());
         while !parents.is_empty() {
             let mut asked = JoinSet::new();
-            for parent in (0..AT_ONCE).map_while(|_| parents.pop_first()) {
+            for parent in (0..SEARCH_REQUESTS_MAX).map_while(|_| parents.pop_first()) {
                 let client = client.clone();
                 asked.spawn(async move {
                     let path = if parent.is_empty() { "/" } else { &parent };
@@ -194,7 +198,7 @@ impl Tree {
 }
 
 /// Says for people why a request failed.
-pub(super) fn explain(error: &ClientError, path: &str) -> Refusal {
+pub(super) fn explain(error: &ClientError, path: &str) -> HttpError {
     let (status, what) = match error {
         ClientError::Server(ErrorCode::NONODE) => (StatusCode::NOT_FOUND, format!("{path} does not exist")),
         ClientError::Server(ErrorCode::NOAUTH) => (
@@ -228,14 +232,14 @@ pub(super) fn explain(error: &ClientError, path: &str) -> Refusal {
         }
         other => (StatusCode::BAD_GATEWAY, other.to_string()),
     };
-    Refusal(status, what)
+    HttpError(status, what)
 }
 
 /// The names of the children of one znode, in order. The web UI asks for them again and again while it is shown: part by
 /// part, and with each letter of a search.
 struct Names {
     path: String,
-    /// That of the znode when they were read.
+    /// The znode's stat when the names were read.
     stat: Stat,
     /// Until then they are not read again, although there are others now.
     rest: Instant,
@@ -260,7 +264,7 @@ impl Tree {
         let begun = Instant::now();
         let (mut all, stat) = client.children_watched(path, false).await?;
         sort_naturally(&mut all);
-        let (all, rest) = (Arc::new(all), Instant::now() + begun.elapsed() * REST);
+        let (all, rest) = (Arc::new(all), Instant::now() + begun.elapsed() * PAUSE_FACTOR);
         *known = Some(Names { path: path.to_owned(), stat, rest, all: Arc::clone(&all) });
         Ok(all)
     }
@@ -294,7 +298,7 @@ pub(super) async fn find(State(site): Shared, Query(wanted): Query<FindWanted>) 
     let mut search = Search::new(wanted);
     while Instant::now() < until {
         let mut tasks = JoinSet::new();
-        for parent in search.next(AT_ONCE) {
+        for parent in search.next(SEARCH_REQUESTS_MAX) {
             let client = client.clone();
             tasks.spawn(async move {
                 let path = if parent.is_empty() { "/" } else { &parent };
@@ -339,7 +343,7 @@ pub(super) struct Password {
 /// Takes on a digest identity. Servers do not check it: it is right if an ACL names it.
 pub(super) async fn log_in(State(site): Shared, Json(Password { user, password }): Json<Password>) -> Reply {
     if user.is_empty() || user.contains(':') {
-        return Err(Refusal(StatusCode::BAD_REQUEST, "Enter a user name that contains no colon".into()));
+        return Err(HttpError(StatusCode::BAD_REQUEST, "Enter a user name that contains no colon".into()));
     }
     let (session, user) = (site.tree.connect(), Some((user, password)));
     site.tree.identify(&session.client, user.as_ref()).await.map_err(|e| explain(&e, "/"))?;
@@ -354,10 +358,10 @@ pub(super) async fn log_out(State(site): Shared) -> Reply {
 }
 
 /// The client for a change. Authentication alone does not permit changes: it succeeds with any password.
-pub(super) async fn writer(site: &Arc<Site>) -> Result<Client, Refusal> {
+pub(super) async fn writer(site: &Arc<Site>) -> Result<Client, HttpError> {
     if !site.allow_changes {
         let why = "The web UI is read-only. `zkctl ui --allow-changes` lets it change znodes.";
-        return Err(Refusal(StatusCode::FORBIDDEN, why.into()));
+        return Err(HttpError(StatusCode::FORBIDDEN, why.into()));
     }
     // After a change the user expects to see it.
     *site.tree.names.lock().await = None;
@@ -365,14 +369,18 @@ pub(super) async fn writer(site: &Arc<Site>) -> Result<Client, Refusal> {
 }
 
 /// The client for a change of a znode that was shown with this `czxid`. One that was created again may have the same version.
-pub(super) async fn writer_of(site: &Arc<Site>, path: &str, czxid: Option<&str>) -> Result<Client, Refusal> {
+pub(super) async fn writer_of(
+    site: &Arc<Site>,
+    path: &str,
+    czxid: Option<&str>,
+) -> Result<Client, HttpError> {
     let client = writer(site).await?;
     let Some(czxid) = czxid else { return Ok(client) };
     client.sync(path).await.map_err(|e| explain(&e, path))?;
     match client.exists(path).await.map_err(|e| explain(&e, path))? {
         Some(now) if znode::stat(&now)["czxid"] != czxid => {
             let why = format!("Another client has deleted {path} and created it again. Nothing was done.");
-            Err(Refusal(StatusCode::CONFLICT, why))
+            Err(HttpError(StatusCode::CONFLICT, why))
         }
         _ => Ok(client),
     }
@@ -398,7 +406,7 @@ pub(super) async fn create(State(site): Shared, Json(new): Json<Creation>) -> Re
     let made = client.create_znode(znode).await;
     let path = made.map_err(|e| match e {
         ClientError::Server(ErrorCode::NONODE) => {
-            Refusal(StatusCode::NOT_FOUND, format!("The parent of {} does not exist", new.path))
+            HttpError(StatusCode::NOT_FOUND, format!("The parent of {} does not exist", new.path))
         }
         _ => explain(&e, &new.path),
     })?;

@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use crate::cli::output::escape::for_terminal;
 use crate::cli::output::{err, out};
 use zkctl_client::Client;
-use zkctl_client::shell::complete::{self, Wanted};
+use zkctl_client::shell::complete::{self, Candidates};
 use zkctl_client::shell::{Next, Shell};
 
 /// How long a prompt waits for the first connection, and completion for an answer.
@@ -185,8 +185,8 @@ impl Completer for Help {
     fn complete(&self, line: &str, pos: usize, _: &Context<'_>) -> rustyline::Result<(usize, Vec<Pair>)> {
         let (start, wanted) = complete::wanted(&line[..pos]);
         let words = match wanted {
-            Wanted::Words(words) => words,
-            Wanted::Child { parent, prefix } => {
+            Candidates::Words(words) => words,
+            Candidates::Child { parent, prefix } => {
                 let mut paths = complete::paths(&parent, &prefix, &self.children(&parent));
                 // The path is complete: offer its children next. Several stand beside the path itself, or the editor would
                 // insert their common beginning, which ends with a slash and is no path.

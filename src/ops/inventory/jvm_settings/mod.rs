@@ -125,9 +125,9 @@ pub(crate) fn lacking<'a>(config: &'a BTreeMap<String, String>, settings: &[Sett
 /// The settings that an Apache server has from its JVM only, and that matter to zkctl's server.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Hidden {
-    /// Those that zkctl's server has too.
+    /// The settings that zkctl's server has too.
     pub(crate) portable: Vec<Setting>,
-    /// Those of features that zkctl lacks, each described.
+    /// The settings of features that zkctl lacks, each described.
     pub(crate) unsupported: Vec<String>,
 }
 
