@@ -38,7 +38,7 @@ pub async fn apply_audited(
 }
 
 /// Writes what the operator has agreed to. `rate` is in znodes per second; 0 for no limit.
-pub async fn apply(context: &Context, servers: &mut Servers, plan: Plan, rate: u32) -> Result<(), Failure> {
+async fn apply(context: &Context, servers: &mut Servers, plan: Plan, rate: u32) -> Result<(), Failure> {
     plan.refusal().map_or(Ok(()), Err)?;
     // The session may have expired during the question. Unlike a write, this is repeated on the next one.
     servers.client.sync("/").await.map_err(failure)?;

@@ -33,7 +33,7 @@ pub use access::{
     Access, Credentials, Servers, connect_checked, credentials_line, failure as session_failure,
     put_responsive_first, responsive_first,
 };
-pub use apply::{apply, apply_audited};
+pub use apply::apply_audited;
 pub use checks::is_digest_hash;
 pub use export::{export, export_to};
 pub use export_reader::reformat_export;
