@@ -170,6 +170,7 @@ pub mod tools {
         pub use zkctl_ops::features::backup::archive::{ArchiveError, pack, unpack};
     }
 
+    #[doc(inline)]
     pub use super::client::bench;
 
     pub mod purge {
