@@ -48,11 +48,11 @@ pub mod config {
         ALLOW_WEAK_CERTIFICATES, Autopurge, CIPHERS, ClientAddress, ClientAuth, ConfigErrors,
         ContainerSettings, DEFAULTS, Defaults, DigestAlgorithm, Draft, DynamicFile, Entry, FOUR_LETTER_WORDS,
         Groups, HostPort, Jaas, JaasSection, KerberosLogin, KerberosSettings, KeyedSessions, Logins, Member,
-        MemberList, MyId, NameMapping, Observation, PeerAddress, PeerLoginSettings, Principal, Problem,
-        Properties, Role, SESSION_KEY_MIN, ServerConfig, SessionThrottle, Store, StoreKind, SyncsMax,
-        Throttles, Tls, TlsSettings, TlsVersion, Whitelist, ZkctlSettings, bytes_like, escaped, is_loopback,
-        is_quorum, is_secret, my_id_from_text, names_members, nearest, text_of, version_of_file_name,
-        weights_of, without,
+        MemberList, MultiReadLimits, MyId, NameMapping, Observation, PeerAddress, PeerLoginSettings,
+        Principal, Problem, Properties, Role, SESSION_KEY_MIN, ServerConfig, SessionThrottle, Store,
+        StoreKind, SyncsMax, Throttles, Tls, TlsSettings, TlsVersion, Whitelist, ZkctlSettings, bytes_like,
+        escaped, is_loopback, is_quorum, is_secret, my_id_from_text, names_members, nearest, text_of,
+        version_of_file_name, weights_of, without,
     };
 
     pub mod lint {
@@ -82,7 +82,7 @@ pub mod format {
 
     pub mod contents {
         //! Summary of a database, which the server's half computes and the operator's half records in a backup.
-        pub use zkctl_proto::format::contents::{Contents, Digest};
+        pub use zkctl_proto::format::contents::{Contents, Digest, ReadError};
     }
 
     pub mod files {

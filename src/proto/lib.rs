@@ -3,7 +3,6 @@
 //! This crate converts between bytes and typed values. It opens no file or socket and reads no clock.
 
 pub mod config;
-#[doc(hidden)]
 pub mod container;
 pub mod format;
 pub mod ids;

@@ -1,6 +1,6 @@
 //! How much of its memory a server lets clients fill, by the files of /proc and /sys that the caller reads.
 
-use crate::config::{ExtraSettings, ServerConfig};
+use crate::config::ServerConfig;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -14,10 +14,6 @@ const ALLOCATOR_PART: u64 = 12;
 
 /// mimalloc serves a larger allocation than this alone in any build, and can use its memory for any size once it is freed.
 pub const SHARED_ALLOCATION_MAX: usize = 512 << 10;
-
-/// Why a database is not read beside its server. The released signature of that function has only text for its errors.
-pub const CONTAINER_TOO_SMALL: &str = "reading the database takes as much memory as a second server, and this container has too little free \
-    memory; give the container twice the memory (in the Helm chart, resources.limits.memory)";
 
 /// A cgroup that limits a process.
 struct Cgroup {
@@ -138,7 +134,7 @@ pub fn capacity(process: &str, read: impl Fn(&Path) -> Option<String>) -> Option
 
 /// `zkctl.treeLimitMb` in bytes, or else the capacity.
 pub fn tree_limit(config: &ServerConfig, capacity: Option<u64>) -> Option<u64> {
-    ExtraSettings::of(config).tree_limit_mb.map(|mb| mb << 20).or(capacity).filter(|bytes| *bytes > 0)
+    config.zkctl.tree_limit_mb.map(|mb| mb << 20).or(capacity).filter(|bytes| *bytes > 0)
 }
 
 #[cfg(test)]

@@ -17,7 +17,6 @@
 mod admin;
 mod clock;
 mod connections;
-#[doc(hidden)]
 pub mod container;
 mod disk;
 mod failure;
@@ -33,7 +32,6 @@ mod net;
 mod own_binary;
 mod preflight;
 mod serve;
-#[doc(hidden)]
 pub mod shadow;
 mod startup;
 mod threading;
@@ -42,15 +40,10 @@ mod tls;
 pub use disk::database::{Database, Until};
 pub use disk::member_files::Record;
 pub use failure::{ServeFailure, exit_code};
-#[doc(hidden)]
 pub use logging::{Severity, log_line, logs_json};
-#[doc(hidden)]
 pub use net::ready_lines::enable_ready_lines;
-#[doc(hidden)]
 pub use own_binary::own_binary;
-#[doc(hidden)]
 pub use preflight::{Preflight, preflight};
 pub use serve::{serve, serve_throwaway};
 pub use startup::ServeOptions;
-#[doc(hidden)]
 pub use startup::{allocator::fit_allocator, raise_file_limit, signals::is_ignored};

@@ -23,22 +23,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
-use zkctl_core::zab::Failover;
+use zkctl_core::server::{Server, ServerParts};
 use zkctl_gssapi::jaas::user_name;
-use zkctl_proto::config::{ExtraSettings, MultiReadLimits, ServerConfig};
 use zkctl_proto::ids::Sid;
-use zkctl_proto::limits::PREALLOCATE_AFTER_MS;
-use zkctl_proto::time::Millis;
-
-/// A number for `zkctl.leader.silenceMs` is among the settings of Zab, and replaces the default limit.
-fn failover(config: &ServerConfig) -> Failover {
-    let default = Failover::by_default(config.tick_ms.into());
-    let extra = ExtraSettings::of(config);
-    Failover {
-        hold_ms: extra.election_hold_ms.unwrap_or(default.hold_ms),
-        silence_ms: if extra.leader_silence_is_off { None } else { default.silence_ms },
-    }
-}
 
 /// Runs a server until it exits; `Ok` if it was stopped as requested. The process should exit then: a server that was
 /// stopped while it was starting, or while its disk hung, leaves threads behind.
@@ -54,7 +41,6 @@ pub fn serve(options: &ServeOptions, record: Arc<dyn Record>) -> Result<(), Serv
 ///
 /// # Errors
 /// As for `serve`.
-#[doc(hidden)]
 pub fn serve_throwaway(
     options: &ServeOptions,
     record: Arc<dyn Record>,
@@ -135,28 +121,17 @@ fn run(
     other_servers::check(&dirs)?;
     record.begin().map_err(fail)?;
     let kerberos = authentication.start_kerberos(run_dir.as_deref(), &config, &waker)?;
-    let loading = Instant::now();
-    let (recovered, seed) = startup::recover(&config, &dirs)?;
-    let (loaded_in, txns) = (loading.elapsed().as_millis() as u64, recovered.replayed.txns);
-    recovered.notes.iter().for_each(|note| logging::warn(note));
+    let settings = startup::settings(&config, authentication, &dirs)?;
+    let (seed, loading) = (settings.seed, Instant::now());
+    let stored = startup::recover(&config, &settings, &dirs)?;
+    let load_ms = loading.elapsed().as_millis() as u64;
     let peers = Peers::start(&config, &waker).map_err(fail)?;
     let (listeners, ports_left) = ports::listen_all(&config)?;
     if let Some(Throwaway { announce }) = throwaway {
         listeners.client.iter().filter_map(|(_, socket)| socket.local_addr().ok()).for_each(announce);
     }
     let began = Instant::now();
-    let parts = startup::server_parts(&config, recovered, seed, &dirs)?;
-    let server = authentication.server(parts).with_disk_space_marks(startup::disk_space_marks(&config));
-    let server =
-        if config.is_standalone() { server } else { server.preallocating_from(Millis(PREALLOCATE_AFTER_MS)) };
-    let server = server.loaded_in(loaded_in, txns).with_namespace_metrics(config.observation.namespaces());
-    let mut server = server.with_failover(failover(&config));
-    server.watch_needed_files();
-    server.share_client_ports();
-    server.send_to_peers_in_parts();
-    server.limit_multi_reads(MultiReadLimits::of(&config));
-    server.know_keeper_extensions(ExtraSettings::of(&config).keeper_extensions);
-    startup::set_safeguards(&mut server, &config, &dirs)?;
+    let server = Server::new(ServerParts { settings, stored, load_ms, memory: memory::limit(&config) });
     let (inspector, inspections) = Inspector::new(&waker);
     let is_asked = config.observation.admin().is_some() || run_dir.is_some();
     let history = History::start(&inspector, &dirs, is_asked).map_err(fail)?;

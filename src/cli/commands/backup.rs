@@ -100,7 +100,7 @@ async fn take(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -> 
         context.reporter.report(&Event::Warning(text));
     }
     let stage = Stage::new(&dir)?;
-    let read = |dir: &Path| Database::read(dir, Until::End).map(|database| database.contents().clone());
+    let read = |dir: &Path| Database::load(dir, Until::End).map(|database| database.contents().clone());
     let Copied { manifest, provenance, present } = match container(context).filter(|_| wanted.node.is_none())
     {
         Some((zoo_cfg, cluster)) => {

@@ -16,7 +16,7 @@ pub(crate) use parsed::SharedAcl;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use zkctl_proto::config::{DigestAlgorithm, Logins};
+use zkctl_proto::config::{DigestAlgorithm, Logins, ServerConfig};
 use zkctl_proto::limits;
 use zkctl_proto::wire::acl::{AclBuf, AclEntry, AclList, perms};
 use zkctl_proto::wire::errcode::ErrorCode;
@@ -38,6 +38,20 @@ pub struct AuthRules {
     /// `X509AuthenticationProvider.superUser`: the certificate subject that may do everything.
     pub x509_super: Option<String>,
     pub logins: Logins,
+}
+
+impl AuthRules {
+    pub fn of(config: &ServerConfig) -> AuthRules {
+        AuthRules {
+            super_digest: config.super_digest.clone(),
+            digest: config.digest_auth,
+            skip_acl: config.skip_acl,
+            x509: config.secure_client.is_some() || config.tls.client_port_accepts,
+            x509_super: config.tls.super_user.clone(),
+            required: config.logins.enforced.then(|| config.logins.schemes.clone()),
+            logins: config.logins.clone(),
+        }
+    }
 }
 
 impl Default for AuthRules {

@@ -1,5 +1,6 @@
 //! The settings from which all timers of a failover follow.
 
+use zkctl_proto::config::ServerConfig;
 use zkctl_proto::mutant;
 
 /// The settings `zkctl.election.holdMs` and `zkctl.leader.silenceMs`.
@@ -12,8 +13,16 @@ pub struct Failover {
 }
 
 impl Failover {
-    pub fn by_default(tick_ms: u64) -> Failover {
-        Failover { hold_ms: tick_ms, silence_ms: Some((tick_ms / 2).max(1000)) }
+    pub(crate) fn of(config: &ServerConfig) -> Failover {
+        if config.is_standalone() {
+            return Failover { hold_ms: 0, silence_ms: None };
+        }
+        let (zkctl, tick_ms) = (&config.zkctl, u64::from(config.tick_ms));
+        let hold_ms = zkctl.election_hold_ms.unwrap_or(tick_ms);
+        // The default needs the hold: without it, an early replacement would disconnect clients that Apache's servers keep.
+        let has_default = hold_ms > 0 && !zkctl.leader_silence_is_off;
+        let default_ms = has_default.then_some((tick_ms / 2).max(1000));
+        Failover { hold_ms, silence_ms: zkctl.leader_silence_ms.or(default_ms) }
     }
 }
 

@@ -29,8 +29,7 @@ enum Clients {
 
 #[derive(Debug)]
 pub(crate) struct FailoverState {
-    /// `None` for a server that behaves as Apache's does.
-    settings: Option<Failover>,
+    settings: Failover,
     limits: Limits,
     clients: Clients,
     pub(crate) lease: Lease,
@@ -59,9 +58,10 @@ pub(crate) struct FailoverState {
 }
 
 impl FailoverState {
-    pub(crate) fn new(limits: Limits) -> FailoverState {
+    pub(crate) fn new(settings: Failover, limits: Limits) -> FailoverState {
+        let silence_ms = settings.silence_ms.filter(|ms| *ms < limits.sync_ms);
         FailoverState {
-            settings: None,
+            settings: Failover { silence_ms, ..settings },
             limits,
             clients: Clients::Closed,
             lease: Lease::default(),
@@ -80,35 +80,22 @@ impl FailoverState {
         }
     }
 
-    /// `explicit_silence_ms` is the number in zoo.cfg. The default limit for silence needs the hold: without it, an early
-    /// replacement would disconnect clients that Apache's servers keep.
-    pub(crate) fn enable(&mut self, settings: Failover, explicit_silence_ms: Option<u64>) {
-        let default_ms = if settings.hold_ms > 0 { settings.silence_ms } else { None };
-        let silence_ms = explicit_silence_ms.or(default_ms).filter(|ms| *ms < self.limits.sync_ms);
-        self.settings = Some(Failover { silence_ms, ..settings });
-    }
-
-    pub(crate) fn is_enabled(&self) -> bool {
-        self.settings.is_some()
-    }
-
     // --- features ---
 
     fn own_features(&self) -> Features {
-        let Some(settings) = self.settings else { return Features::NONE };
         Features::ANNOUNCES
             | Features::LEASES
-            | Features::HOLDS.only_if(settings.hold_ms > 0)
-            | Features::PRE_VOTES.only_if(settings.silence_ms.is_some())
+            | Features::HOLDS.only_if(self.settings.hold_ms > 0)
+            | Features::PRE_VOTES.only_if(self.settings.silence_ms.is_some())
     }
 
     /// The protocol version for FOLLOWERINFO and OBSERVERINFO.
-    pub(crate) fn protocol(&self, now: Millis, knows_keeper_writes: bool) -> i32 {
+    pub(crate) fn protocol(&self, now: Millis) -> i32 {
         let is_holding = self.hold_limit().is_some_and(|limit| now < limit.until);
         let features = self.own_features()
             | Features::OUTSIDERS.only_if(self.expects_outsiders(now))
-            | Features::APPLIES_IN_SLICES.only_if(self.is_enabled())
-            | Features::KNOWS_KEEPER_WRITES.only_if(knows_keeper_writes)
+            | Features::APPLIES_IN_SLICES
+            | Features::KNOWS_KEEPER_WRITES
             | Features::HAS_HELD_CLIENTS.only_if(is_holding);
         features.protocol()
     }
@@ -156,30 +143,30 @@ impl FailoverState {
     }
 
     pub(crate) fn expects_outsiders(&self, now: Millis) -> bool {
-        self.is_enabled() && now < self.outsiders_until
+        now < self.outsiders_until
     }
 
     // --- timers ---
 
     /// `None` unless all members have agreed to replace a silent leader early.
     pub(crate) fn silence_timers(&self) -> Option<SilenceTimers> {
-        let silence_ms = self.settings?.silence_ms?;
+        let silence_ms = self.settings.silence_ms?;
         let is_agreed = mutant!(self.agreed.has(Features::PRE_VOTES), SilenceWithoutAgreement => true);
         is_agreed.then_some(SilenceTimers { silence_ms })
     }
 
     /// The interval between PINGs. A lease is renewed by the PING after a probe, so it takes two to match one of Apache's.
-    pub(crate) fn ping_ms(&self) -> Option<u64> {
+    pub(crate) fn ping_ms(&self) -> u64 {
         let for_leases = (self.limits.tick_ms / 4).max(1);
-        match self.settings?.silence_ms {
-            Some(silence_ms) => Some(for_leases.min(SilenceTimers { silence_ms }.ping_ms())),
-            None => Some(for_leases),
+        match self.settings.silence_ms {
+            Some(silence_ms) => for_leases.min(SilenceTimers { silence_ms }.ping_ms()),
+            None => for_leases,
         }
     }
 
     /// When a server that answers clients must stop doing so, unless its lease is renewed.
     pub(crate) fn service_end(&self) -> Option<Millis> {
-        (self.is_enabled() && matches!(self.clients, Clients::Served)).then_some(self.lease.end())
+        matches!(self.clients, Clients::Served).then_some(self.lease.end())
     }
 
     /// This server has started, or has sent a PING or the ACK of NEWLEADER.
@@ -204,7 +191,7 @@ impl FailoverState {
     }
 
     pub(crate) fn on_unreachable_as_leader(&mut self) {
-        if mutant!(self.is_enabled(), UnreachableCandidateStays => false) {
+        if !mutants::on(Mutant::UnreachableCandidateStays) {
             self.times_unreachable = self.times_unreachable.saturating_add(1);
         }
     }
@@ -253,7 +240,7 @@ impl FailoverState {
             Clients::Held(_) if mutants::on(Mutant::HoldRestarts) => {}
             Clients::Held(_) | Clients::Closed => return,
         }
-        let hold_ms = self.settings.map_or(0, |settings| settings.hold_ms);
+        let hold_ms = self.settings.hold_ms;
         let is_agreed = mutant!(self.agreed.has(Features::HOLDS), HeldWithoutAgreement => true);
         let lease_end = mutant!(self.lease.end(), HeldAfterSyncLimit => now + hold_ms);
         let until = if after_silence { lease_end } else { lease_end.min(now + hold_ms) };

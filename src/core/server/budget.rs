@@ -1,37 +1,25 @@
-//! What the caller tells a server about memory, and what it asks.
+//! A server's memory budget, and what the caller asks about it.
 
-use super::memory::{CutOff, Fit, MemoryLimit};
+use super::memory::{Fit, MemoryLimit};
 use super::{Action, Server};
 use zkctl_proto::ids::{ConnId, LinkId};
 use zkctl_proto::mutant;
-use zkctl_proto::time::Now;
 
 /// Apache ZooKeeper's exit code for an unexpected error.
 const EXIT_MEMORY: u8 = 1;
 
-/// The bytes that the caller holds because sockets have not taken them.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Unsent {
-    pub clients: usize,
-    pub peers: usize,
-}
-
 impl Server {
-    /// Limits what clients can make a server keep in memory. It may be called at any time. The caller must handle shared
-    /// events, as after `Server::limit_output`.
-    pub fn limit_memory(&mut self, limit: MemoryLimit) {
+    /// Limits what clients can make this server keep in memory.
+    pub(super) fn limit_memory(&mut self, limit: MemoryLimit) {
         self.db.limit_memory(limit);
-        self.connections.share_events(&self.settings);
         let (budget, (txns, bytes)) = (self.db.budget(), self.settings.zab.window);
         self.replica
             .drive(|zab, _| zab.limit_diffs(budget.txns_max(), (txns, bytes.min(budget.window_max()))));
         self.count_memory();
     }
 
-    /// Tells the server what is unsent. Returns the room for the output of clients, for the caller's `OutputLedger`.
-    pub fn note_unsent(&mut self, unsent: Unsent) -> usize {
-        self.unsent = unsent;
-        self.count_memory();
+    /// The room for the output of clients in bytes, for the caller's `OutputLedger`.
+    pub fn output_room(&self) -> usize {
         let budget = self.db.budget();
         budget.output_max() - self.db.tree().excerpt_bytes().min(budget.excerpts_max())
     }
@@ -46,7 +34,7 @@ impl Server {
         self.db.tree().memory_bytes()
     }
 
-    /// Whether a link to another server may stay open with so many unsent bytes.
+    /// Whether a link to another server may stay open with this many unsent bytes.
     pub fn keeps_peer_output(&self, bytes: usize) -> bool {
         bytes <= self.db.budget().link_max(bytes)
     }
@@ -55,11 +43,6 @@ impl Server {
     pub fn takes_peer_bytes(&self, link: LinkId) -> bool {
         mutant!(!self.db.has_too_much_backlog(), PeersReadAheadOfDisk => true)
             || !self.peers.is_quorum_link(link)
-    }
-
-    /// The caller has closed a connection for its unsent output. `Event::ClientClosed` must follow.
-    pub fn on_cut_off(&mut self, now: Now, conn: ConnId, why: &CutOff, out: &mut Vec<Action>) {
-        self.connections.log_cut_off(ctx!(self, now, out), conn, why);
     }
 
     /// Finds out whether this member is undersized, and exits if the tree is about to use up its memory.

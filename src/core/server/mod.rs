@@ -1,13 +1,12 @@
 //! One server, without IO: a coordinator of parts that own their state.
 //!
-//! The caller passes events to `handle(now, event, &mut actions)` and executes the actions; `next_deadline()` says when
-//! it wants a tick. Output is collected during a turn and leaves at its end: one buffer per connection and link, one
-//! log batch. This is the core; fronts (I/O threads) answer reads beside it.
+//! [`Server`] describes the order of calls.
 //!
 //! | part | owns |
 //! |---|---|
-//! | `common` | no state: events, actions, settings, permits |
 //! | `memory` | the memory budget, as types that only compute |
+//! | `common` | no state: events, actions, settings, permits |
+//! | `startup` | no state: makes the settings, and reads the disk at the start |
 //! | `metrics` | counters, latencies, slow operations, debug lines |
 //! | `front` | reads in other threads, and the notes that they leave |
 //! | `replica` | Zab, this server's role, read-only mode, stopping |
@@ -56,7 +55,6 @@ mod common;
 mod connections;
 mod database;
 mod front;
-mod kerberos;
 mod lock_deadlines;
 mod memory;
 mod metrics;
@@ -65,30 +63,25 @@ mod queries;
 mod replica;
 mod replication;
 mod sessions;
+mod startup;
 mod top;
 mod writes;
 
 pub use admin::{Listing, Load, VERSION};
-pub use budget::Unsent;
 pub use common::{
-    Action, AuditLine, ConfFacts, Event, ExpirySettings, Intake, Level, OrderId, PeerLogins, PeerPort,
-    Permit, ProcessFacts, ServerParts, Settings,
+    Action, AuditLine, ConfFacts, Event, GssAction, GssEvent, GssOutcome, Intake, KerberosRoles, Level,
+    OrderId, Party, PeerLogins, PeerPort, PeerPrincipals, Permit, ProcessFacts, RareWarning, Settings,
+    SharedEvents, Unsent, closed_text, not_logged,
 };
-#[doc(hidden)]
-pub use common::{GssAction, GssEvent, GssOutcome, KerberosRoles, Party, PeerPrincipals};
-#[doc(hidden)]
-pub use common::{RareWarning, closed_text, not_logged};
-pub use connections::SharedEvents;
 pub use front::{Front, FrontClient, FrontOutput};
-#[doc(hidden)]
 pub use lock_deadlines::LockDeadlines;
 pub use memory::{AccountId, Cause, CutOff, MemoryLimit, OutputLedger, Usage, client_share};
 pub use metrics::{LoadSample, LoadSamples, Stats};
+pub use startup::{Environment, ServerParts, StartError, StoredState};
 
-use crate::storage::{AloneMark, DiskSpaceMarks, Storage};
-use crate::zab::{Failover, Input, Service, Zab};
+use crate::storage::Storage;
+use crate::zab::{Input, Service, Zab};
 use admin::Admin;
-use bytes::Bytes;
 use connections::{Client, Connections};
 use database::Database;
 use metrics::{Meter, Metrics, Sample};
@@ -96,8 +89,7 @@ use peers::Peers;
 use replica::Replica;
 use sessions::Sessions;
 use writes::WritePath;
-use zkctl_proto::config::MultiReadLimits;
-use zkctl_proto::ids::{ConnId, LinkId, SessionId};
+use zkctl_proto::ids::{ConnId, LinkId};
 use zkctl_proto::mutant;
 use zkctl_proto::time::{Millis, Now};
 
@@ -105,6 +97,25 @@ use zkctl_proto::time::{Millis, Now};
 const PAUSE_MS: u64 = 500;
 
 /// One ZooKeeper server: events in, actions out.
+///
+/// # Order of calls
+///
+/// 1. [`Settings::new`], [`StoredState::read`] and [`Server::new`] make the server, and [`Server::start`] starts it.
+/// 2. The caller then works in turns. It passes what has happened to [`Server::handle`], with `Event::Tick` if the time of
+///    [`Server::next_deadline`] has come, and ends the turn with `Event::TurnEnd`.
+/// 3. It executes the actions in their order. Output is collected during a turn and leaves at its end: one buffer for each
+///    connection and link, and one log batch. If executing the actions causes further events, another `Event::TurnEnd` follows them.
+/// 4. After `Action::Exit`, the server ignores all events.
+///
+/// Between two events, the caller may ask the server anything, and each [`Front`] may answer reads in its I/O thread.
+///
+/// # Invariants
+///
+/// - The same settings, stored state and events always lead to the same actions. `Now::mono` must never go back.
+/// - The tree holds only txns that are committed and on this server's disk.
+/// - A write is answered after it is applied. The answers of a connection have the order of its requests, and a watch event
+///   precedes every answer that shows its change.
+/// - No client is answered after this server's lease has ended.
 pub struct Server {
     settings: Settings,
     metrics: Metrics,
@@ -130,12 +141,15 @@ impl std::fmt::Debug for Server {
 
 impl Server {
     pub fn new(parts: ServerParts) -> Server {
-        let ServerParts { settings, members, recovered } = parts;
-        let storage = Storage::new(settings.storage.clone(), &recovered);
-        Server {
-            metrics: Metrics::new(settings.slow_operation_ms),
-            replica: Replica::new(Zab::new(settings.zab.clone(), members, recovered.zab)),
-            db: Database::new(recovered.tree, recovered.sessions, storage),
+        let ServerParts { settings, stored: StoredState { database, members }, load_ms, memory } = parts;
+        let mut metrics = Metrics::new(&settings);
+        metrics.tally().record(Sample::DatabaseLoaded, load_ms);
+        metrics.tally().record(Sample::TxnsLoaded, database.replayed.txns);
+        let storage = Storage::new(settings.storage.clone(), &database);
+        let mut server = Server {
+            metrics,
+            replica: Replica::new(&settings, Zab::new(settings.zab.clone(), members, database.zab)),
+            db: Database::new(&settings, database.tree, database.sessions, storage),
             peers: Peers::new(&settings),
             sessions: Sessions::new(&settings),
             writes: WritePath::default(),
@@ -144,58 +158,9 @@ impl Server {
             unsent: Unsent::default(),
             exited: false,
             settings,
-        }
-    }
-
-    /// Turns on the monitoring of free disk space, with these limits.
-    #[must_use]
-    pub fn with_disk_space_marks(mut self, marks: DiskSpaceMarks) -> Server {
-        self.db.watch_disk_space(marks);
-        self
-    }
-
-    /// Preallocates no large log segment before this time. Until then the log is a growing file.
-    #[must_use]
-    pub fn preallocating_from(mut self, from: Millis) -> Server {
-        self.db.preallocate_from(from);
-        self
-    }
-
-    /// Turns on the metrics of up to `most` top-level znodes. Must be called before `add_front`.
-    #[must_use]
-    pub fn with_namespace_metrics(mut self, most: usize) -> Server {
-        self.metrics.count_namespaces(most);
-        self
-    }
-
-    /// Records how long it took to load the database, in milliseconds, and how many txns were read from the log.
-    #[must_use]
-    pub fn loaded_in(mut self, ms: u64, txns: u64) -> Server {
-        self.metrics.tally().record(Sample::DatabaseLoaded, ms);
-        self.metrics.tally().record(Sample::TxnsLoaded, txns);
-        self
-    }
-
-    /// Limits the output of one turn to about `bytes`, and lets the watchers of a txn with very many events share them. An
-    /// `Action::ClientSend` without bytes then stands for the next result of `take_shared_events`.
-    pub fn limit_output(&mut self, bytes: usize) {
-        self.db.limit_output(bytes);
-        self.connections.share_events(&self.settings);
-        self.count_memory();
-    }
-
-    /// The events to send in the place of an `Action::ClientSend` without bytes. Must be called once for each, in their order.
-    pub fn take_shared_events(&mut self) -> Option<SharedEvents> {
-        self.connections.take_shared_events()
-    }
-
-    /// The session of a client connection, if it has one.
-    pub fn session_of(&self, conn: ConnId) -> Option<SessionId> {
-        self.connections.get(conn).map(Client::session).filter(|session| session.0 != 0)
-    }
-
-    pub fn log_details(&mut self, are_logged: bool) {
-        self.metrics.set_logs_debug(are_logged);
+        };
+        server.limit_memory(memory);
+        server
     }
 
     /// A new front, which can answer reads in another thread.
@@ -233,9 +198,9 @@ impl Server {
 
     fn on_event(&mut self, now: Now, event: Event<'_>, out: &mut Vec<Action>) {
         match event {
-            Event::ClientOpened { conn, ip, port, is_secure } => {
+            Event::ClientOpened { conn, ip, port, is_secure, is_exempt } => {
                 let client = Client::new(ip, port, is_secure, now.mono);
-                self.connections.on_opened(ctx!(self, now, out), conn, client);
+                self.connections.on_opened(ctx!(self, now, out), conn, client, is_exempt);
             }
             Event::ClientRefused => {
                 self.metrics.tally().auth_failed += 1;
@@ -247,6 +212,10 @@ impl Server {
             Event::ClientBytes { conn, bytes } => self.on_client_bytes(now, conn, bytes, out),
             Event::ClientMoved { conn, to_front } => self.connections.on_moved(conn, to_front),
             Event::CollectNotes => self.connections.collect_notes(ctx!(self, now, out)),
+            Event::ClientAlive(conn) => self.connections.on_sign_of_life(ctx!(self, now, out), conn),
+            Event::ClientCutOff { conn, why } => {
+                self.connections.log_cut_off(ctx!(self, now, out), conn, why)
+            }
             Event::ClientClosed(conn) => self.connections.on_closed(ctx!(self, now, out), conn),
             Event::ClientDrained(conn) => {
                 if !self.admin.on_drained(now, &mut self.connections, conn) {
@@ -264,6 +233,14 @@ impl Server {
             Event::PeerDrained(link) => self.peers.on_drained(peer_ctx!(self, now, out), link),
             Event::PeerClosed(link) => self.peers.on_closed(peer_ctx!(self, now, out), link),
             Event::Disk(done) => self.on_disk(now, done, out),
+            Event::Gss(event) => self.on_gss(now, event, out),
+            Event::HostsExpected(hosts) => self.peers.expect(hosts),
+            Event::Memory(limit) => return self.limit_memory(limit),
+            Event::Unsent(unsent) => {
+                self.unsent = unsent;
+                return self.count_memory();
+            }
+            Event::DebugLogging(is_on) => self.metrics.set_logs_debug(is_on),
             Event::Tick => self.on_tick(now, out),
             Event::TurnEnd => return self.end_turn(now, out),
             Event::Oracle(approves) => {
@@ -284,11 +261,6 @@ impl Server {
             self.review_read_only(now, out);
         }
         self.metrics.flush_debug(out);
-    }
-
-    /// Exempts the connection that opens next from `maxClientCnxns` and `maxCnxns`.
-    pub fn exempt(&mut self, conn: ConnId) {
-        self.connections.exempt(conn);
     }
 
     /// When the caller must next send `Event::Tick`.
@@ -320,6 +292,20 @@ impl Server {
         let Some(mut inbound) = self.peers.on_bytes(peer_ctx!(self, now, out), link, bytes) else { return };
         while self.peers.receive_next(peer_ctx!(self, now, out), &mut inbound) {
             self.drain(now, out);
+        }
+    }
+
+    fn on_gss(&mut self, now: Now, event: GssEvent, out: &mut Vec<Action>) {
+        match event {
+            GssEvent::Stepped(Party::Client(conn), outcome) => {
+                self.connections.on_gss_step(ctx!(self, now, out), conn, outcome);
+            }
+            GssEvent::Stepped(Party::Caller(link) | Party::Callee(link), outcome) => {
+                if self.peers.on_gss_step(peer_ctx!(self, now, out), link, outcome) {
+                    self.on_peer_bytes(now, link, &[], out);
+                }
+            }
+            GssEvent::CanonicalName { host, name } => self.peers.on_canonical_name(host, name),
         }
     }
 
@@ -359,12 +345,6 @@ impl Server {
         if is_late_by(PAUSE_MS.min(self.settings.tick_ms / 2)) {
             self.sessions.postpone_expiry(now, due.unwrap_or(now.mono), now.mono + self.settings.tick_ms);
             self.replica.drive(|zab, _| zab.on_pause(now.mono));
-        }
-        // Without the pre-vote, learners may have left and closed their clients. These get a whole timeout to return, as from a new leader
-        // (`clients_of_a_learner_that_left_a_paused_leader_get_a_whole_timeout`).
-        let was_silent = self.settings.zab.leader_silence_ms.is_some_and(|ms| is_late_by(ms / 2));
-        if was_silent && !self.zab().failover().is_enabled() {
-            self.sessions.renew_global(now);
         }
     }
 
@@ -413,6 +393,8 @@ impl Server {
         self.peers.flush(out);
         self.connections.limit_watches(ctx!(self, now, out));
         self.connections.flush(ctx!(self, now, out));
+        self.peers.flush_gss(self.settings.me, self.replica.zab().members(), out);
+        self.connections.flush_gss(out);
         self.admin.forget_closed(&self.connections);
         self.review_fit(out);
         if self.db.flush(now, self.replica.is_stopping(), &mut self.metrics, out) {
@@ -445,68 +427,5 @@ impl Server {
     fn exit(&mut self, code: u8, reason: String, out: &mut Vec<Action>) {
         self.exited = true;
         out.push(Action::Exit { code, reason });
-    }
-
-    /// A client whose connection is not read at present has sent more bytes, or has read some of its answers. That renews its session.
-    pub fn on_sign_of_life(&mut self, now: Now, conn: ConnId) {
-        let out = &mut Vec::new();
-        self.connections.on_sign_of_life(ctx!(self, now, out), conn);
-    }
-
-    /// If the server has logged its last txn as the only voter, it takes only a SNAP from a leader. The other servers may have given
-    /// the same zxids to other txns, which neither DIFF nor TRUNC would notice. Must be called before `Server::start`.
-    pub fn was_alone(&mut self, mark: AloneMark) {
-        let last = self.replica.zab().durable();
-        if let Some(first) = mark.since(last) {
-            self.db.was_alone_in(last.epoch(), first);
-            self.replica.drive(|zab, _| zab.was_alone_since(first));
-        }
-    }
-
-    /// Lets a server vote with an untrusted database for which `storage::is_copy` holds, once all voters have shown their databases. Must
-    /// be called before `Server::start`.
-    pub fn start_from_copy(&mut self) {
-        self.replica.drive(|zab, _| zab.start_from_copy());
-    }
-
-    /// Makes a server hold its clients through elections, and give up a silent leader early. It then lets no session expire that
-    /// another server may still serve. Must be called before `Server::start`.
-    #[must_use]
-    pub fn with_failover(mut self, failover: Failover) -> Server {
-        self.replica.drive(|zab, _| zab.enable_failover(failover));
-        self
-    }
-
-    /// Must be called before `Server::add_front`.
-    pub fn limit_multi_reads(&mut self, limits: MultiReadLimits) {
-        self.db.limit_multi_reads(limits);
-    }
-
-    /// Tells the other servers that this one evaluates ClickHouse Keeper's writes when it leads. `are_offered` is `zkctl.keeperExtensions`.
-    /// Must be called before `Server::start`.
-    pub fn know_keeper_extensions(&mut self, are_offered: bool) {
-        self.replica.drive(|zab, _| zab.know_keeper_writes());
-        self.connections.set_keeper_extensions(are_offered);
-    }
-
-    /// Lets a server keep the files for its next start few, and replace those that something else deletes.
-    pub fn watch_needed_files(&mut self) {
-        self.db.watch_needed_files();
-    }
-
-    /// Lets a server pass long txns and requests to its peers without copying them. An `Action::PeerSend` without bytes then stands for the
-    /// next result of `take_peer_parts`.
-    pub fn send_to_peers_in_parts(&mut self) {
-        self.peers.send_in_parts();
-    }
-
-    /// The bytes to send in the place of an `Action::PeerSend` without bytes. Must be called once for each, in their order.
-    pub fn take_peer_parts(&mut self) -> Option<Vec<Bytes>> {
-        self.peers.take_parts()
-    }
-
-    /// Lets a server exchange client ports with the other members, for `zkctl status --server`.
-    pub fn share_client_ports(&mut self) {
-        self.replica.ports.add_own(&self.settings);
     }
 }

@@ -3,6 +3,7 @@
 //! Each query takes less than a millisecond. So long lists come in slices, and the caller asks for the next one.
 
 use super::admin::View;
+use super::connections::Client;
 use super::{Intake, Listing, Load, ProcessFacts, Server, Stats};
 use crate::session::SessionTable;
 use crate::tree::Tree;
@@ -47,6 +48,11 @@ impl Server {
     /// Whether and how clients are served: as leader, follower, observer, standalone, or not at all.
     pub fn service(&self) -> Service {
         self.replica.service()
+    }
+
+    /// The session of a client connection, if it has one.
+    pub fn session_of(&self, conn: ConnId) -> Option<SessionId> {
+        self.connections.get(conn).map(Client::session).filter(|session| session.0 != 0)
     }
 
     /// Whether the runtime should read from a client connection now.

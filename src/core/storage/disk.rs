@@ -140,7 +140,6 @@ pub trait Disk {
     }
     /// A number that stays with a file when it is written or renamed, and that a copy of the file does not have. `None` if the file
     /// is missing, or if the disk has no such numbers.
-    #[doc(hidden)]
     fn file_identity(&mut self, _file: &FileRef) -> Option<u128> {
         None
     }

@@ -55,7 +55,6 @@ pub use operation::{Batch, DiskOp, Lane, OldFiles, RecoveryOptions, Rest};
 pub use recovery::{LogAmount, Recovered, initialise, is_left_by_apache, recover};
 pub use recovery_error::RecoveryError;
 pub use repair::recover_repairable;
-pub use safety_copy::AloneMark;
 pub use segment::Segment;
 pub use snapshot_file::SnapshotSink;
 
@@ -63,6 +62,7 @@ use crate::zab::{DiskSpace, Proposal, Ticket};
 use disk_space::{DiskSpaceGauge, FileSizes};
 use known_segments::KnownSegments;
 use needed_files::Listing;
+use safety_copy::AloneState;
 use segment::{EXTENSION_MAX, LogEnd, Spare};
 use small_files::{SmallFiles, epoch_file};
 use std::collections::VecDeque;
@@ -96,6 +96,9 @@ pub struct StorageOptions {
     pub log_bytes: Option<u64>,
     /// Least length of preallocated (zeroed) log segments; 0 turns preallocation off.
     pub prealloc_bytes: u64,
+    /// No large segment is preallocated before this time. Its zeros would delay each of the syncs that a server needs to join.
+    pub preallocate_from: Millis,
+    pub disk_space: DiskSpaceMarks,
     /// How snapshots of this server's tree are compressed. One that a leader sends is written as it arrives.
     pub compression: Option<Compression>,
     /// Whether the log is synced (`forceSync`). Without it a power cut can lose acknowledged txns.
@@ -180,6 +183,15 @@ enum BulkWork {
     List,
 }
 
+/// The state of a server's files, and the disk operations that are due.
+///
+/// Calls come in this order: [`Storage::submit`] for each change, [`Storage::flush`] at the end of a turn, and [`Storage::on_done`] for
+/// each executed batch, in the order of its lane.
+///
+/// Invariants:
+/// - At most one log batch is in flight, and `StorageEvent::Done` reports tickets in their order.
+/// - The durable mark on disk never lies beyond the synced end of the log.
+/// - While the log lane truncates, the bulk lane gets no batch.
 #[derive(Debug)]
 pub struct Storage {
     options: StorageOptions,
@@ -209,7 +221,7 @@ pub struct Storage {
     /// The bytes that the spare will still take from the disk, beyond those of the queued operations.
     spare_unallocated: u64,
     spare_is_reserved: bool,
-    gauge: Option<DiskSpaceGauge>,
+    gauge: DiskSpaceGauge,
     snapshot: Option<SnapshotSink>,
     incoming: Option<SnapshotSink>,
     /// The received snapshot is complete in its temporary file.
@@ -236,7 +248,7 @@ pub struct Storage {
     /// A purge counts corrupt snapshots as kept and could delete the only usable one. So after a start from an older
     /// snapshot it waits for a new one.
     purge_waits: bool,
-    pub(crate) alone: safety_copy::AloneState,
+    pub(crate) alone: AloneState,
     /// The next truncation deletes nothing, and only reads the database back.
     pub(crate) only_reads_back: bool,
     prng: Prng,
@@ -252,7 +264,9 @@ impl Storage {
             members: recovered.members.clone(),
             are_due: false,
         };
-        Storage { small_files, purge_waits: recovered.has_damaged_snapshots, ..storage }
+        let marked = recovered.zab.alone_since.map(|first| (recovered.zab.last.epoch(), first));
+        let alone = AloneState { marked, ..AloneState::default() };
+        Storage { small_files, alone, purge_waits: recovered.has_damaged_snapshots, ..storage }
     }
 
     fn begin(
@@ -279,12 +293,12 @@ impl Storage {
             next_bulk_id: 1,
             stopping: false,
             preparing_spare: false,
-            spare_from: None,
+            spare_from: (options.prealloc_bytes > ZERO_SLICE).then_some(options.preallocate_from),
             spare_count: 0,
             spare_len: 0,
             spare_unallocated: 0,
             spare_is_reserved: false,
-            gauge: None,
+            gauge: DiskSpaceGauge::new(options.disk_space),
             snapshot: None,
             incoming: None,
             incoming_ready: false,
@@ -301,7 +315,7 @@ impl Storage {
             snapshot_share,
             next_purge: Millis(0),
             purge_waits: false,
-            alone: safety_copy::AloneState::default(),
+            alone: AloneState::default(),
             only_reads_back: false,
             prng,
             options,
@@ -313,9 +327,7 @@ impl Storage {
         if let LogItem::Append(proposal) = &item {
             self.since_snapshot.add(proposal.bytes.len());
             self.queued_txn_bytes += proposal.bytes.len();
-            if let Some(gauge) = &mut self.gauge {
-                gauge.count_log_bytes(proposal.bytes.len() as u64);
-            }
+            self.gauge.count_log_bytes(proposal.bytes.len() as u64);
         }
         self.queue.push_back((ticket, item));
     }
@@ -374,7 +386,7 @@ impl Storage {
     /// Time at which `flush` must be called even if nothing else happens.
     pub fn next_deadline(&self) -> Option<Millis> {
         let mark = (self.durable != self.written_mark).then_some(self.next_mark);
-        let measure = self.gauge.as_ref().and_then(DiskSpaceGauge::next_deadline);
+        let measure = self.gauge.next_deadline();
         mark.into_iter()
             .chain(self.next_purge())
             .chain(measure)
@@ -411,11 +423,9 @@ impl Storage {
         }
         self.queued_txn_bytes -= bytes;
         self.log.write_pending(&mut ops);
-        if self.log.segment.map(|s| s.first) != segment_before
-            && let Some(gauge) = &mut self.gauge
-        {
-            gauge.count_unusable(std::mem::take(&mut self.log.abandoned));
-            gauge.measure_soon();
+        if self.log.segment.map(|s| s.first) != segment_before {
+            self.gauge.count_unusable(std::mem::take(&mut self.log.abandoned));
+            self.gauge.measure_soon();
         }
         let id = self.next_log_id;
         self.next_log_id += 1;
@@ -549,11 +559,6 @@ impl Storage {
         self.bulk_in_flight.is_empty()
     }
 
-    /// Puts off the first spare, unless it is small. Its zeros would delay each of the syncs that a server needs to join.
-    pub(crate) fn preallocate_from(&mut self, from: Millis) {
-        self.spare_from = (self.options.prealloc_bytes > ZERO_SLICE).then_some(from);
-    }
-
     /// Begins to preallocate the next spare, if there is none yet and the disk has space for it. A spare that was
     /// reserved while writes were large is filled with zeros once they are small again.
     fn prepare_spare(&mut self) {
@@ -575,8 +580,7 @@ impl Storage {
             // The newest segment needs that space to grow.
             return;
         }
-        let len = self.gauge.as_ref().map_or(Some(wanted), |g| g.preallocation(wanted));
-        let Some(len) = len else { return };
+        let Some(len) = self.gauge.preallocation(wanted) else { return };
         self.preparing_spare = true;
         self.spare_len = len;
         self.spare_unallocated = len;
@@ -586,17 +590,17 @@ impl Storage {
     }
 
     fn can_do_without(&self, bytes: u64) -> bool {
-        bytes == 0 || self.gauge.as_ref().is_none_or(|gauge| gauge.can_do_without(bytes))
+        bytes == 0 || self.gauge.can_do_without(bytes)
     }
 
     fn has_plenty_for(&self, bytes: u64) -> bool {
-        self.gauge.as_ref().and_then(DiskSpaceGauge::plenty).is_none_or(|plenty| bytes <= plenty)
+        self.gauge.plenty().is_none_or(|plenty| bytes <= plenty)
     }
 
     /// A segment should hold the log between two snapshots, as long as the disk has plenty of space for that.
     fn wanted_spare_len(&self) -> u64 {
         let interval = self.last_interval.max(self.since_snapshot.bytes);
-        let plenty = self.gauge.as_ref().and_then(DiskSpaceGauge::plenty);
+        let plenty = self.gauge.plenty();
         let bounds = [plenty, self.options.log_bytes, Some(SPARE_BYTES_MAX)];
         let len = bounds.into_iter().flatten().fold(interval, u64::min);
         (len - len % ZERO_SLICE).max(self.options.prealloc_bytes)
@@ -612,12 +616,11 @@ impl Storage {
             return;
         }
         let all = self.spare_len;
-        match &mut self.gauge {
-            Some(gauge) if done == 0 => gauge.count_unusable(all),
-            Some(gauge) if done == all => gauge.count_ready_spare(all),
-            _ => {}
+        if done == 0 {
+            self.gauge.count_unusable(all);
         }
         if done == all {
+            self.gauge.count_ready_spare(all);
             self.preparing_spare = false;
             self.log.spare = Some(Spare { name, len: all, is_reserved: self.spare_is_reserved });
             return;
@@ -680,10 +683,9 @@ impl Storage {
                 let is_current = mutant!(stream == self.incoming_count, StaleIncomingEnd => true);
                 self.incoming_ready = self.incoming.is_some() && is_current;
             }
-            BulkWork::Measure => match (found, &mut self.gauge) {
-                (Some(Found::Spaces(spaces)), _) => events.push(StorageEvent::Measured(spaces)),
-                (_, Some(gauge)) => gauge.on_failed(),
-                (_, None) => {}
+            BulkWork::Measure => match found {
+                Some(Found::Spaces(spaces)) => events.push(StorageEvent::Measured(spaces)),
+                _ => self.gauge.on_failed(),
             },
             BulkWork::ReadLog(link) => {
                 if let Some(Found::Log(part)) = found {
@@ -702,10 +704,6 @@ impl Storage {
     }
 
     // --- needed files ---
-
-    pub(crate) fn watch_needed_files(&mut self) {
-        self.log.needed.watch();
-    }
 
     fn is_listing(&self) -> bool {
         let queued = self.bulk_queue.iter().map(|(work, _)| work);
@@ -785,32 +783,24 @@ impl Storage {
 
     // --- free disk space ---
 
-    pub fn watch_disk_space(&mut self, marks: DiskSpaceMarks) {
-        self.gauge = Some(DiskSpaceGauge::new(marks));
-    }
-
     pub fn may_have_reached_reserve(&self) -> bool {
-        self.gauge.as_ref().is_some_and(DiskSpaceGauge::may_have_reached_reserve)
+        self.gauge.may_have_reached_reserve()
     }
 
     pub fn may_have_used_half_of_reserve(&self) -> bool {
-        self.gauge.as_ref().is_some_and(DiskSpaceGauge::may_have_used_half_of_reserve)
+        self.gauge.may_have_used_half_of_reserve()
     }
 
-    pub fn watches_disk_space(&self) -> bool {
-        self.gauge.is_some()
-    }
-
-    /// Free disk space at the last measurement; `Ample` if it is not watched.
+    /// Free disk space at the last measurement.
     pub fn disk_space(&self) -> DiskSpace {
-        self.gauge.as_ref().map_or(DiskSpace::Ample, DiskSpaceGauge::level)
+        self.gauge.level()
     }
 
     fn measure(&mut self, now: Millis) {
         let unwritten =
             self.queued_txn_bytes as u64 + self.log_in_flight.as_ref().map_or(0, |batch| batch.bytes);
-        if let Some(gauge) = self.gauge.as_mut().filter(|g| g.is_due(now)) {
-            gauge.begin_measuring(now, unwritten + self.spare_unallocated, self.log.preallocated());
+        if self.gauge.is_due(now) {
+            self.gauge.begin_measuring(now, unwritten + self.spare_unallocated, self.log.preallocated());
             self.bulk_queue.push_back((BulkWork::Measure, vec![DiskOp::Measure]));
         }
     }
@@ -818,10 +808,8 @@ impl Storage {
     /// Judges measured disk space. `snapshot` is the estimated size of the next snapshot, in bytes.
     pub fn judge_disk_space(&mut self, spaces: &Spaces, snapshot: u64) -> DiskSpace {
         let sizes = FileSizes { segment: self.options.prealloc_bytes, snapshot };
-        if let Some(gauge) = &mut self.gauge {
-            gauge.on_measured(spaces, sizes);
-        }
-        if self.gauge.as_ref().is_some_and(DiskSpaceGauge::is_data_below_reserve) {
+        self.gauge.on_measured(spaces, sizes);
+        if self.gauge.is_data_below_reserve() {
             self.abandon_snapshot_for_space();
         }
         self.disk_space()
@@ -848,8 +836,7 @@ impl Storage {
     /// Whether a snapshot should begin now: one is due, none is being written, and the disk has space for it. `tree` is
     /// the estimated size of the snapshot, in bytes.
     pub fn wants_snapshot(&self, tree: u64) -> bool {
-        let can_begin =
-            self.snapshot.is_none() && self.gauge.as_ref().is_none_or(DiskSpaceGauge::fits_snapshot);
+        let can_begin = self.snapshot.is_none() && self.gauge.fits_snapshot();
         // Unless the settings ask for more, snapshots take no more of the disk's bandwidth than the log does.
         let log_max = (2 * tree).max(self.log_between_snapshots_min());
         can_begin && (self.is_snapshot_demanded() || self.since_snapshot.bytes >= self.share_of(log_max))
@@ -858,7 +845,7 @@ impl Storage {
     /// Large txns are replayed about as fast as a snapshot is loaded, so a log of them may be longer while the disk has plenty of space.
     fn log_between_snapshots_min(&self) -> u64 {
         let LogAmount { txns, bytes } = self.since_snapshot;
-        let plenty = self.gauge.as_ref().and_then(DiskSpaceGauge::plenty).unwrap_or(u64::MAX);
+        let plenty = self.gauge.plenty().unwrap_or(u64::MAX);
         let of_usual_count = (bytes / txns.max(1)).saturating_mul(TXNS_BETWEEN_SNAPSHOTS);
         of_usual_count.min(plenty).clamp(limits::SNAPSHOT_LOG_MIN, SPARE_BYTES_MAX)
     }
@@ -876,7 +863,7 @@ impl Storage {
 
     /// The next snapshot is due at once. False if the disk has no space for it.
     pub fn order_snapshot(&mut self) -> bool {
-        self.is_snapshot_ordered = self.gauge.as_ref().is_none_or(DiskSpaceGauge::fits_snapshot);
+        self.is_snapshot_ordered = self.gauge.fits_snapshot();
         self.is_snapshot_ordered
     }
 

@@ -38,10 +38,8 @@ enum Presence {
     Missing,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct NeededFiles {
-    /// Until `watch` is called, nothing is recorded, listed or limited.
-    is_watched: bool,
     snapshot: Option<(Zxid, Presence)>,
     /// By their first zxids.
     segments: BTreeMap<Zxid, Presence>,
@@ -53,30 +51,35 @@ pub(super) struct NeededFiles {
 }
 
 /// A server that stops looks at its files once more, and has one more snapshot to replace them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stop {
-    #[default]
     NotBegun,
     Begun,
     HasOrderedSnapshot,
 }
 
-impl NeededFiles {
-    pub(super) fn watch(&mut self) {
-        (self.is_watched, self.next_listing, self.is_incomplete) = (true, Some(Millis(0)), true);
+impl Default for NeededFiles {
+    /// The first listing is due at once.
+    fn default() -> NeededFiles {
+        NeededFiles {
+            snapshot: None,
+            segments: BTreeMap::new(),
+            is_incomplete: true,
+            next_listing: Some(Millis(0)),
+            next_snapshot: Millis(0),
+            stop: Stop::NotBegun,
+        }
     }
+}
 
+impl NeededFiles {
     /// Storage itself deletes files. The next listing shows what is left.
     pub(super) fn forget(&mut self) {
-        self.snapshot = None;
-        self.segments.clear();
-        if self.is_watched {
-            self.watch();
-        }
+        *self = NeededFiles { next_snapshot: self.next_snapshot, stop: self.stop, ..NeededFiles::default() };
     }
 
     pub(super) fn begin_stop(&mut self) {
-        if self.is_watched && self.stop == Stop::NotBegun {
+        if self.stop == Stop::NotBegun {
             (self.stop, self.next_listing) = (Stop::Begun, Some(Millis(0)));
         }
     }
@@ -121,10 +124,8 @@ impl NeededFiles {
     }
 
     pub(super) fn on_segment_begun(&mut self, first: Zxid) {
-        if self.is_watched {
-            self.segments.insert(first, Presence::Unwritten);
-            self.drop_covered_segments();
-        }
+        self.segments.insert(first, Presence::Unwritten);
+        self.drop_covered_segments();
     }
 
     pub(super) fn on_snapshot_written(&mut self, zxid: Zxid) {
@@ -186,7 +187,6 @@ mod tests {
     #[test]
     fn only_needed_files_are_missed_and_each_once() {
         let mut files = NeededFiles::default();
-        files.watch();
         assert!(files.on_listing(&listing(&[0, 5], &[1, 4, 7])).is_empty());
         files.on_segment_begun(Zxid(9));
         files.begin_listing(Millis(0), Some(Zxid(7)));

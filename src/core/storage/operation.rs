@@ -4,6 +4,7 @@ use super::disk::{Dir, FileRef};
 use super::log_part::LogPosition;
 use crate::tree::ExtendedTypes;
 use bytes::Bytes;
+use zkctl_proto::config::ServerConfig;
 use zkctl_proto::format::compressed::Compression;
 use zkctl_proto::zxid::Zxid;
 
@@ -48,6 +49,17 @@ pub struct RecoveryOptions {
     pub may_begin: bool,
     /// Begin with an empty tree if there are logs but no valid snapshot (`snapshot.trust.empty`).
     pub trust_empty: bool,
+}
+
+impl RecoveryOptions {
+    pub fn of(config: &ServerConfig, seed: u64) -> RecoveryOptions {
+        RecoveryOptions {
+            seed,
+            extended_types: ExtendedTypes::new(config.extended_types, config.emulate_353_ttl),
+            may_begin: config.is_standalone() || config.db_autocreate == Some(true),
+            trust_empty: config.trust_empty_snapshot,
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

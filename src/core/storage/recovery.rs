@@ -20,6 +20,7 @@ use super::operation::RecoveryOptions;
 use super::read_ahead::in_parts;
 use super::received;
 use super::recovery_error::RecoveryError;
+use super::safety_copy::AloneMark;
 use super::segment::Segment;
 use super::snapshots::{self, LoadedSnapshot, NewestSnapshot};
 use super::untrusted;
@@ -364,10 +365,11 @@ fn read_back(disk: &mut dyn Disk, options: &RecoveryOptions, running: bool) -> R
     // If the snapshot is newer than the log, the log's txns do not lead up to `last` and cannot be sent as a DIFF.
     let window: Vec<_> = replay.window.txns.into();
     let window = if window.last().is_some_and(|p| p.zxid == last) { window } else { Vec::new() };
+    let alone_since = AloneMark::read(disk)?.and_then(|mark| mark.since(last));
     Ok(Recovered {
         tree: replay.tree,
         sessions: replay.sessions,
-        zab: zab::Recovered { accepted_epoch, current_epoch, last, window, trust },
+        zab: zab::Recovered { accepted_epoch, current_epoch, last, window, trust, is_copy, alone_since },
         segment,
         mark: marks.durable,
         replayed: replay.replayed,

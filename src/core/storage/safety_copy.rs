@@ -67,11 +67,11 @@ impl AloneState {
 
 /// The file that `mark_alone` writes, with its epoch and first zxid; `None` if it has anything else.
 #[derive(Clone, Copy, Debug)]
-pub struct AloneMark(Option<(Epoch, Zxid)>);
+pub(super) struct AloneMark(Option<(Epoch, Zxid)>);
 
 impl AloneMark {
     /// `None` if the server has not been the only voter since it last had a leader's history.
-    pub fn read(disk: &mut dyn Disk) -> Result<Option<AloneMark>, DiskError> {
+    pub(super) fn read(disk: &mut dyn Disk) -> Result<Option<AloneMark>, DiskError> {
         let text = read_small(disk, &FileRef::data(names::ALONE))?;
         let parse = |text: &[u8]| {
             let (epoch, first) = str::from_utf8(text).ok()?.split_once(' ')?;
@@ -81,7 +81,7 @@ impl AloneMark {
     }
 
     /// If the server may have logged this last txn as the only voter: since which zxid it has been that.
-    pub(crate) fn since(self, last: Zxid) -> Option<Zxid> {
+    pub(super) fn since(self, last: Zxid) -> Option<Zxid> {
         self.0.map_or(Some(last), |(epoch, first)| (epoch == last.epoch()).then_some(first))
     }
 }

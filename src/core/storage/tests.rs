@@ -18,6 +18,8 @@ fn storage(snap_count: Option<u64>) -> Storage {
         snap_bytes: u64::MAX,
         log_bytes: None,
         prealloc_bytes: 0,
+        preallocate_from: Millis(0),
+        disk_space: DiskSpaceMarks::default(),
         compression: None,
         force_sync: true,
         purge: (3, 0),
@@ -26,8 +28,14 @@ fn storage(snap_count: Option<u64>) -> Storage {
     })
 }
 
+/// Storage whose directories were listed and found empty. Its disk could not be measured, and so counts as ample.
 fn begin(options: StorageOptions) -> Storage {
-    Storage::begin(options, Zxid::ZERO, None, None, LogAmount::default())
+    let mut storage = Storage::begin(options, Zxid::ZERO, None, None, LogAmount::default());
+    storage.gauge.begin_measuring(Millis(0), 0, 0);
+    storage.gauge.on_failed();
+    storage.log.needed.begin_listing(Millis(0), None);
+    storage.log.needed.on_listing(&Listing::default());
+    storage
 }
 
 #[test]
@@ -84,13 +92,16 @@ fn a_stop_waits_for_no_snapshot_and_no_segment() {
 #[test]
 fn only_a_large_spare_is_put_off() {
     for (prealloc_bytes, waits) in [(ZERO_SLICE, false), (2 * ZERO_SLICE, true)] {
-        let mut storage = begin(StorageOptions { prealloc_bytes, ..storage(None).options });
-        storage.preallocate_from(Millis(1000));
+        let preallocate_from = Millis(500);
+        let mut storage = begin(StorageOptions { prealloc_bytes, preallocate_from, ..storage(None).options });
         let mut batches = Vec::new();
-        storage.flush(Millis(999), &mut batches);
-        assert_eq!((batches.is_empty(), storage.next_deadline()), (waits, waits.then_some(Millis(1000))));
-        storage.flush(Millis(1000), &mut batches);
-        assert!(matches!(batches[0].ops[0], DiskOp::Zero { .. }) && storage.next_deadline().is_none());
+        storage.flush(Millis(499), &mut batches);
+        assert_eq!((batches.is_empty(), storage.next_deadline() == Some(preallocate_from)), (waits, waits));
+        storage.flush(preallocate_from, &mut batches);
+        assert!(
+            matches!(batches[0].ops[0], DiskOp::Zero { .. })
+                && storage.next_deadline() > Some(preallocate_from)
+        );
     }
 }
 
@@ -228,7 +239,7 @@ fn accepted_records_always_fit_on_the_disk() {
     for seed in 0..100 {
         let mut prng = Prng::new(seed);
         let mut storage = begin(StorageOptions { prealloc_bytes: 2 * ZERO_SLICE, ..storage(None).options });
-        storage.watch_disk_space(DiskSpaceMarks { soft: Some(2 * MB), hard: Some(MB) });
+        storage.gauge = DiskSpaceGauge::new(DiskSpaceMarks { soft: Some(2 * MB), hard: Some(MB) });
         let total = prng.between(8, 30) * MB;
         let spaces = |free| Spaces { data: Space { total, free }, log: Space { total, free }, shared: true };
         storage.judge_disk_space(&spaces(total), 0);

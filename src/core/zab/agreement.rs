@@ -4,7 +4,7 @@ use super::learners::Learners;
 use super::progress::Stage;
 use super::shared::Ctx;
 use super::{Role, Zab};
-use crate::failover::{Failover, FailoverState, Features};
+use crate::failover::{FailoverState, Features};
 use zkctl_proto::ids::{LinkId, Sid};
 use zkctl_proto::time::Millis;
 use zkctl_proto::zxid::Epoch;
@@ -53,12 +53,6 @@ pub(crate) struct LastReport {
 }
 
 impl Zab {
-    pub(crate) fn enable_failover(&mut self, settings: Failover) {
-        if !self.shared.cfg.standalone {
-            self.shared.failover.enable(settings, self.shared.cfg.leader_silence_ms);
-        }
-    }
-
     pub(crate) fn failover(&self) -> &FailoverState {
         &self.shared.failover
     }

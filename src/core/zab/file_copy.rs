@@ -2,7 +2,7 @@
 
 use super::Zab;
 use super::action::Action;
-use super::shared::{Ctx, DatabaseState, DiskWrite, FileCopy};
+use super::shared::{Ctx, DiskWrite};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::time::Millis;
 use zkctl_proto::zxid::Epoch;
@@ -11,12 +11,6 @@ use zkctl_proto::zxid::Epoch;
 const EPOCH_LEAP_MAX: u32 = 1000;
 
 impl Zab {
-    /// Says that the untrusted database is a copy. Must be called before `start`.
-    pub(crate) fn start_from_copy(&mut self) {
-        assert_eq!(self.shared.database, DatabaseState::Lost, "a copy is not trusted");
-        self.shared.copy = Some(FileCopy::default());
-    }
-
     /// The voters without which this server's copy does not vote. `None` if the database is no copy, or if this server is no voter.
     pub(crate) fn awaited_by_copy(&self) -> Option<Vec<Sid>> {
         let is_voting_copy = self.shared.copy.is_some() && self.shared.is_voter();

@@ -9,17 +9,17 @@ use super::progress::Stage;
 use super::shared::Ctx;
 use super::{Role, Zab};
 use crate::failover::Features;
-use crate::keeper::{OlderVoters, VotersNotice};
+use crate::keeper::VotersNotice;
 use zkctl_proto::ids::{LinkId, Sid};
 
 impl Learners {
-    fn voters_notice(&self, ctx: &Ctx<'_>) -> Option<VotersNotice> {
-        Some(ctx.shared.older_voters.as_ref()?.notice(self.takes_keeper_writes))
+    fn voters_notice(&self, ctx: &Ctx<'_>) -> VotersNotice {
+        ctx.shared.older_voters.notice(self.takes_keeper_writes)
     }
 
     /// On a leader: notes what its learners run. Observers count too, since a reconfig can give them a vote.
     pub(super) fn review_older_voters(&self, ctx: &mut Ctx<'_>) {
-        let Some(older) = &mut ctx.shared.older_voters else { return };
+        let older = &mut ctx.shared.older_voters;
         for learner in self.active() {
             older.on_seen(learner.sid, learner.features.has(Features::KNOWS_KEEPER_WRITES));
         }
@@ -28,8 +28,8 @@ impl Learners {
 
     /// Sends the first notice to a learner that waits for its history. It does not answer this PING.
     pub(super) fn introduce_older_voters(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
-        if let Some(notice) = self.voters_notice(ctx)
-            && let Some(learner) = self.by_link.get_mut(&link)
+        let notice = self.voters_notice(ctx);
+        if let Some(learner) = self.by_link.get_mut(&link)
             && learner.features.has(Features::KNOWS_KEEPER_WRITES)
         {
             ctx.send(link, Message::Ping { zxid: 0, touched: Some(notice.encode()) });
@@ -39,7 +39,7 @@ impl Learners {
 
     /// Sends the notice to the learners in broadcast whose last one is outdated.
     pub(super) fn announce_older_voters(&mut self, ctx: &mut Ctx<'_>) {
-        let Some(notice) = self.voters_notice(ctx) else { return };
+        let notice = self.voters_notice(ctx);
         for (link, learner) in self.by_link.iter_mut().filter(|(_, learner)| learner.stage == Stage::Active) {
             if learner.told_older_voters.as_ref().is_some_and(|told| *told != notice) {
                 learner.ping_with(ctx, *link, notice.encode());
@@ -50,18 +50,9 @@ impl Learners {
 }
 
 impl Zab {
-    /// Without this call, the server appears to its peers as an earlier release.
-    pub(crate) fn know_keeper_writes(&mut self) {
-        self.shared.older_voters = Some(OlderVoters::default());
-    }
-
-    pub(crate) fn knows_keeper_writes(&self) -> bool {
-        self.shared.older_voters.is_some()
-    }
-
     /// A voter that is known to run Apache ZooKeeper or an earlier release.
     pub(crate) fn older_voter(&self) -> Option<Sid> {
-        self.shared.older_voters.as_ref()?.first_of(self.shared.members.quorum().voters())
+        self.shared.older_voters.first_of(self.shared.members.quorum().voters())
     }
 
     /// Whether this server evaluates Keeper's writes itself, or may forward them.

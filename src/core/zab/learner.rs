@@ -99,8 +99,6 @@ pub(super) struct Learner {
     /// Whether the epoch was promised to this leader. An earlier promise, perhaps to another one, must not count twice.
     promises_now: bool,
     leader_is_zkctl: bool,
-    /// The leader got more time, because this server was suspended. A lease is never extended in that way.
-    is_forgiven: bool,
     active_since: Option<Millis>,
     committed: Zxid,
     acked: Zxid,
@@ -145,7 +143,6 @@ impl Learner {
             epoch: Epoch(0),
             promises_now: false,
             leader_is_zkctl: false,
-            is_forgiven: false,
             active_since: None,
             committed: ctx.shared.history.delivered(),
             acked: Zxid::ZERO,
@@ -272,7 +269,7 @@ impl Learner {
         let shared = &ctx.shared;
         let info = LearnerInfo {
             sid: shared.cfg.me,
-            protocol: shared.failover.protocol(ctx.now, shared.older_voters.is_some()),
+            protocol: shared.failover.protocol(ctx.now),
             config_version: shared.members.list().version as i64,
             zkctl: true,
             joined: Some(shared.cfg.joined.get(&shared.cfg.me).copied().unwrap_or(0)),
@@ -320,11 +317,9 @@ impl Learner {
 
     /// False if the body of a PING is no notice of `zab::keeper`.
     fn on_voters_notice(&mut self, ctx: &mut Ctx<'_>, body: &[u8]) -> bool {
-        let (Some(notice), Some(older)) = (VotersNotice::decode(body), &mut ctx.shared.older_voters) else {
-            return false;
-        };
+        let Some(notice) = VotersNotice::decode(body) else { return false };
         self.takes_keeper_writes = Some(notice.takes_writes);
-        older.on_notice(ctx.shared.cfg.me, notice);
+        ctx.shared.older_voters.on_notice(ctx.shared.cfg.me, notice);
         if let Some(observers) = &mut self.observers {
             observers.announce_older_voters(ctx);
         }

@@ -64,7 +64,7 @@ fn last_shared(shared: &Shared, learner: &LearnerProgress, chosen: SyncPlan) -> 
 
 impl Learners {
     pub(super) fn new(ctx: &Ctx<'_>, epoch: Epoch, committed: Zxid) -> Learners {
-        let next_ping = ctx.now + ctx.shared.ping_ms();
+        let next_ping = ctx.now + ctx.shared.failover.ping_ms();
         Learners {
             epoch,
             committed,
@@ -168,7 +168,7 @@ impl Learners {
             self.drop(ctx, link, "the learner did not answer in time");
         }
         if ctx.now >= self.next_ping {
-            self.next_ping = ctx.now + ctx.shared.ping_ms();
+            self.next_ping = ctx.now + ctx.shared.failover.ping_ms();
             self.look_for_outsiders(ctx);
             self.ping(ctx);
         }

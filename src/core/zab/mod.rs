@@ -92,6 +92,18 @@ impl Role {
     }
 }
 
+/// The protocol state of one server.
+///
+/// Calls come in this order: [`Zab::new`], [`Zab::start`], and then [`Zab::handle`] for each input. The caller executes the actions of
+/// one call in their order, before the next input. An action with a [`Ticket`] is a disk write: the caller completes these in
+/// their order, and reports them by `Input::DiskDone`.
+///
+/// Invariants:
+/// - The accepted epoch never falls, and is at least the current epoch.
+/// - No promise, acknowledgement or vote leaves before the write on which it rests is done.
+/// - Txns are delivered in the order of their zxids, and only when they are committed and on this server's disk.
+/// - A database that is not `DatabaseState::Trusted` counts in no quorum, except when a new ensemble is founded, and for a copy by
+///   the rules of `election::copies`.
 #[derive(Debug)]
 pub struct Zab {
     shared: Shared,
@@ -127,13 +139,6 @@ const LISTS_TURN_MS: u64 = 2000;
 const TURNS_BY_HEARD_LISTS: u64 = 3;
 
 impl Zab {
-    /// Says that this server has logged its last txns as the only voter, from this one on.
-    pub(crate) fn was_alone_since(&mut self, first: Zxid) {
-        let epoch = self.shared.durable.epoch();
-        (self.shared.alone_in, self.shared.ran_alone) =
-            (Some(epoch), Some(first..=Zxid::new(epoch, u32::MAX)));
-    }
-
     /// Whether this learner's database may hold txns that its leader lacks, whatever their zxids are.
     pub(crate) fn has_diverged(&self) -> bool {
         self.shared.has_diverged
@@ -622,7 +627,7 @@ impl Zab {
     /// The setting that limits how long a write to the disk may take, and its milliseconds.
     fn disk_limit(&self) -> (&'static str, u64) {
         match self.role {
-            Role::Leading(_) => self.shared.cfg.leader_silence(),
+            Role::Leading(_) => self.shared.cfg.leader_disk_limit(),
             _ => ("syncLimit", self.shared.cfg.sync_ms()),
         }
     }
@@ -667,7 +672,7 @@ impl Zab {
             Role::Learning(learner) => {
                 learner.observers.iter_mut().for_each(|observers| observers.on_tick(&mut ctx));
                 let next = learner.on_tick(&mut ctx);
-                if next != NextRole::Same && learner.is_active() && ctx.shared.failover.is_enabled() {
+                if next != NextRole::Same && learner.is_active() {
                     self.silent_leader = Some(learner.source());
                 }
                 next
@@ -904,13 +909,10 @@ impl Zab {
     }
 
     /// This server was suspended. Until `is_roll_complete`, clients may seem silent only because their servers have not
-    /// reported yet. Its leader's messages are still unread, too.
+    /// reported yet.
     pub fn on_pause(&mut self, now: Millis) {
-        if self.shared.cfg.leader_silence_ms.is_some() {
+        if self.shared.cfg.leader_disk_ms.is_some() {
             self.shared.forgive_disk(now);
-            if let Role::Learning(learner) = &mut self.role {
-                learner.on_pause(now, &mut self.shared);
-            }
         }
         if let Role::Leading(leader) = &mut self.role {
             leader.learners.call_roll();

@@ -7,7 +7,7 @@ use super::history::{History, Proposal};
 use super::members::Members;
 use super::message::Message;
 use super::votes::Appointment;
-use crate::failover::{FailoverState, Limits};
+use crate::failover::{Failover, FailoverState, Limits};
 use crate::keeper::OlderVoters;
 use std::collections::{BTreeMap, VecDeque};
 use zkctl_proto::config::SyncsMax;
@@ -35,8 +35,9 @@ pub struct Config {
     pub connect_limit: u64,
     /// How long a peer in broadcast may be silent, in ticks.
     pub sync_limit: u64,
-    /// How long a leader in broadcast may be silent, or wait for its disk, in milliseconds. `None`: as `sync_limit`.
-    pub leader_silence_ms: Option<u64>,
+    pub failover: Failover,
+    /// How long a leader may wait for its disk, in milliseconds: a number in `zkctl.leader.silenceMs`. `None`: as `sync_limit`.
+    pub leader_disk_ms: Option<u64>,
     /// To how many learners the history may be sent at once before further observers have to wait.
     pub syncs_max: SyncsMax,
     /// How long to wait for better votes at the end of an election (Apache ZooKeeper's `finalizeWait`), in milliseconds.
@@ -62,9 +63,9 @@ impl Config {
         self.tick_ms * self.sync_limit
     }
 
-    /// How long a leader in broadcast may be silent, or wait for its disk: the setting that counts, and its milliseconds.
-    pub(super) fn leader_silence(&self) -> (&'static str, u64) {
-        match self.leader_silence_ms {
+    /// How long a leader may wait for its disk: the setting that counts, and its milliseconds.
+    pub(super) fn leader_disk_limit(&self) -> (&'static str, u64) {
+        match self.leader_disk_ms {
             Some(ms) if ms < self.sync_ms() => ("zkctl.leader.silenceMs", ms),
             _ => ("syncLimit", self.sync_ms()),
         }
@@ -73,10 +74,6 @@ impl Config {
     pub(crate) fn limits(&self) -> Limits {
         let depth = if self.observer_master_port.is_some() { 2 } else { 1 };
         Limits { tick_ms: self.tick_ms, sync_ms: self.sync_ms(), depth }
-    }
-
-    fn ping_ms(&self) -> u64 {
-        (self.tick_ms / 2).min(self.leader_silence().1 / 4).max(1)
     }
 }
 
@@ -115,6 +112,11 @@ pub struct Recovered {
     /// The most recent txns, ending at `last`.
     pub window: Vec<Proposal>,
     pub trust: DatabaseState,
+    /// The database is `Lost` only because it is a copy of the server's files. It votes once all voters have shown their databases.
+    pub is_copy: bool,
+    /// The server has logged its txns from this one to `last` as the only voter. Other servers may have given the same zxids to
+    /// other txns, which neither DIFF nor TRUNC would notice, so this server takes only a SNAP from a leader.
+    pub alone_since: Option<Zxid>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -204,8 +206,7 @@ pub(super) struct Shared {
     /// This server has too little memory for the tree.
     pub(super) is_undersized: bool,
     pub(super) failover: FailoverState,
-    /// `None` in a server that does not tell its peers that it knows ClickHouse Keeper's writes.
-    pub(super) older_voters: Option<OlderVoters>,
+    pub(super) older_voters: OlderVoters,
     /// When the disk last completed a write.
     last_completion: Millis,
     /// The write for which the disk got more time, after this server was suspended.
@@ -216,21 +217,23 @@ pub(super) struct Shared {
 impl Shared {
     pub(super) fn new(cfg: Config, members: Members, recovered: Recovered) -> Shared {
         assert!(recovered.accepted_epoch >= recovered.current_epoch, "recovery settles the epochs");
+        assert!(!recovered.is_copy || recovered.trust == DatabaseState::Lost, "a copy is not trusted");
+        let epoch = recovered.last.epoch();
         Shared {
             history: History::recovered(recovered.last, recovered.window).with_window(cfg.window),
-            failover: FailoverState::new(cfg.limits()),
-            older_voters: None,
+            failover: FailoverState::new(cfg.failover, cfg.limits()),
+            older_voters: OlderVoters::default(),
             members,
             cfg,
             accepted_epoch: recovered.accepted_epoch,
             current_epoch: recovered.current_epoch,
             durable: recovered.last,
             database: recovered.trust,
-            copy: None,
+            copy: recovered.is_copy.then(FileCopy::default),
             missing_trunc_point: None,
             gap_in: None,
-            alone_in: None,
-            ran_alone: None,
+            alone_in: recovered.alone_since.map(|_| epoch),
+            ran_alone: recovered.alone_since.map(|first| first..=Zxid::new(epoch, u32::MAX)),
             has_diverged: false,
             last_shared: None,
             lacks_tree: false,
@@ -246,11 +249,6 @@ impl Shared {
             forgiven_write: None,
             next_ticket: 1,
         }
-    }
-
-    /// The interval between PINGs to learners.
-    pub(super) fn ping_ms(&self) -> u64 {
-        self.failover.ping_ms().unwrap_or(self.cfg.ping_ms())
     }
 
     pub(super) fn is_voter(&self) -> bool {

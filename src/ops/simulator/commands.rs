@@ -30,7 +30,7 @@ use crate::planner::goal::AllowedChanges;
 use crate::planner::status::Status;
 use crate::runner::event::{Approval, Approver, Event, Question, Reporter};
 use zkctl_proto::config::Role;
-use zkctl_proto::format::contents::Contents;
+use zkctl_proto::format::contents::{Contents, ReadError};
 
 /// The flags that take no value.
 const SWITCHES: [&str; 5] = ["--allow-older", "--adopt", "--keep-old", "--data", "--force"];
@@ -336,7 +336,7 @@ fn staged_txns(stage: &Path) -> Vec<Txn> {
     ["snapshot.", "log."].into_iter().filter_map(file).flatten().collect()
 }
 
-fn contents_of(stage: &Path) -> Result<Contents, String> {
+fn contents_of(stage: &Path) -> Result<Contents, ReadError> {
     let last_zxid = staged_txns(stage).last().map_or(zkctl_proto::zxid::Zxid::ZERO, |txn| txn.zxid);
     Ok(Contents { last_zxid, ..Manifest::example().contents })
 }

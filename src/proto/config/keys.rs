@@ -96,8 +96,15 @@ pub(super) fn apply(c: &mut ServerConfig, s: &mut Setting<'_>) {
     if zkctl_key(&mut c.zkctl, s) || file_key(c, s) || c.tls.apply(s) {
         return;
     }
-    if c.observation.extra.apply(s) || kerberos::apply(&mut c.properties, s) {
+    if c.client_stores.apply("ssl.", s) || c.server_stores.apply("ssl.quorum.", s) {
         return;
+    }
+    if c.multi_read.apply(s) || kerberos::apply(&mut c.properties, s) {
+        return;
+    }
+    if s.key == "fips-mode" {
+        // Its effects on TLS are absent, so it also gets the warning below.
+        c.forbids_digest_md5 = s.value.eq_ignore_ascii_case("true");
     }
     s.is_property = true;
     if auth_property(c, s)
@@ -137,8 +144,14 @@ fn zkctl_key(z: &mut ZkctlSettings, s: &mut Setting<'_>) -> bool {
         "zkctl.disk.softMb" => z.disk_soft_mb = s.number(0..=MB_MAX, FREE_MB),
         "zkctl.disk.hardMb" => z.disk_hard_mb = s.number(0..=MB_MAX, FREE_MB),
         "zkctl.slowOperationMs" => z.slow_operation_ms = s.number(0..=i64::MAX, "milliseconds"),
-        "zkctl.leader.silenceMs" if s.value.eq_ignore_ascii_case("off") => return false,
+        "zkctl.leader.silenceMs" if s.value.eq_ignore_ascii_case("off") => z.leader_silence_is_off = true,
         "zkctl.leader.silenceMs" => z.leader_silence_ms = s.number(1..=i64::MAX, SILENCE_MS),
+        "zkctl.election.holdMs" => {
+            let expected = "milliseconds, or 0 to disconnect clients as soon as an election starts";
+            z.election_hold_ms = s.number(FROM_0, expected);
+        }
+        "zkctl.keeperExtensions" => s.bool(&mut z.keeper_extensions),
+        "zkctl.treeLimitMb" => z.tree_limit_mb = s.number(FROM_0, "megabytes, or 0 for no limit"),
         "zkctl.clientOutputMb" => z.client_output_mb = s.number(1..=MB_MAX, "megabytes, at least 1"),
         "zkctl.fronts" => {
             let most = limits::FRONTS_MAX;

@@ -1,7 +1,6 @@
 //! The settings of the admin server (`admin.*`) and of the Prometheus endpoint (`metricsProvider.*`).
 
 use super::cause::Cause;
-use super::extra::ExtraSettings;
 use super::keys::Setting;
 use super::server_line::HostPort;
 use super::tls::{ClientAuth, TlsSettings};
@@ -31,8 +30,6 @@ pub struct Observation {
     /// `metricsProvider.exportJvmInfo`: here, whether there are metrics of the process.
     pub has_process_metrics: bool,
     namespaces: usize,
-    /// They lie here because no other part of `ServerConfig` can gain a field.
-    pub(super) extra: ExtraSettings,
 }
 
 impl Default for Observation {
@@ -52,7 +49,6 @@ impl Default for Observation {
             has_https_port: false,
             has_process_metrics: true,
             namespaces: 0,
-            extra: ExtraSettings::default(),
         }
     }
 }

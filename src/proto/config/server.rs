@@ -16,12 +16,13 @@ use super::error::{ConfigErrors, Problem};
 use super::keys::{self, Setting};
 use super::logins::Logins;
 use super::members::{self, MemberList};
+use super::multi_read::MultiReadLimits;
 use super::observation::Observation;
 use super::properties::Properties;
 use super::server_line::{Member, Role, is_loopback};
 use super::throttles::Throttles;
 use super::tls::Tls;
-use super::tls_uses::TlsUse;
+use super::tls_uses::{DirectedStores, TlsUse};
 use crate::format::compressed::Compression;
 use crate::ids::Sid;
 use crate::limits;
@@ -75,6 +76,7 @@ pub enum KeyedSessions {
 
 /// Settings that only zkctl has: most `zkctl.*` lines.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ZkctlSettings {
     /// `zkctl.disk.softMb`: free disk space below which a leader transfers leadership to a voter that has more. 0 turns
     /// this off; `None` leaves the threshold to the server.
@@ -92,6 +94,14 @@ pub struct ZkctlSettings {
     /// `zkctl.leader.silenceMs`: how long a leader may say nothing, or wait for its disk, before the others elect another one. `None`:
     /// the default, or `off`.
     pub leader_silence_ms: Option<u64>,
+    /// `zkctl.leader.silenceMs=off`: only `syncLimit` replaces a silent leader.
+    pub leader_silence_is_off: bool,
+    /// `zkctl.election.holdMs`: how long a server without a leader keeps its clients. `None`: one tick.
+    pub election_hold_ms: Option<u64>,
+    /// `zkctl.treeLimitMb`: the memory that the tree may take. 0: any; `None`: as much as the server has room for.
+    pub tree_limit_mb: Option<u64>,
+    /// `zkctl.keeperExtensions`: whether clients are offered ClickHouse Keeper's extensions.
+    pub keeper_extensions: bool,
     /// `zkctl.joined.N`: when member N got its id, if it took it over from a server on another host. A leader keeps out
     /// servers with that id which were configured earlier.
     pub joined: BTreeMap<Sid, i64>,
@@ -125,7 +135,9 @@ pub struct ContainerSettings {
     pub never_used_ms: i64,
 }
 
+/// The complete configuration of a server. [`Draft::finish`] makes it.
 #[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
 pub struct ServerConfig {
     /// Name of the zoo.cfg file, as given by the caller.
     pub file: String,
@@ -162,6 +174,7 @@ pub struct ServerConfig {
     pub jute_max_buffer: u32,
     /// `jute.maxbuffer.extrasize`: how much longer than `jute_max_buffer` a txn may be, in bytes.
     pub jute_extra: u32,
+    pub multi_read: MultiReadLimits,
     pub autopurge: Autopurge,
     pub whitelist: Whitelist,
     /// Number of txns between two snapshots; `None` if only the size of the log counts.
@@ -209,6 +222,8 @@ pub struct ServerConfig {
     /// `readonlymode.enabled`: whether clients that accept it are served while there is no quorum.
     pub read_only_mode: bool,
     pub digest_auth: bool,
+    /// `fips-mode`: whether DIGEST-MD5 is forbidden, which is its only effect here.
+    pub forbids_digest_md5: bool,
     /// Milliseconds in which a connection to an election port must be established.
     pub cnx_timeout_ms: u32,
     /// `electionPortBindRetry`: how often to try again, every second, when the election port is taken; 0 forever. `None`: never.
@@ -229,6 +244,8 @@ pub struct ServerConfig {
     /// `multiAddress.reachabilityCheckTimeoutMs`: how long an address may take to answer before the next one is tried.
     pub multi_address_ms: u32,
     pub tls: Tls,
+    pub(super) client_stores: DirectedStores,
+    pub(super) server_stores: DirectedStores,
     /// The member list. A standalone server may have an empty one.
     pub members: MemberList,
     /// `peerType`. The role in the member list takes precedence.
@@ -293,6 +310,7 @@ impl ServerConfig {
             sessionless_ms: DEFAULTS.sessionless_ms,
             jute_max_buffer: DEFAULTS.jute_max_buffer,
             jute_extra: 0,
+            multi_read: MultiReadLimits::default(),
             autopurge: Autopurge { retain: DEFAULTS.snap_retain_count, interval_ms: 0 },
             whitelist: Whitelist::default(),
             snap_count: None,
@@ -319,6 +337,7 @@ impl ServerConfig {
             upgrade_local_sessions: false,
             read_only_mode: false,
             digest_auth: true,
+            forbids_digest_md5: false,
             cnx_timeout_ms: DEFAULTS.cnx_timeout_ms,
             election_bind_retry: None,
             observer_master_port: None,
@@ -330,6 +349,8 @@ impl ServerConfig {
             multi_address: false,
             multi_address_ms: DEFAULTS.multi_address_ms,
             tls: Tls::default(),
+            client_stores: DirectedStores::default(),
+            server_stores: DirectedStores::default(),
             members: MemberList::default(),
             peer_type: None,
             my_sid: None,

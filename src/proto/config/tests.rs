@@ -137,10 +137,9 @@ fn a_silence_of_the_leader_that_sync_limit_ends_first_warns() {
 fn the_hold_and_the_limit_for_silence_can_be_turned_off() {
     let (config, warnings) =
         good(&format!("{ARTICLE}zkctl.leader.silenceMs=off\nzkctl.election.holdMs=0\n"), "1");
-    let extra = ExtraSettings::of(&config);
     assert_eq!(warnings, [""; 0]);
-    assert_eq!((extra.leader_silence_is_off, config.zkctl.leader_silence_ms), (true, None));
-    assert_eq!(extra.election_hold_ms, Some(0));
+    assert_eq!((config.zkctl.leader_silence_is_off, config.zkctl.leader_silence_ms), (true, None));
+    assert_eq!(config.zkctl.election_hold_ms, Some(0));
     for line in ["zkctl.leader.silenceMs=never", "zkctl.election.holdMs=-1"] {
         assert!(bad(&format!("{ARTICLE}{line}\n"), "1")[0].contains("is not valid"), "{line}");
     }
@@ -588,10 +587,10 @@ proptest::proptest! {
 }
 
 #[test]
-fn extra_settings_are_read_from_the_file_and_from_properties() {
+fn fips_mode_is_read_from_the_file_and_from_properties() {
     let forbids = |lines: &str, defines: &[(String, String)]| {
         let draft = Draft::read("zoo.cfg", &format!("dataDir=/d\nclientPort=1\n{lines}"), defines);
-        ExtraSettings::of(&draft.finish(MyId::Missing, None).unwrap().0).forbids_digest_md5
+        draft.finish(MyId::Missing, None).unwrap().0.forbids_digest_md5
     };
     let on = [("zookeeper.fips-mode".to_owned(), "true".to_owned())];
     assert!(forbids("fips-mode=TRUE", &[]) && forbids("", &on));

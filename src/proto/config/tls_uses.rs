@@ -1,6 +1,5 @@
 //! Which stores a TLS connection uses. Since Apache ZooKeeper 3.10, that depends on which side has opened it (ZOOKEEPER-5070).
 
-use super::extra::ExtraSettings;
 use super::keys::Setting;
 use super::server::ServerConfig;
 use super::tls::{Store, TlsSettings};
@@ -66,10 +65,9 @@ impl TlsUse {
     }
 
     pub fn settings(self, config: &ServerConfig) -> TlsSettings {
-        let extra = ExtraSettings::of(config);
         let (mut settings, directed) = match self {
-            TlsUse::FromClients | TlsUse::AsClient => (config.tls.clients.clone(), &extra.client_stores),
-            TlsUse::FromServers | TlsUse::ToServers => (config.tls.servers.clone(), &extra.server_stores),
+            TlsUse::FromClients | TlsUse::AsClient => (config.tls.clients.clone(), &config.client_stores),
+            TlsUse::FromServers | TlsUse::ToServers => (config.tls.servers.clone(), &config.server_stores),
         };
         let (store, replacement) = match self {
             TlsUse::FromClients | TlsUse::FromServers => {

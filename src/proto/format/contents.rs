@@ -45,3 +45,23 @@ mod zxid {
         Zxid::parse(&text).ok_or_else(|| D::Error::custom(format!("`{text}` is not a zxid")))
     }
 }
+
+/// Why the files of a database were not read.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReadError {
+    /// The files may be valid, and another copy of them would fail too.
+    #[error(
+        "reading the database takes as much memory as a second server, and this container has too little free memory; give \
+         the container twice the memory (in the Helm chart, resources.limits.memory)"
+    )]
+    TooLittleMemory,
+    /// The files do not hold the database at the requested point.
+    #[error("{0}")]
+    Invalid(String),
+}
+
+impl From<String> for ReadError {
+    fn from(reason: String) -> ReadError {
+        ReadError::Invalid(reason)
+    }
+}

@@ -1,7 +1,7 @@
 //! The snapshot that a server with an inner log (`inner_log`) writes when it has stopped. Another image that gets only the data volume
 //! does not find that log, and serves the newest snapshot.
 
-use zkctl_core::storage::{self, SnapshotName};
+use zkctl_core::storage::{self, RecoveryOptions, SnapshotName};
 use zkctl_core::zab::DatabaseState;
 use zkctl_proto::config::ServerConfig;
 
@@ -9,7 +9,7 @@ use super::inner_log::is_inner;
 use crate::disk::database::write_snapshot;
 use crate::disk::fs_disk::{Directories, FsDisk};
 use crate::file_system::{self, Access};
-use crate::{logging, startup};
+use crate::logging;
 
 /// Writes a snapshot of the whole log, if the log is the inner one. The directories must still be locked.
 pub(crate) fn write_last_snapshot(config: &ServerConfig, dirs: &Directories, seed: u64) {
@@ -26,7 +26,7 @@ pub(crate) fn write_last_snapshot(config: &ServerConfig, dirs: &Directories, see
 /// The database is read back, because a follower's tree lacks the txns that it has acknowledged and not seen committed.
 fn write(config: &ServerConfig, dirs: &Directories, seed: u64) -> Result<(), String> {
     let mut disk = FsDisk::new(dirs.clone(), false).with_force_sync(config.force_sync);
-    let options = startup::recovery_options(config, seed);
+    let options = RecoveryOptions::of(config, seed);
     let mut database = storage::recover(&mut disk, &options).map_err(|e| e.to_string())?;
     if database.replayed.txns == 0 || database.zab.trust != DatabaseState::Trusted {
         return Ok(());

@@ -14,7 +14,7 @@ use zkctl_core::session::SessionTable;
 use zkctl_core::storage::{self, Dir, Disk, FileRef, LogReader, RecoveryOptions, SnapshotName};
 use zkctl_core::tree::charsets::{self, DigestCharset};
 use zkctl_core::tree::{ExtendedTypes, Tree};
-use zkctl_proto::format::contents::{Contents, Digest};
+use zkctl_proto::format::contents::{Contents, Digest, ReadError};
 use zkctl_proto::format::{files, snapshot, txn_log};
 use zkctl_proto::ids::SessionId;
 use zkctl_proto::time::rfc3339;
@@ -89,11 +89,19 @@ impl Database {
     /// # Errors
     /// The files do not hold the database as it was at `until`.
     pub fn read(dir: &Path, until: Until) -> Result<Database, String> {
+        Database::load(dir, until).map_err(|error| error.to_string())
+    }
+
+    /// Like [`Database::read`], with an error that tells a lack of memory from invalid files.
+    ///
+    /// # Errors
+    /// As for [`Database::read`].
+    pub fn load(dir: &Path, until: Until) -> Result<Database, ReadError> {
         let version_2 = dir.join("version-2");
         let dirs = Directories { base: dir.to_owned(), data: version_2.clone(), log: version_2 };
         let mut disk = FsDisk::new(dirs, false);
         let names = disk.list(Dir::Data).map_err(|e| e.to_string())?;
-        let first = SnapshotName::all(&names).pop().ok_or("there is no snapshot")?.zxid;
+        let first = SnapshotName::all(&names).pop().ok_or_else(|| "there is no snapshot".to_owned())?.zxid;
         let logged = cut_logs(&mut disk, &names, until)?;
         let is_cut = logged.next.is_some();
         let reaches = logged.last.is_some_and(|(last, _)| last >= first);
@@ -103,9 +111,9 @@ impl Database {
             Until::Time(_) => !reaches,
         };
         if begins_later {
-            return Err(format!(
+            return Err(ReadError::Invalid(format!(
                 "the backup begins at zxid {first}, after the requested point; choose a later point, or an earlier backup"
-            ));
+            )));
         }
         let mut recover = |has_ttls: bool| {
             let options = RecoveryOptions {
@@ -115,9 +123,9 @@ impl Database {
                 trust_empty: false,
             };
             let recovered = MemoryGuard::run(&mut disk, |disk| {
-                storage::recover(disk, &options).map_err(|e| e.to_string())
+                storage::recover(disk, &options).map_err(|e| ReadError::Invalid(e.to_string()))
             })?;
-            Ok::<_, String>((recovered.tree, recovered.sessions))
+            Ok::<_, ReadError>((recovered.tree, recovered.sessions))
         };
         let (mut tree, mut sessions) = recover(true)?;
         if logged.is_of_last_id || sessions.iter().any(|(session, _)| is_of_last_id(session)) {
@@ -129,9 +137,9 @@ impl Database {
             && zxid > last
             && !is_cut
         {
-            return Err(format!(
+            return Err(ReadError::Invalid(format!(
                 "the backup ends at zxid {last}, before the requested point; use a later backup"
-            ));
+            )));
         }
         let digest = match logged.digest.filter(|_| reaches) {
             None => Digest::Absent,
@@ -141,10 +149,10 @@ impl Database {
         // Servers before 3.6 write no digests.
         let has_later = || is_cut && digest == Digest::Absent && latest_change(&tree) > last;
         if is_cut && digest == Digest::Differs || has_later() {
-            return Err(format!(
+            return Err(ReadError::Invalid(format!(
                 "clients changed znodes while the server wrote the backup's snapshot, so the tree cannot be read back as it was \
                  at zxid {last}; choose a later point, or use an earlier backup"
-            ));
+            )));
         }
         let time = |(_, ms): (Zxid, i64)| rfc3339(u64::try_from(ms / 1000).unwrap_or(0));
         let contents = Contents {
@@ -165,19 +173,16 @@ impl Database {
     }
 
     /// The charset in which Apache ZooKeeper has computed the digests, if that was not UTF-8.
-    #[doc(hidden)]
     pub fn digest_charset(&self) -> Option<&'static str> {
         DigestCharset::of_digests(&self.tree).map(DigestCharset::name)
     }
 
     /// The first txn of the logs that was left out.
-    #[doc(hidden)]
     pub fn next_zxid(&self) -> Option<Zxid> {
         self.next
     }
 
     /// The bytes of a snapshot file with this database.
-    #[doc(hidden)]
     pub fn into_snapshot(mut self) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
         write_snapshot(&mut self.tree, self.sessions.iter(), &mut bytes).map(|()| bytes)

@@ -5,7 +5,8 @@
 use std::fs;
 use std::path::Path;
 use zkctl_core::storage::{Dir, Disk, DiskError, FileRef};
-use zkctl_proto::memory::{CONTAINER_TOO_SMALL, cgroup_headroom, cgroup_limit};
+use zkctl_proto::format::contents::ReadError;
+use zkctl_proto::memory::{cgroup_headroom, cgroup_limit};
 
 /// This part of the container's memory stays free for the server, and at least these bytes.
 const MARGIN_PART: u64 = 8;
@@ -29,13 +30,13 @@ impl MemoryGuard<'_> {
     /// Calls `load` with the disk, which is guarded if this process runs in a server's container.
     pub(super) fn run<T>(
         disk: &mut dyn Disk,
-        load: impl FnOnce(&mut dyn Disk) -> Result<T, String>,
-    ) -> Result<T, String> {
+        load: impl FnOnce(&mut dyn Disk) -> Result<T, ReadError>,
+    ) -> Result<T, ReadError> {
         let limit = zkctl_proto::container::run_dir().and_then(|_| cgroup_limit("self", read_text));
         let Some(limit) = limit else { return load(disk) };
         let mut guard = MemoryGuard { disk, limit, has_refused: false };
         let loaded = load(&mut guard);
-        if guard.has_refused { Err(CONTAINER_TOO_SMALL.into()) } else { loaded }
+        if guard.has_refused { Err(ReadError::TooLittleMemory) } else { loaded }
     }
 }
 

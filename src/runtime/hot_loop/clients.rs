@@ -15,7 +15,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
-use zkctl_core::server::{Event, Intake, Permit, Server};
+use zkctl_core::server::{Event, Intake, Permit, Server, SharedEvents};
 use zkctl_proto::ids::ConnId;
 
 /// Streams read in one turn, and as many by I/O threads, before the disk is looked at again.
@@ -92,14 +92,21 @@ impl Clients {
     }
 
     /// Watches a new connection, and tells the server of it.
-    pub(super) fn add(&mut self, ctx: &mut Ctx, conn: ConnId, ready: ReadyConnection, from: SocketAddr) {
+    pub(super) fn add(
+        &mut self,
+        ctx: &mut Ctx,
+        conn: ConnId,
+        ready: ReadyConnection,
+        from: SocketAddr,
+        is_exempt: bool,
+    ) {
         let is_secure = ready.session.is_some();
         let Some(token) = ctx.add_stream(StreamOwner::Client(conn), ready.tcp, ready.session) else { return };
         if let Some((bytes, (_, stream))) = self.unsent_max.zip(ctx.streams.get_mut(token)) {
             stream.limit_unsent(bytes);
         }
         self.sockets.insert(conn, Socket::Here(token));
-        ctx.handle(Event::ClientOpened { conn, ip: from.ip(), port: from.port(), is_secure });
+        ctx.handle(Event::ClientOpened { conn, ip: from.ip(), port: from.port(), is_secure, is_exempt });
         if let Some(subject) = ready.subject {
             ctx.handle(Event::ClientCertificate { conn, subject: &subject });
         }
@@ -236,7 +243,7 @@ impl Clients {
                     self.on_read(ctx, *conn, bytes);
                 }
                 ClientEvent::Drained => ctx.handle_drained(Event::ClientDrained(*conn)),
-                ClientEvent::SignOfLife => ctx.on_sign_of_life(*conn),
+                ClientEvent::SignOfLife => ctx.handle(Event::ClientAlive(*conn)),
                 // What it has asked before is answered first.
                 ClientEvent::Finished if self.sockets.contains_key(conn) => {
                     self.hold(*conn).is_all = true;
@@ -245,7 +252,7 @@ impl Clients {
                     self.hold(*conn);
                 }
                 ClientEvent::Finished | ClientEvent::Waits => {}
-                ClientEvent::CutOff(why) => ctx.on_cut_off(*conn, why),
+                ClientEvent::CutOff(why) => ctx.handle(Event::ClientCutOff { conn: *conn, why }),
                 ClientEvent::Lost => {
                     self.held.remove(conn);
                     self.on_lost(ctx, *conn);
@@ -329,16 +336,24 @@ impl Clients {
         events: usize,
         tell: bool,
     ) -> Option<Change> {
-        let shared = if bytes.is_empty() { ctx.server.take_shared_events() } else { None };
-        let (front, order) = match (self.sockets.get(&conn).copied()?, shared) {
-            (Socket::Here(token), None) => return ctx.streams.send(token, bytes, events, tell),
-            (Socket::Here(token), Some(shared)) => return ctx.streams.send_shared(token, shared, tell),
-            (Socket::AtFront(front), None) => (front, Order::Send { bytes, events, tell }),
-            (Socket::AtFront(front), Some(shared)) => {
-                (front, Order::Share { events: Box::new(shared), tell })
-            }
-        };
-        self.io_threads.order(front, conn, order);
+        match self.sockets.get(&conn).copied()? {
+            Socket::Here(token) => return ctx.streams.send(token, bytes, events, tell),
+            Socket::AtFront(front) => self.io_threads.order(front, conn, Order::Send { bytes, events, tell }),
+        }
+        None
+    }
+
+    pub(super) fn send_events(
+        &mut self,
+        ctx: &mut Ctx,
+        conn: ConnId,
+        events: Box<SharedEvents>,
+        tell: bool,
+    ) -> Option<Change> {
+        match self.sockets.get(&conn).copied()? {
+            Socket::Here(token) => return ctx.streams.send_shared(token, *events, tell),
+            Socket::AtFront(front) => self.io_threads.order(front, conn, Order::Share { events, tell }),
+        }
         None
     }
 

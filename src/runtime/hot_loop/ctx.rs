@@ -7,7 +7,7 @@ use crate::failure::ServeFailure;
 use crate::tls::Session;
 use mio::net::TcpStream;
 use std::time::{Duration, Instant};
-use zkctl_core::server::{Action, CutOff, Event, GssEvent, Server};
+use zkctl_core::server::{Action, Event, Server};
 use zkctl_proto::ids::{ConnId, LinkId};
 use zkctl_proto::time::{Millis, Now};
 
@@ -70,20 +70,6 @@ impl Ctx {
     pub(super) fn handle_drained(&mut self, event: Event<'_>) {
         self.drained = true;
         self.handle(event);
-    }
-
-    pub(super) fn on_sign_of_life(&mut self, conn: ConnId) {
-        let now = self.now();
-        self.server.on_sign_of_life(now, conn);
-    }
-
-    pub(super) fn on_cut_off(&mut self, conn: ConnId, why: &CutOff) {
-        let now = self.now();
-        self.server.on_cut_off(now, conn, why, &mut self.actions);
-    }
-
-    pub(super) fn handle_gss(&mut self, event: GssEvent) {
-        self.server.handle_gss(self.now(), event, &mut self.actions);
     }
 
     pub(super) fn take_actions(&mut self) -> Vec<Action> {

@@ -78,6 +78,8 @@ pub(crate) struct HotLoop {
     /// The server had more to do when the last turn was cut off.
     has_work_left: bool,
     memory: Receiver<MemoryLimit>,
+    /// What the server was last told by `Event::DebugLogging`.
+    logs_debug: bool,
     /// The number of the connection that was accepted last.
     last_id: u64,
     buffer: Vec<u8>,
@@ -115,7 +117,7 @@ pub(crate) struct Parts {
 
 impl HotLoop {
     pub(crate) fn new(mut parts: Parts) -> io::Result<HotLoop> {
-        let ledger = SharedLedger::new(parts.server.note_unsent(Unsent::default()));
+        let ledger = SharedLedger::new(parts.server.output_room());
         let clients =
             Clients::start(&mut parts.server, parts.io_threads, parts.began, &parts.waker, &ledger)?;
         let mut ctx = Ctx::start(parts.server, Streams::new(parts.poll, ledger), parts.began);
@@ -135,6 +137,7 @@ impl HotLoop {
             log_batch: None,
             has_work_left: false,
             memory: parts.memory,
+            logs_debug: true,
             last_id: 1,
             buffer: vec![0; READ_BYTES],
         };
@@ -149,7 +152,10 @@ impl HotLoop {
         self.clients.load().sleeps();
         self.ctx.streams.poll(events, timeout)?;
         self.clients.load().wakes();
-        self.ctx.server.log_details(tracing::enabled!(tracing::Level::DEBUG));
+        let logs_debug = tracing::enabled!(tracing::Level::DEBUG);
+        if std::mem::replace(&mut self.logs_debug, logs_debug) != logs_debug {
+            self.ctx.handle(Event::DebugLogging(logs_debug));
+        }
         self.report_unsent();
         self.clients.readmit(&mut self.ctx);
         self.collect(events);
@@ -169,9 +175,11 @@ impl HotLoop {
     }
 
     fn report_unsent(&mut self) {
+        let unsent =
+            Unsent { clients: self.ctx.streams.ledger().total(), peers: self.peers.unsent(&self.ctx) };
+        self.ctx.handle(Event::Unsent(unsent));
         let ledger = self.ctx.streams.ledger();
-        let unsent = Unsent { clients: ledger.total(), peers: self.peers.unsent(&self.ctx) };
-        ledger.set_room(self.ctx.server.note_unsent(unsent));
+        ledger.set_room(self.ctx.server.output_room());
         ledger.set_read_max(self.ctx.server.read_max(None));
     }
 
@@ -224,7 +232,7 @@ impl HotLoop {
         self.on_handshakes();
         let ctx = &mut self.ctx;
         while let Some(event) = self.kerberos.as_ref().and_then(Kerberos::take_event) {
-            ctx.handle_gss(event);
+            ctx.handle(Event::Gss(event));
         }
         while let Some(opened) = self.relocation.as_mut().and_then(Relocation::take) {
             match opened {
@@ -237,7 +245,7 @@ impl HotLoop {
             ctx.handle(Event::Oracle(approves));
         }
         while let Ok(limit) = self.memory.try_recv() {
-            ctx.server.limit_memory(limit);
+            ctx.handle(Event::Memory(limit));
         }
         self.admin.on_wake(ctx, &mut self.encryption);
     }
@@ -262,7 +270,7 @@ impl HotLoop {
         self.clients.take_reports(&mut self.ctx);
         for owner in self.ctx.streams.take_signs_of_life() {
             if let StreamOwner::Client(conn) = owner {
-                self.ctx.on_sign_of_life(conn);
+                self.ctx.handle_at(now, Event::ClientAlive(conn));
             }
         }
         for port in self.acceptor.take_marked() {
@@ -331,7 +339,7 @@ impl HotLoop {
             Drained(Dialling(_)) => {}
             CutOff(owner, why) => {
                 if let Client(conn) = owner {
-                    ctx.on_cut_off(conn, &why);
+                    ctx.handle(Event::ClientCutOff { conn, why: &why });
                 }
                 self.report(Some(Ended(owner)));
             }
@@ -363,11 +371,9 @@ impl HotLoop {
         self.last_id += 1;
         if matches!(port, CLIENTS | SECURE) {
             let conn = ConnId(self.last_id);
-            if self.admin.take_exemption(from) {
-                ctx.server.exempt(conn);
-            }
+            let is_exempt = self.admin.take_exemption(from);
             self.encryption.watch((StreamOwner::Client(conn), from, Some(port)), &mut ready);
-            return self.clients.add(ctx, conn, ready, from);
+            return self.clients.add(ctx, conn, ready, from, is_exempt);
         }
         let link = LinkId(self.last_id << 1);
         self.encryption.watch((StreamOwner::Peer(link), from, Some(port)), &mut ready);
@@ -443,8 +449,18 @@ impl HotLoop {
                     let change = self.clients.send(ctx, conn, bytes, events, tell);
                     self.report(change);
                 }
+                Action::ClientSendEvents { conn, events, tell } => {
+                    let change = self.clients.send_events(ctx, conn, events, tell);
+                    self.report(change);
+                }
                 Action::PeerSend { link, bytes, tell } => {
-                    let change = self.peers.send(ctx, link, bytes, tell);
+                    let change =
+                        self.peers.send(ctx, link, |streams, token| streams.send(token, bytes, 0, tell));
+                    self.report(change);
+                }
+                Action::PeerSendParts { link, parts, tell } => {
+                    let change =
+                        self.peers.send(ctx, link, |streams, token| streams.send_parts(token, parts, tell));
                     self.report(change);
                 }
                 Action::ClientPermit { conn, permit } => self.clients.pass_permit(conn, permit),
@@ -459,6 +475,11 @@ impl HotLoop {
                 Action::Disk(batch) if batch.lane == Lane::Log => self.log_batch = Some(batch),
                 // Fails only when the server is ending.
                 Action::Disk(batch) => _ = self.disk.bulk.send(batch),
+                Action::Gss(action) => {
+                    if self.kerberos.as_ref().is_some_and(|kerberos| !kerberos.execute(action)) {
+                        ctx.exit(exit_code::ERROR, "a Kerberos thread terminated unexpectedly");
+                    }
+                }
                 Action::GatherFacts => self.admin.gather_facts(),
                 Action::Answer { id, outcome } => self.admin.answer(id, outcome),
                 Action::SaveMembers { list, to_config } => {
@@ -476,11 +497,6 @@ impl HotLoop {
                     ctx.exit(code, reason);
                 }
             }
-        }
-        if let Some(kerberos) = &self.kerberos
-            && !self.ctx.server.take_gss_actions().into_iter().all(|action| kerberos.execute(action))
-        {
-            self.ctx.exit(exit_code::ERROR, "a Kerberos thread terminated unexpectedly");
         }
         self.ctx.actions_done(actions)
     }

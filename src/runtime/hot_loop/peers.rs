@@ -3,6 +3,7 @@
 use super::ctx::{Change, Ctx, StreamOwner};
 use super::encryption::Encryption;
 use crate::connections::sockets::{self, Stream};
+use crate::connections::streams::Streams;
 use crate::net::peer_names::PeerNames;
 use crate::threading::{WakingSender, spawn, waking_channel};
 use crate::tls::{Outcome, Session};
@@ -81,17 +82,19 @@ impl Peers {
         ctx.streams.remove(token).map(|(_, stream)| stream)
     }
 
-    pub(super) fn send(&self, ctx: &mut Ctx, link: LinkId, bytes: Vec<u8>, tell: bool) -> Option<Change> {
-        let parts = if bytes.is_empty() { ctx.server.take_peer_parts() } else { None };
+    /// Lets `write` send on the stream of a link, or gives the link up if it has too much unsent output.
+    pub(super) fn send(
+        &self,
+        ctx: &mut Ctx,
+        link: LinkId,
+        write: impl FnOnce(&mut Streams<StreamOwner>, usize) -> Option<Change>,
+    ) -> Option<Change> {
         let token = self.links.get(&link).copied()?;
         let (_, stream) = ctx.streams.get(token)?;
         if !ctx.server.keeps_peer_output(stream.backlog()) {
             return ctx.streams.lose(token);
         }
-        match parts {
-            Some(parts) => ctx.streams.send_parts(token, parts, tell),
-            None => ctx.streams.send(token, bytes, 0, tell),
-        }
+        write(&mut ctx.streams, token)
     }
 
     /// The bytes that the sockets of all links have not taken.

@@ -40,7 +40,7 @@ impl AdminRequests {
         }
         while let Some((id, order)) = self.commands.take() {
             if let Order::Expect(hosts) = order {
-                ctx.server.expect_hosts(&hosts);
+                ctx.handle(Event::HostsExpected(&hosts));
                 encryption.expect(hosts);
                 self.answer(id, Ok("expected".into()));
             } else {

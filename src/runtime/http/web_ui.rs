@@ -8,7 +8,6 @@ use super::members::{self, EnsembleView};
 use crate::admin::history::History;
 use crate::admin::inspector::Inspector;
 use crate::admin::modes;
-use crate::startup::auth_rules;
 use crate::threading::lock;
 use crate::tls::Keys;
 use base64::Engine as _;
@@ -121,7 +120,7 @@ impl WebUi {
         WebUi {
             inspector: inspector.clone(),
             history: history.clone(),
-            rules: auth_rules(config),
+            rules: AuthRules::of(config),
             is_open: is_plain || config.tls.clients.client_auth != ClientAuth::Need,
             log,
             keys: keys.filter(|_| !is_plain),

@@ -9,9 +9,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 use zkctl_core::auth::digest_md5::{Accounts, CLIENTS, SERVERS};
-use zkctl_core::server::{PeerLogins, Server, ServerParts};
+use zkctl_core::server::PeerLogins;
 use zkctl_gssapi::jaas::{JavaProperties, section_for_clients, server_property};
-use zkctl_proto::config::{ExtraSettings, Jaas, JaasSection, Problem, ServerConfig};
+use zkctl_proto::config::{Jaas, JaasSection, Problem, ServerConfig};
 
 type Result<T> = std::result::Result<T, ServeFailure>;
 
@@ -27,9 +27,9 @@ fn secret() -> Result<[u8; 32]> {
 #[derive(Default)]
 pub(crate) struct Authentication {
     /// The DIGEST-MD5 users among clients.
-    clients: Option<Accounts>,
-    peers: Option<PeerLogins>,
-    kerberos: Option<KerberosSetup>,
+    pub(super) clients: Option<Accounts>,
+    pub(super) peers: Option<PeerLogins>,
+    pub(super) kerberos: Option<KerberosSetup>,
 }
 
 impl Authentication {
@@ -42,12 +42,6 @@ impl Authentication {
     ) -> Result<Option<Kerberos>> {
         let dir = run_dir.unwrap_or(config.data_dir.as_ref());
         self.kerberos.as_ref().map(|setup| Kerberos::start(setup, dir, waker)).transpose()
-    }
-
-    /// A server that authenticates in these ways.
-    pub(crate) fn server(self, mut parts: ServerParts) -> Server {
-        (parts.settings.accounts, parts.settings.peer_logins) = (self.clients, self.peers);
-        Server::new(parts).with_kerberos(self.kerberos.map(|setup| setup.roles).unwrap_or_default())
     }
 }
 
@@ -81,7 +75,7 @@ pub(crate) fn read(config: &ServerConfig) -> Result<Authentication> {
 }
 
 fn check_digest_md5(config: &ServerConfig, file: &str) -> Result<()> {
-    if ExtraSettings::of(config).forbids_digest_md5 {
+    if config.forbids_digest_md5 {
         let problem = Problem::in_file(&config.file, format!("forbids DIGEST-MD5, which {file} asks for"));
         return Err(refuse(problem.key("fips-mode").fix("remove the line, or use Kerberos")));
     }

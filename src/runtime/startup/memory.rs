@@ -13,8 +13,7 @@ use mio::Waker;
 use super::allocator::has_no_arenas;
 use crate::threading::{spawn, waking_channel};
 use zkctl_core::server::MemoryLimit;
-use zkctl_proto::config::{ExtraSettings, ServerConfig};
-use zkctl_proto::limits::SNAPSHOT_SLICE;
+use zkctl_proto::config::ServerConfig;
 use zkctl_proto::memory::{Limits, capacity, cgroup_socket_bytes, number};
 
 /// How often the limits are read again. Nothing announces a change.
@@ -41,7 +40,7 @@ fn measure(tree_setting: Option<u64>, read: impl Fn(&Path) -> Option<String>) ->
 }
 
 pub(crate) fn limit(config: &ServerConfig) -> MemoryLimit {
-    measure(ExtraSettings::of(config).tree_limit_mb.map(|mb| mb << 20), read)
+    measure(config.zkctl.tree_limit_mb.map(|mb| mb << 20), read)
 }
 
 /// `None` if a file could not be read, as when no descriptor is free. That does not mean that its limit is gone.
@@ -90,8 +89,7 @@ pub(crate) fn refuse_huge_pages() {
     let _ = rustix::thread::disable_transparent_huge_pages(true);
 }
 
-/// The bytes of a snapshot that one turn reads. The allocator frees whole slices late, which takes 50 MB.
-pub(crate) fn snapshot_slice() -> usize {
-    let is_small = capacity("self", read).is_some_and(|bytes| bytes < 1 << 30);
-    if is_small { SNAPSHOT_SLICE / 8 } else { SNAPSHOT_SLICE }
+/// See `Environment::has_little_memory`.
+pub(super) fn is_little() -> bool {
+    capacity("self", read).is_some_and(|bytes| bytes < 1 << 30)
 }

@@ -10,29 +10,25 @@ use crate::clock;
 use crate::disk::fs_disk::{Directories, FsDisk};
 use crate::failure::{ServeFailure, exit_code, refuse};
 use crate::logging;
+use accounts::Authentication;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use zkctl_core::auth::AuthRules;
-use zkctl_core::server::{ConfFacts, ExpirySettings, Server, ServerParts, Settings, VERSION};
+use zkctl_core::server::{Environment, Settings, StartError, StoredState, VERSION};
 use zkctl_core::session::password::Passwords;
-use zkctl_core::storage::{self, DiskError, DiskSpaceMarks, Recovered, RecoveryOptions, StorageOptions};
-use zkctl_core::tree::ExtendedTypes;
-use zkctl_core::zab;
+use zkctl_core::storage::{self, DiskError, Recovered};
+use zkctl_core::zab::MembersDiffer;
 use zkctl_gssapi::jaas::user_name;
 use zkctl_proto::config::{
     Draft, DynamicFile, KeyedSessions, MyId, Problem, Properties, SESSION_KEY_MIN, ServerConfig, TlsUse,
     last_line, text_of,
 };
 use zkctl_proto::format::files::{MEMBERS, UNTRUSTED};
-use zkctl_proto::ids::Sid;
-use zkctl_proto::limits;
 use zkctl_proto::text::{Kind, Text, raw_byte};
 use zkctl_proto::time::build_date;
-use zkctl_proto::zxid::Zxid;
 
 #[derive(Clone, Debug, Default)]
 pub struct ServeOptions {
@@ -164,20 +160,6 @@ pub fn raise_file_limit() {
     }
 }
 
-pub(super) fn recovery_options(config: &ServerConfig, seed: u64) -> RecoveryOptions {
-    RecoveryOptions {
-        seed,
-        extended_types: ExtendedTypes::new(config.extended_types, config.emulate_353_ttl),
-        may_begin: config.is_standalone() || config.db_autocreate == Some(true),
-        trust_empty: config.trust_empty_snapshot,
-    }
-}
-
-/// Whether the other voters are a quorum without this one. Then this server can get lost data from them.
-fn can_be_repaired(config: &ServerConfig) -> bool {
-    !config.is_standalone() && config.members.is_quorum(|sid| Some(sid) != config.my_sid)
-}
-
 /// The error's message. For a corrupt or shortened txn log it ends with the commands that keep the intact txns.
 fn with_repair(config: &ServerConfig, disk: &mut FsDisk, error: &storage::RecoveryError) -> String {
     let (data, txlog) = (&config.data_dir, &config.data_log_dir);
@@ -205,44 +187,56 @@ fn with_repair(config: &ServerConfig, disk: &mut FsDisk, error: &storage::Recove
     format!("{error}. In a shell of root or of the server's user, run: {repair} && {accept_loss}")
 }
 
-fn disk_failure(error: DiskError) -> ServeFailure {
-    ServeFailure::new(exit_code::DATA_DIR, error.to_string())
-}
-
-/// Reads the database back. If other servers can replace what is corrupt, sets the corrupt files aside. Also returns
-/// the seed for hash tables and random choices.
-pub(super) fn recover(config: &ServerConfig, dirs: &Directories) -> Result<(Recovered, u64)> {
-    let seed = RandomState::new().hash_one(std::process::id());
-    let options = recovery_options(config, seed);
+/// Reads the database and the members back.
+pub(super) fn recover(config: &ServerConfig, settings: &Settings, dirs: &Directories) -> Result<StoredState> {
     let mut disk = FsDisk::new(dirs.clone(), false).with_force_sync(config.force_sync);
-    let recovered = match can_be_repaired(config) {
-        true => storage::recover_repairable(&mut disk, &options),
-        false => storage::recover(&mut disk, &options),
-    };
-    let mut recovered = recovered.map_err(|e| match e {
-        DiskError::Recovery(error) => {
+    let stored = StoredState::read(&mut disk, settings).map_err(|error| match error {
+        StartError::Disk(DiskError::Recovery(error)) => {
             ServeFailure::new(exit_code::DAMAGED, with_repair(config, &mut disk, &error))
         }
-        DiskError::Io { .. } | DiskError::Unreadable { .. } => disk_failure(e),
-    })?;
-    if config.is_standalone() && recovered.zab.trust == zab::DatabaseState::Lost {
-        // A standalone server has no leader from which it could get a valid database.
-        if !storage::accept_copy(&mut disk).map_err(disk_failure)? {
-            return Err(ServeFailure::new(exit_code::DAMAGED, recovered.notes.join("; ")));
+        StartError::Disk(error) => ServeFailure::new(exit_code::DATA_DIR, error.to_string()),
+        StartError::Untrusted(reasons) => ServeFailure::new(exit_code::DAMAGED, reasons.join("; ")),
+        StartError::Members(MembersDiffer { decided }) => {
+            let lines = decided.to_dynamic_text().replace('\n', "\n  ");
+            refuse(format!(
+                "zoo.cfg lists members that differ from those set by this ensemble's last reconfig. With the \
+                 members in zoo.cfg, this server could elect a second leader. Write the ensemble's current \
+                 members into zoo.cfg:\n  {lines}\nTo start with the members in zoo.cfg on all servers \
+                 instead, stop them all and remove version-2/zkctl.members in each dataDir"
+            ))
         }
-        recovered.zab.trust = zab::DatabaseState::Trusted;
-    }
-    let last = recovered.zab.last;
-    tracing::info!(
-        "database: zxid {last}, {} znodes, {}",
-        recovered.tree.node_count(),
-        recovered.zab.trust.text()
-    );
-    Ok((recovered, seed))
+    })?;
+    let Recovered { zab, tree, notes, .. } = &stored.database;
+    tracing::info!("database: zxid {}, {} znodes, {}", zab.last, tree.node_count(), zab.trust.text());
+    notes.iter().for_each(|note| logging::warn(note));
+    Ok(stored)
+}
+
+/// Makes the server's settings from the configuration and from this process.
+pub(super) fn settings(
+    config: &ServerConfig,
+    authentication: Authentication,
+    dirs: &Directories,
+) -> Result<Settings> {
+    let environment = Environment {
+        seed: RandomState::new().hash_one(std::process::id()),
+        wall_ms: clock::wall_millis().0,
+        has_little_memory: memory::is_little(),
+        passwords: passwords(config)?,
+        accounts: authentication.clients,
+        peer_logins: authentication.peers,
+        kerberos: authentication.kerberos.map(|setup| setup.roles).unwrap_or_default(),
+        user: user_name(),
+        data_dir: dirs.data.display().to_string(),
+        data_log_dir: dirs.log.display().to_string(),
+        version_line: version_line(),
+        properties: properties(),
+    };
+    Ok(Settings::new(config, environment))
 }
 
 /// The properties that the command `envi` reports.
-fn environment() -> Vec<(String, String)> {
+fn properties() -> Vec<(String, String)> {
     let var = |name: &str| std::env::var(name).unwrap_or_default();
     // Apache ZooKeeper's value for a property that the JVM lacks. Monitoring scripts look for these keys.
     let unknown = || "<NA>".to_owned();
@@ -273,33 +267,6 @@ fn environment() -> Vec<(String, String)> {
 fn version_line() -> String {
     let seconds = env!("ZKCTL_BUILD_SECONDS").parse().unwrap_or(0);
     format!("{VERSION}, built on {}", build_date(seconds))
-}
-
-/// Tells a new server its memory limit, whether it has run alone, and whether its database is a copy.
-pub(super) fn set_safeguards(server: &mut Server, config: &ServerConfig, dirs: &Directories) -> Result<()> {
-    server.limit_memory(memory::limit(config));
-    if let Some(mb) = config.zkctl.client_output_mb {
-        server.limit_output((mb as usize).saturating_mul(1 << 20));
-    }
-    let mut disk = FsDisk::new(dirs.clone(), false);
-    let alone = storage::AloneMark::read(&mut disk).map_err(disk_failure)?;
-    alone.into_iter().for_each(|mark| server.was_alone(mark));
-    if server.zab().trust() == zab::DatabaseState::Lost
-        && storage::is_copy(&mut disk).map_err(disk_failure)?
-    {
-        server.start_from_copy();
-    }
-    Ok(())
-}
-
-fn kb(limit: i64) -> Option<u64> {
-    u64::try_from(limit).ok().filter(|kb| *kb > 0).map(|kb| kb.saturating_mul(1024))
-}
-
-/// The configured thresholds for free disk space.
-pub(super) fn disk_space_marks(config: &ServerConfig) -> DiskSpaceMarks {
-    let bytes = |mb: Option<u64>| mb.map(|mb| mb << 20);
-    DiskSpaceMarks { soft: bytes(config.zkctl.disk_soft_mb), hard: bytes(config.zkctl.disk_hard_mb) }
 }
 
 /// How session passwords are made. A file that holds the key must be the server's own.
@@ -346,141 +313,6 @@ fn key_text(bytes: Vec<u8>) -> std::io::Result<String> {
     })
 }
 
-/// How many requests may be in flight: the smaller one of two limits. Apache ZooKeeper pauses in another way at each.
-fn outstanding_max(config: &ServerConfig) -> usize {
-    let all = config.global_outstanding;
-    let max = Some(config.throttles.max_requests).filter(|max| *max > 0);
-    max.map_or(all, |max| max.min(all)) as usize
-}
-
-pub(super) fn auth_rules(config: &ServerConfig) -> AuthRules {
-    AuthRules {
-        super_digest: config.super_digest.clone(),
-        digest: config.digest_auth,
-        skip_acl: config.skip_acl,
-        x509: config.secure_client.is_some() || config.tls.client_port_accepts,
-        x509_super: config.tls.super_user.clone(),
-        required: config.logins.enforced.then(|| config.logins.schemes.clone()),
-        logins: config.logins.clone(),
-    }
-}
-
-fn expiry(config: &ServerConfig) -> ExpirySettings {
-    ExpirySettings {
-        check_ms: config.containers.check_ms,
-        max_per_minute: config.containers.max_per_minute,
-        never_used_ms: config.containers.never_used_ms,
-    }
-}
-
-/// The members that the ensemble has decided on last, or those from the configuration. A standalone server has none, also on
-/// the directories of an ensemble.
-fn members(config: &ServerConfig, recovered: &Recovered) -> Result<zab::Members> {
-    if config.is_standalone() {
-        return Ok(zab::Members::new(config.members.clone()));
-    }
-    let (me, in_tree) = (config.my_sid.unwrap_or(Sid(0)), recovered.tree.config_version());
-    let members = zab::Members::recovered(me, config.members.clone(), recovered.members.as_deref(), in_tree);
-    members.map_err(|zab::MembersDiffer { decided }| {
-        let lines = decided.to_dynamic_text().replace('\n', "\n  ");
-        let message = format!(
-            "zoo.cfg lists members that differ from those set by this ensemble's last reconfig. With the \
-             members in zoo.cfg, this server could elect a second leader. Write the ensemble's current \
-             members into zoo.cfg:\n  {lines}\nTo start with the members in zoo.cfg on all servers \
-             instead, stop them all and remove version-2/zkctl.members in each dataDir"
-        );
-        refuse(message)
-    })
-}
-
-fn zab_config(config: &ServerConfig) -> zab::Config {
-    zab::Config {
-        me: config.my_sid.unwrap_or(Sid(0)),
-        standalone: config.is_standalone(),
-        joined: config.zkctl.joined.clone(),
-        reconfig: config.reconfig_enabled,
-        observer_master_port: config.observer_master_port,
-        tick_ms: config.tick_ms.into(),
-        init_limit: config.init_limit.into(),
-        connect_limit: config.connect_limit.into(),
-        sync_limit: config.sync_limit.into(),
-        leader_silence_ms: config.zkctl.leader_silence_ms,
-        syncs_max: config.syncs_max,
-        finalize_wait_ms: 200,
-        resend_ms: limits::NOTIFICATION_MS,
-        window: (limits::COMMITTED_WINDOW_TXNS, limits::COMMITTED_WINDOW_BYTES),
-        counter_max: Zxid::COUNTER_MAX,
-    }
-}
-
-/// Collects what the server is made from: settings and the recovered database.
-pub(super) fn server_parts(
-    config: &ServerConfig,
-    recovered: Recovered,
-    seed: u64,
-    dirs: &Directories,
-) -> Result<ServerParts> {
-    let me = config.my_sid.unwrap_or(Sid(0));
-    let wall = clock::wall_millis().0;
-    let storage = StorageOptions {
-        snap_count: config.snap_count,
-        snap_bytes: kb(config.snap_size_limit_kb).unwrap_or(u64::MAX),
-        log_bytes: kb(config.txn_log_size_limit_kb),
-        prealloc_bytes: config.prealloc_bytes,
-        compression: config.snapshot_compression,
-        force_sync: config.force_sync,
-        purge: (config.autopurge.retain as usize, config.autopurge.interval_ms),
-        recovery: recovery_options(config, seed),
-        seed,
-    };
-    let port = |a: &Option<zkctl_proto::config::ClientAddress>| a.as_ref().map_or(-1, |a| i32::from(a.port));
-    let settings = Settings {
-        me,
-        tick_ms: config.tick_ms.into(),
-        session_ms: (config.min_session_ms as i32, config.max_session_ms as i32),
-        connections_per_ip: config.max_client_cnxns as usize,
-        connections: config.max_cnxns as usize,
-        outstanding_max: outstanding_max(config),
-        turn_work: limits::TURN_WORK,
-        throttles: config.throttles.clone(),
-        passwords: passwords(config)?,
-        sessionless_ms: config.sessionless_ms,
-        frame_max: config.jute_max_buffer as usize,
-        slice: memory::snapshot_slice(),
-        snapshot_size_factor: config.snapshot_size_factor,
-        txn_max: (config.jute_max_buffer as usize + config.jute_extra as usize).min(limits::RECORD_BYTES_MAX),
-        leader_serves: config.leader_serves,
-        voters_min: if config.standalone_enabled { 2 } else { 1 },
-        enforce_quota: config.enforce_quota,
-        local_sessions: config.local_sessions,
-        upgrade_local_sessions: config.upgrade_local_sessions,
-        read_only_mode: config.read_only_mode,
-        expiry: expiry(config),
-        rules: auth_rules(config),
-        // `accounts::read` has these.
-        accounts: None,
-        peer_logins: None,
-        audit_user: config.audit.then(user_name),
-        slow_operation_ms: config.zkctl.slow_operation_ms.unwrap_or(config.fsync_warning_ms),
-        whitelist: config.whitelist.clone(),
-        conf: ConfFacts {
-            client_port: port(&config.client),
-            secure_client_port: port(&config.secure_client),
-            data_dir: dirs.data.display().to_string(),
-            data_log_dir: dirs.log.display().to_string(),
-            listen_backlog: config.listen_backlog.unwrap_or(-1),
-        },
-        version_line: version_line(),
-        environment: environment(),
-        seed,
-        began_wall_ms: wall,
-        storage,
-        zab: zab_config(config),
-    };
-    let members = members(config, &recovered)?.with_oracle(config.oracle_path.is_some());
-    Ok(ServerParts { settings, members, recovered })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -494,6 +326,8 @@ mod tests {
             let ticks = "tickTime=2000\ninitLimit=10\nsyncLimit=5\n";
             ticks.to_owned() + &(1..=voters + observers).map(line).collect::<String>()
         };
+        let can_be_repaired =
+            |config: &ServerConfig| Settings::new(config, Environment::default()).can_be_repaired();
         assert!(!can_be_repaired(&config("", "1")), "standalone");
         assert!(!can_be_repaired(&config(&list(2, 0), "1")), "one other of two");
         assert!(can_be_repaired(&config(&list(3, 0), "1")));

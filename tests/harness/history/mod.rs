@@ -372,6 +372,8 @@ pub struct History {
     pub local_sessions: bool,
     /// Writes that grow the tree may fail with BADARGUMENTS.
     pub limits_tree: bool,
+    /// `multiRead.maxOps`: a multiRead with more operations fails with BADARGUMENTS. 0 means no limit.
+    pub multi_read_ops_max: usize,
     /// Some servers may not offer ClickHouse Keeper's extensions.
     pub may_lack_flags: bool,
     pub records: Vec<Record>,

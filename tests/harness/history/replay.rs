@@ -93,6 +93,18 @@ impl<'a> Replay<'a> {
         }
     }
 
+    /// What a read answers now; `None` where the model knows nothing about it.
+    fn expected_read(&self, record: &Record) -> Option<Outcome> {
+        match &record.op {
+            Op::MultiRead(ops) | Op::Keeper(KeeperOp::MultiRead(ops))
+                if (1..ops.len()).contains(&self.history.multi_read_ops_max) =>
+            {
+                Some(Outcome::Failed(BAD_ARGUMENTS))
+            }
+            op => self.model.read(op, record.session, &record.who),
+        }
+    }
+
     /// Every read that was answered before `zxid` saw the state as it is now.
     fn reads_before(&mut self, zxid: i64) -> Result<(), String> {
         while let Some((at, place)) = self.reads.get(self.next_read).copied().filter(|r| r.0 < zxid) {
@@ -102,7 +114,7 @@ impl<'a> Replay<'a> {
             if matches!(back.outcome, Outcome::Failed(SESSION_EXPIRED | SESSION_MOVED)) {
                 continue;
             }
-            let Some(expected) = self.model.read(&record.op, record.session, &record.who) else {
+            let Some(expected) = self.expected_read(record) else {
                 let of_watches = matches!(record.op, Op::CheckWatches { .. } | Op::RemoveWatches { .. });
                 let may_lack = self.history.may_lack_flags && record.op == Op::Keeper(KeeperOp::ReadFlags);
                 if let Outcome::Failed(err) = back.outcome

@@ -6,16 +6,18 @@
 mod disturbances;
 
 use super::disk::SimDisk;
-use super::settings::{ELECTION, member_list, settings};
+use super::earlier_release::{MissingFeatures, has_keeper_write};
+use super::settings::{self, ELECTION, member_list};
 use disturbances::Disturbances;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
 use zkctl_core::server::{
-    Action, Event, Front, FrontClient, GssEvent, PeerPort, ProcessFacts, Server, ServerParts, Settings,
+    Action, Event, Front, FrontClient, GssAction, MemoryLimit, PeerPort, ProcessFacts, Server, ServerParts,
+    Settings, SharedEvents, StoredState,
 };
 use zkctl_core::storage::{self, Batch, BatchDone, Lane, RecoveryOptions};
 use zkctl_core::tree::ExtendedTypes;
-use zkctl_core::zab;
+use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::{ConnId, LinkId, SessionId, Sid};
 use zkctl_proto::time::{Millis, Now, WallMillis};
 use zkctl_proto::wire::connect::ConnectRequest;
@@ -78,6 +80,10 @@ pub struct MemoryCluster {
     pub log: Vec<String>,
     /// How often a client was sent shared events.
     pub shared_sends: usize,
+    /// The GSSAPI calls that the servers have asked for, and the test has not taken.
+    pub gss_actions: Vec<GssAction>,
+    /// The servers that appear as earlier releases.
+    pub earlier_releases: BTreeMap<i64, MissingFeatures>,
     disturbances: Disturbances,
 }
 
@@ -103,6 +109,8 @@ impl MemoryCluster {
             not_reading: BTreeSet::new(),
             log: Vec::new(),
             shared_sends: 0,
+            gss_actions: Vec::new(),
+            earlier_releases: BTreeMap::new(),
             disturbances: Disturbances::default(),
         }
     }
@@ -141,7 +149,17 @@ impl MemoryCluster {
 
     /// The voters 1 to 3, and these observers.
     pub fn ensemble_observed(observers: &[i64], make: fn(ServerParts) -> Server) -> MemoryCluster {
+        MemoryCluster::of_releases(observers, &[], make)
+    }
+
+    /// As `ensemble_observed`, with some servers of earlier releases.
+    pub fn of_releases(
+        observers: &[i64],
+        earlier: &[(i64, MissingFeatures)],
+        make: fn(ServerParts) -> Server,
+    ) -> MemoryCluster {
         let mut stage = MemoryCluster { observers: observers.to_vec(), ..MemoryCluster::empty(None) };
+        stage.earlier_releases.extend(earlier.iter().copied());
         for sid in [1, 2, 3].iter().chain(observers) {
             stage.begin(*sid, &[1, 2, 3], false, make);
         }
@@ -159,13 +177,10 @@ impl MemoryCluster {
 
     fn begin(&mut self, sid: i64, voters: &[i64], standalone: bool, make: fn(ServerParts) -> Server) {
         let mut disk = self.stopped.remove(&sid).unwrap_or_default();
-        let recovered = storage::recover(&mut disk, &recovery_options()).unwrap();
         let listed: BTreeSet<i64> = voters.iter().copied().chain(self.observers.iter().copied()).collect();
-        let server = make(ServerParts {
-            settings: small_settings(sid, standalone),
-            members: zab::Members::new(member_list(listed, voters)),
-            recovered,
-        });
+        let settings = small_settings(sid, member_list(listed, voters), standalone);
+        let stored = StoredState::read(&mut disk, &settings).unwrap();
+        let server = make(ServerParts { settings, stored, load_ms: 0, memory: MemoryLimit::default() });
         self.servers.insert(sid, (server, disk));
     }
 
@@ -231,14 +246,6 @@ impl MemoryCluster {
         self.pump();
     }
 
-    /// As `give`, for the result of a GSSAPI call.
-    pub fn give_gss(&mut self, sid: i64, event: GssEvent) {
-        let (now, mut actions) = (self.clock(), Vec::new());
-        self.server_mut(sid).handle_gss(now, event, &mut actions);
-        self.carry_out(sid, actions);
-        self.give(sid, Event::TurnEnd);
-    }
-
     /// Hands in an event. What follows from it happens with the next call of `give`.
     pub fn hand(&mut self, sid: i64, event: Event<'_>) {
         let now = self.clock();
@@ -247,7 +254,9 @@ impl MemoryCluster {
         server.handle(now, event, &mut actions);
         server.handle(now, Event::TurnEnd, &mut actions);
         let close = actions.iter().position(|action| matches!(action, Action::ClientClose(_)));
-        let send = actions.iter().rposition(|action| matches!(action, Action::PeerSend { .. }));
+        let send = actions
+            .iter()
+            .rposition(|action| matches!(action, Action::PeerSend { .. } | Action::PeerSendParts { .. }));
         assert!(close.is_none() || send < close, "peers wait until clients are closed");
         self.carry_out(sid, actions);
     }
@@ -277,33 +286,21 @@ impl MemoryCluster {
     fn carry_out(&mut self, sid: i64, actions: Vec<Action>) {
         for action in actions {
             match action {
-                Action::ClientSend { conn, mut bytes, tell, .. } => {
-                    if bytes.is_empty() {
-                        let mut events = self.servers.get_mut(&sid).unwrap().0.take_shared_events().unwrap();
-                        while !events.is_done() {
-                            events.write(&mut bytes, 64 << 10);
-                        }
-                        self.shared_sends += 1;
-                    }
-                    self.clients.entry((sid, conn.0)).or_default().bytes.extend(bytes);
-                    if tell && !self.not_reading.contains(&(sid, conn.0)) {
-                        self.due.push_back((sid, Pending::ClientDrained(conn)));
-                    }
+                Action::ClientSend { conn, bytes, tell, .. } => self.send_to_client(sid, conn, bytes, tell),
+                Action::ClientSendEvents { conn, events, tell } => {
+                    self.shared_sends += 1;
+                    self.send_to_client(sid, conn, all_bytes(*events), tell);
                 }
                 Action::ClientPermit { conn, permit } => {
                     self.clients.entry((sid, conn.0)).or_default().at_front.on_permit(permit);
                 }
                 Action::ClientClose(conn) => self.clients.entry((sid, conn.0)).or_default().closed = true,
                 Action::PeerDial { link, places } => self.dial(sid, link, &places[0].host, places[0].port),
-                Action::PeerSend { link, bytes, tell } => {
-                    match self.wires.get(&(sid, link)).copied() {
-                        Some(end) => self.send(end, Pending::Bytes(end.1, bytes)),
-                        None => self.outside.entry((sid, link)).or_default().bytes.extend(bytes),
-                    }
-                    if tell {
-                        self.due.push_back((sid, Pending::Drained(link)));
-                    }
+                Action::PeerSend { link, bytes, tell } => self.send_to_peer(sid, link, bytes, tell),
+                Action::PeerSendParts { link, parts, tell } => {
+                    self.send_to_peer(sid, link, parts.concat(), tell)
                 }
+                Action::Gss(action) => self.gss_actions.push(action),
                 Action::PeerClose(link) => match self.wires.remove(&(sid, link)) {
                     Some(end) => {
                         self.wires.remove(&end);
@@ -322,6 +319,33 @@ impl MemoryCluster {
                 Action::StopListening => drop(self.listening.remove(&sid)),
                 Action::Log(_, text) => self.log.push(text),
             }
+        }
+    }
+
+    fn send_to_client(&mut self, sid: i64, conn: ConnId, bytes: Vec<u8>, tell: bool) {
+        self.clients.entry((sid, conn.0)).or_default().bytes.extend(bytes);
+        if tell && !self.not_reading.contains(&(sid, conn.0)) {
+            self.due.push_back((sid, Pending::ClientDrained(conn)));
+        }
+    }
+
+    fn send_to_peer(&mut self, sid: i64, link: LinkId, mut bytes: Vec<u8>, tell: bool) {
+        match self.wires.get(&(sid, link)).copied() {
+            Some(end) => {
+                for missing in [sid, end.0].iter().filter_map(|sid| self.earlier_releases.get(sid)) {
+                    missing.hide_in(&mut bytes);
+                    assert!(
+                        !has_keeper_write(&bytes),
+                        "server {sid} forwards a write that server {} would ignore",
+                        end.0
+                    );
+                }
+                self.send(end, Pending::Bytes(end.1, bytes));
+            }
+            None => self.outside.entry((sid, link)).or_default().bytes.extend(bytes),
+        }
+        if tell {
+            self.due.push_back((sid, Pending::Drained(link)));
         }
     }
 
@@ -406,7 +430,10 @@ impl MemoryCluster {
     pub fn open_client(&mut self, sid: i64, conn: u64) {
         let ip = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 1));
         self.clients.insert((sid, conn), Received::default());
-        self.give(sid, Event::ClientOpened { conn: ConnId(conn), ip, port: 1, is_secure: false });
+        self.give(
+            sid,
+            Event::ClientOpened { conn: ConnId(conn), ip, port: 1, is_secure: false, is_exempt: false },
+        );
     }
 
     pub fn client_says(&mut self, sid: i64, conn: u64, bytes: &[u8]) {
@@ -430,10 +457,21 @@ impl MemoryCluster {
     }
 }
 
-fn small_settings(sid: i64, standalone: bool) -> Settings {
-    let base = settings(sid, recovery_options());
-    let zab = zab::Config { standalone, ..base.zab };
-    Settings { frame_max: 1 << 16, txn_max: 2 << 16, seed: 7, zab, ..base }
+fn small_settings(sid: i64, members: MemberList, standalone: bool) -> Settings {
+    let mut config = settings::config(sid, members);
+    config.standalone_enabled = standalone || config.members.members.len() > 1;
+    (config.jute_max_buffer, config.jute_extra) = (1 << 16, 1 << 16);
+    (config.db_autocreate, config.extended_types) = (Some(true), true);
+    settings::settings(&config, settings::environment(recovery_options().seed))
+}
+
+/// All the events that a client gets, as if it read them at once.
+pub fn all_bytes(mut events: SharedEvents) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    while !events.is_done() {
+        events.write(&mut bytes, 64 << 10);
+    }
+    bytes
 }
 
 impl MemoryCluster {

@@ -3,5 +3,6 @@
 pub mod client;
 pub mod cluster;
 pub mod disk;
+pub mod earlier_release;
 pub mod scripted_leader;
 pub mod settings;

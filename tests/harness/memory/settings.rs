@@ -1,14 +1,10 @@
 //! The settings of servers that run over disks and links of memory, with time that is told: small and quick.
 
-use zkctl_core::auth::AuthRules;
-use zkctl_core::server::{ConfFacts, ExpirySettings, Settings};
-use zkctl_core::session::password::Passwords;
+use std::sync::LazyLock;
+use zkctl_core::server::{Environment, Settings};
 use zkctl_core::storage::{RecoveryOptions, StorageOptions};
-use zkctl_core::zab;
-use zkctl_proto::config::{DEFAULTS, MemberList, Role, Throttles, Whitelist};
+use zkctl_proto::config::{Draft, MemberList, MyId, Role, ServerConfig};
 use zkctl_proto::ids::Sid;
-use zkctl_proto::limits;
-use zkctl_proto::zxid::Zxid;
 
 pub const ELECTION: u16 = 3888;
 pub const QUORUM: u16 = 2888;
@@ -25,73 +21,51 @@ pub fn member_list(listed: impl IntoIterator<Item = i64>, voters: &[i64]) -> Mem
     MemberList::from_dynamic_text("", &text).unwrap()
 }
 
-/// One server's settings. What a test draws it changes.
-pub fn settings(me: i64, recovery: RecoveryOptions) -> Settings {
-    Settings {
-        me: Sid(me),
-        tick_ms: TICK_MS,
-        session_ms: (400, 8000),
-        connections_per_ip: 0,
-        connections: 0,
-        throttles: Throttles::default(),
-        passwords: Passwords::default(),
-        outstanding_max: 1000,
-        turn_work: limits::TURN_WORK,
-        sessionless_ms: 10_000,
-        frame_max: 1 << 20,
-        slice: 512 << 10,
-        snapshot_size_factor: None,
-        txn_max: 2 << 20,
-        leader_serves: true,
-        voters_min: 2,
-        enforce_quota: false,
-        local_sessions: false,
-        upgrade_local_sessions: false,
-        read_only_mode: false,
-        expiry: ExpirySettings { check_ms: 500, max_per_minute: 60_000, never_used_ms: 0 },
-        rules: AuthRules::default(),
-        accounts: None,
-        peer_logins: None,
-        audit_user: None,
-        slow_operation_ms: 500,
-        whitelist: Whitelist::ALL,
-        conf: ConfFacts::default(),
-        version_line: "test".into(),
-        environment: Vec::new(),
-        seed: me as u64,
-        began_wall_ms: 1_000_000,
-        storage: storage_options(recovery, me as u64),
-        zab: zab::Config {
-            me: Sid(me),
-            standalone: false,
-            joined: std::collections::BTreeMap::new(),
-            reconfig: false,
-            observer_master_port: None,
-            leader_silence_ms: None,
-            tick_ms: TICK_MS,
-            init_limit: 10,
-            connect_limit: 10,
-            sync_limit: 5,
-            syncs_max: DEFAULTS.syncs_max,
-            finalize_wait_ms: 200,
-            resend_ms: (200, 2000),
-            window: (100, 1 << 20),
-            counter_max: Zxid::COUNTER_MAX,
-        },
-    }
+/// Snapshots are rare, and nothing is preallocated or purged.
+const ZOO_CFG: &str = "
+dataDir=/data
+clientPort=2181
+tickTime=200
+initLimit=10
+syncLimit=5
+connectToLearnerMasterLimit=10
+minSessionTimeout=400
+maxSessionTimeout=8000
+maxClientCnxns=0
+jute.maxbuffer=1048576
+4lw.commands.whitelist=*
+znode.container.checkIntervalMs=500
+znode.container.maxPerMinute=60000
+snapCount=1000
+snapSizeLimitInKb=-1
+preAllocSize=0
+zkctl.slowOperationMs=500
+";
+
+/// The configuration of one of these members, which is standalone if it is the only one. A test changes what it needs.
+pub fn config(me: i64, members: MemberList) -> ServerConfig {
+    static PARSED: LazyLock<ServerConfig> =
+        LazyLock::new(|| Draft::read("zoo.cfg", ZOO_CFG, &[]).finish(MyId::Missing, None).unwrap().0);
+    let mut config = PARSED.clone();
+    (config.my_sid, config.members) = (Some(Sid(me)), members);
+    config
 }
 
-/// Storage that does nothing by itself: snapshots are rare, nothing is prepared or purged.
+pub fn environment(seed: u64) -> Environment {
+    Environment { seed, wall_ms: 1_000_000, version_line: "test".into(), ..Environment::default() }
+}
+
+/// The settings that the runtime would make, with smaller values for the constants that zoo.cfg cannot change.
+pub fn settings(config: &ServerConfig, environment: Environment) -> Settings {
+    let mut settings = Settings::new(config, environment);
+    settings.slice = 512 << 10;
+    settings.zab.resend_ms = (200, 2000);
+    settings.zab.window = (100, 1 << 20);
+    settings
+}
+
+/// The storage of a standalone server.
 pub fn storage_options(recovery: RecoveryOptions, seed: u64) -> StorageOptions {
-    StorageOptions {
-        snap_count: Some(1000),
-        snap_bytes: u64::MAX,
-        log_bytes: None,
-        prealloc_bytes: 0,
-        compression: None,
-        force_sync: true,
-        purge: (3, 0),
-        recovery,
-        seed,
-    }
+    let settings = settings(&config(1, MemberList::default()), environment(seed));
+    StorageOptions { recovery, ..settings.storage }
 }

@@ -2,15 +2,12 @@
 
 use crate::client::connect;
 use harness::memory::cluster::MemoryCluster;
-use zkctl_core::server::Server;
+use zkctl_core::server::Event;
 
 #[test]
 fn a_flood_of_one_kind_of_line_is_counted_and_hides_no_other() {
-    let mut stage = MemoryCluster::standalone_made(|parts| {
-        let mut server = Server::new(parts);
-        server.log_details(false);
-        server
-    });
+    let mut stage = MemoryCluster::standalone();
+    stage.give(1, Event::DebugLogging(false));
     let too_long = |stage: &mut MemoryCluster, conn| {
         stage.open_client(1, conn);
         stage.client_says(1, conn, &[1; 8]);

@@ -3,27 +3,19 @@
 use crate::client::{connect, create, exists, request, take};
 use harness::client::get_body;
 use harness::memory::cluster::MemoryCluster;
-use zkctl_core::server::{Event, Intake, Server, ServerParts, Settings};
+use zkctl_core::server::{Event, Intake, Server, ServerParts};
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::jute;
-use zkctl_proto::limits;
 use zkctl_proto::wire::acl::{AclBuf, AclEntry, AclList, perms};
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::reply::put_multi_end;
 use zkctl_proto::wire::request::{CreateRequest, MultiOp, PathIntRequest, SetDataRequest, WatchedRequest};
 
-fn copying(parts: ServerParts) -> Server {
-    Server::new(ServerParts {
-        settings: Settings { frame_max: 1 << 20, txn_max: 2 << 20, ..parts.settings },
-        ..parts
-    })
-}
-
-fn sharing(parts: ServerParts) -> Server {
-    let mut server = copying(parts);
-    server.limit_output(8 << 20);
-    server
+fn with_output<const MB: usize>(mut parts: ServerParts) -> Server {
+    (parts.settings.frame_max, parts.settings.txn_max) = (1 << 20, 2 << 20);
+    parts.settings.output_max = Some(MB << 20);
+    Server::new(parts)
 }
 
 /// Sends requests, and returns all that the client gets until they are answered.
@@ -84,7 +76,7 @@ fn add_auth(user: &str) -> Vec<u8> {
 }
 
 fn with_identities(count: usize) -> MemoryCluster {
-    let mut stage = MemoryCluster::standalone_made(sharing);
+    let mut stage = MemoryCluster::standalone_made(with_output::<8>);
     connect(&mut stage, 1, 1);
     ask(&mut stage, 1, &(0..count).flat_map(|n| add_auth(&n.to_string())).collect::<Vec<_>>());
     stage
@@ -191,12 +183,11 @@ fn events_of(make: fn(ServerParts) -> Server) -> (Vec<Vec<u8>>, usize) {
 #[test]
 fn shared_events_are_those_that_would_be_copied() {
     // The read window must have room for the multi. A close that waits for the multi deletes the ephemerals in another order.
-    let with_room = |parts| {
-        let mut server = copying(parts);
-        server.limit_output(32 << 20);
-        server
+    let copying = |mut parts: ServerParts| {
+        parts.settings.event_copy_work = usize::MAX;
+        with_output::<256>(parts)
     };
-    let ((copied, _), (shared, sends)) = (events_of(copying), events_of(with_room));
+    let ((copied, _), (shared, sends)) = (events_of(copying), events_of(with_output::<32>));
     assert!(sends >= 16 && copied[1].len() > 3600 * 900 && copied[9].len() < copied[1].len(), "{sends}");
     for (n, (copied, shared)) in copied.iter().zip(&shared).enumerate() {
         assert!(copied == shared, "client {}: {} and {} bytes", n + 1, copied.len(), shared.len());
@@ -237,9 +228,9 @@ fn the_events_of_many_txns_in_one_turn_do_not_outgrow_the_budget() {
 
 #[test]
 fn a_short_read_overtakes_the_long_multi_reads_of_other_clients() {
-    let mut stage = with_identities(0);
     // With less room for output, the answers would be sent in pieces.
-    stage.server_mut(1).limit_output(limits::CLIENT_OUTPUT_BYTES);
+    let mut stage = MemoryCluster::standalone_made(with_output::<256>);
+    connect(&mut stage, 1, 1);
     ask(&mut stage, 1, &create(2, "/a", &[7; 1_000_000]));
     (2..=4).for_each(|conn| connect(&mut stage, 1, conn));
     let long = [multi(OpCode::MultiRead, std::iter::repeat_n(get("/a"), 9)), exists(3, "/b", false)].concat();
@@ -260,7 +251,7 @@ fn a_short_read_overtakes_the_long_multi_reads_of_other_clients() {
 
 #[test]
 fn large_sessions_expire_one_in_a_turn() {
-    let mut stage = MemoryCluster::standalone_made(sharing);
+    let mut stage = MemoryCluster::standalone_made(with_output::<8>);
     for conn in 1..=3 {
         connect(&mut stage, 1, conn);
         ask(&mut stage, conn, &create_with("/e", AclList::OPEN, 3).repeat(5000));

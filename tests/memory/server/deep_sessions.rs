@@ -4,7 +4,7 @@ use crate::client::{connect, connect_to_learner, create, exists, request, take};
 use crate::scripted_leader::{LEARNER, Leader};
 use harness::client::{get_body, set_body};
 use harness::memory::cluster::MemoryCluster;
-use zkctl_core::server::{Event, MemoryLimit, Server, ServerParts};
+use zkctl_core::server::{Event, Server, ServerParts};
 use zkctl_core::zab::Message;
 use zkctl_proto::ids::{ConnId, SessionId};
 use zkctl_proto::jute::{self, Reader};
@@ -136,10 +136,9 @@ fn a_write_that_overtakes_a_sync_is_not_seen_by_the_read_between_them() {
     assert!(matches!(replies(&mut stage, LEARNER)[..], [(5, _)]));
 }
 
-fn with_little_memory(parts: ServerParts) -> Server {
-    let mut server = Server::new(parts);
-    server.limit_memory(MemoryLimit { capacity: Some(32 << 20), ..MemoryLimit::default() });
-    server
+fn with_little_memory(mut parts: ServerParts) -> Server {
+    parts.memory.capacity = Some(32 << 20);
+    Server::new(parts)
 }
 
 /// The client asks for 54 MB. With a short first value, the server expects short answers until the first write is applied.

@@ -3,10 +3,10 @@
 use crate::client::{connect, create, request};
 use harness::client::set_body;
 use harness::memory::cluster::MemoryCluster;
-use harness::memory::settings::TICK_MS;
-use zkctl_core::server::{MemoryLimit, PeerPort, Server, ServerParts};
+use harness::memory::earlier_release::MissingFeatures;
+use zkctl_core::server::{PeerPort, Server, ServerParts};
 use zkctl_core::storage::{Dir, Disk, FileRef};
-use zkctl_core::zab::{Failover, Message, Service};
+use zkctl_core::zab::{Message, Service};
 use zkctl_proto::ids::{LinkId, Sid};
 use zkctl_proto::limits;
 use zkctl_proto::wire::opcode::OpCode;
@@ -105,10 +105,9 @@ fn no_part_of_the_log_is_read_again_for_the_next_slice() {
 }
 
 fn writes_follow_the_transfer_in_order(bytes: usize) {
-    let mut stage = MemoryCluster::ensemble_made(&[1, LEADER], None, |parts| {
-        let mut server = with_a_short_memory(parts);
-        server.limit_memory(MemoryLimit { capacity: Some(8 << 30), ..MemoryLimit::default() });
-        server
+    let mut stage = MemoryCluster::ensemble_made(&[1, LEADER], None, |mut parts| {
+        parts.memory.capacity = Some(8 << 30);
+        with_a_short_memory(parts)
     });
     stage.pass(3000);
     connect(&mut stage, LEADER, 1);
@@ -148,15 +147,13 @@ fn the_memory_budget_decides_how_many_writes_may_wait_behind_a_transfer() {
 #[test]
 #[ignore = "needs a gigabyte of memory: make gate-slow"]
 fn only_a_learner_that_applies_in_slices_gets_a_very_long_diff() {
-    fn at_once(mut parts: ServerParts) -> Server {
+    fn make(mut parts: ServerParts) -> Server {
         parts.settings.snapshot_size_factor = Some(0.0);
         Server::new(parts)
     }
-    let in_slices = |parts| at_once(parts).with_failover(Failover::by_default(TICK_MS));
-    for (make, plan) in
-        [(at_once as fn(ServerParts) -> Server, "is sent a SNAP"), (in_slices, "is sent a DIFF")]
-    {
-        let mut stage = MemoryCluster::ensemble_made(&[1, 2, 3], None, make);
+    let at_once = [1, 2, 3].map(|sid| (sid, MissingFeatures::ALL));
+    for (earlier, plan) in [(&at_once[..], "is sent a SNAP"), (&[], "is sent a DIFF")] {
+        let mut stage = MemoryCluster::of_releases(&[], earlier, make);
         stage.pass(3000);
         connect(&mut stage, 3, 1);
         stage.pause(1);

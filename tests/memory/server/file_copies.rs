@@ -181,12 +181,6 @@ fn a_copy_that_lacks_the_end_of_an_epoch_is_corrupt() {
     assert_corrupt(&mut disk);
 }
 
-fn from_copy(parts: ServerParts) -> Server {
-    let mut server = Server::new(parts);
-    server.start_from_copy();
-    server
-}
-
 /// Kills a voter. Its next start finds a copy with this many txns.
 fn put_copy_back(cluster: &mut MemoryCluster, sid: i64, txns: usize) {
     let log = read(cluster.disk(sid), &FileRef::log(LOG));
@@ -202,11 +196,11 @@ fn leaders(cluster: &MemoryCluster, sids: &[i64]) -> Vec<Option<Sid>> {
 fn the_latest_of_three_copies_leads_once_all_are_there() {
     let mut cluster = written();
     [(1, 30), (2, 10), (3, 20)].into_iter().for_each(|(sid, txns)| put_copy_back(&mut cluster, sid, txns));
-    cluster.start_again(2, from_copy);
-    cluster.start_again(3, from_copy);
+    cluster.start_again(2, Server::new);
+    cluster.start_again(3, Server::new);
     cluster.pass(30_000);
     assert_eq!(leaders(&cluster, &[2, 3]), [None; 2]);
-    cluster.start_again(1, from_copy);
+    cluster.start_again(1, Server::new);
     cluster.pass(500);
     assert_eq!(leaders(&cluster, &[1, 2, 3]), [Some(Sid(1)); 3]);
     for sid in 1..=3 {
@@ -221,10 +215,10 @@ fn copies_that_have_seen_later_writes_do_not_elect_each_other_when_that_voter_di
     put_copy_back(&mut cluster, 2, 10);
     put_copy_back(&mut cluster, 3, 10);
     // Each copy sees the intact voter, but not the other copy.
-    cluster.start_again(2, from_copy);
+    cluster.start_again(2, Server::new);
     cluster.pass(500);
     cluster.pause(2);
-    cluster.start_again(3, from_copy);
+    cluster.start_again(3, Server::new);
     cluster.pass(500);
     cluster.kill(1);
     cluster.resume(2);
@@ -244,8 +238,8 @@ fn copies_wait_for_a_voter_whose_database_is_incomplete() {
     put_copy_back(&mut cluster, 2, 10);
     put_copy_back(&mut cluster, 3, 10);
     cluster.start_again(1, Server::new);
-    cluster.start_again(2, from_copy);
-    cluster.start_again(3, from_copy);
+    cluster.start_again(2, Server::new);
+    cluster.start_again(3, Server::new);
     cluster.pass(30_000);
     assert_eq!(leaders(&cluster, &[1, 2, 3]), [None; 3]);
     assert!(cluster.log.iter().any(|line| line.contains("It waits for server 1,")), "{:?}", cluster.log);
@@ -258,8 +252,8 @@ fn only_the_second_notification_of_an_apache_voter_shows_its_database() {
     cluster.kill(3);
     put_copy_back(&mut cluster, 1, 10);
     put_copy_back(&mut cluster, 2, 10);
-    cluster.start_again(1, from_copy);
-    cluster.start_again(2, from_copy);
+    cluster.start_again(1, Server::new);
+    cluster.start_again(2, Server::new);
     let mut vote = Vec::new();
     Notification {
         state: PeerState::Looking,
@@ -302,8 +296,8 @@ fn a_later_epoch_without_txns_does_not_outrank_two_copies() {
     put_copy_back(&mut cluster, 2, 30);
     put_copy_back(&mut cluster, 3, 10);
     cluster.start_again(1, Server::new);
-    cluster.start_again(2, from_copy);
-    cluster.start_again(3, from_copy);
+    cluster.start_again(2, Server::new);
+    cluster.start_again(3, Server::new);
     cluster.pass(1000);
     assert_eq!(leaders(&cluster, &[1, 2, 3]), [Some(Sid(2)); 3]);
     assert!(cluster.server(1).tree().find("/28").is_some());
@@ -374,7 +368,7 @@ fn after_an_accepted_loss_the_latest_writes_win_against_a_later_epoch() {
     for loss in [overwritten, without_logs, without_log_directory, initialized] {
         for is_copy_accepted in [false, true] {
             let mut cluster = copy_beside(loss);
-            cluster.start_again(1, from_copy);
+            cluster.start_again(1, Server::new);
             if is_copy_accepted {
                 remove_all(cluster.disk(1), &["zkctl.untrusted"]);
                 cluster.kill(1);
@@ -391,7 +385,7 @@ fn after_an_accepted_loss_the_latest_writes_win_against_a_later_epoch() {
 #[test]
 fn empty_databases_do_not_elect_each_other_while_a_copy_with_txns_waits() {
     let mut cluster = copy_beside(SimDisk::wipe);
-    cluster.start_again(1, from_copy);
+    cluster.start_again(1, Server::new);
     cluster.start_again(2, Server::new);
     cluster.pass(500);
     cluster.pause(1);
@@ -404,7 +398,7 @@ fn empty_databases_do_not_elect_each_other_while_a_copy_with_txns_waits() {
 }
 
 fn empty(mut parts: ServerParts) -> Server {
-    parts.recovered.zab.trust = DatabaseState::New;
+    parts.stored.database.zab.trust = DatabaseState::New;
     Server::new(parts)
 }
 
@@ -412,7 +406,7 @@ fn empty(mut parts: ServerParts) -> Server {
 fn an_empty_server_advises_initialize_only_beside_a_database_that_votes() {
     let mut cluster = copy_beside(SimDisk::wipe);
     let has_logged = |cluster: &MemoryCluster, text| cluster.log.iter().any(|line| line.contains(text));
-    cluster.start_again(1, from_copy);
+    cluster.start_again(1, Server::new);
     cluster.start_again(2, empty);
     cluster.pass(30_000);
     assert!(
@@ -562,7 +556,7 @@ fn a_partial_backup_does_not_elect_a_lagging_follower() {
     put_partial_backup_back(cluster.disk(2), OF_ZKCTL, 20);
     assert_copy(&mut cluster.disk(2).clone(), 20);
     (1..=3).for_each(|sid| cluster.kill(sid));
-    cluster.start_again(2, from_copy);
+    cluster.start_again(2, Server::new);
     cluster.start_again(3, Server::new);
     cluster.pass(30_000);
     assert_eq!(leaders(&cluster, &[2, 3]), [None; 2]);

@@ -13,9 +13,9 @@ use zkctl_proto::wire::txn::{CreateKind, CreateTxn, Txn};
 /// Bytes that must stay free.
 const RESERVE: u64 = 100_000;
 
-fn with_a_reserve(parts: ServerParts) -> Server {
-    let marks = DiskSpaceMarks { soft: Some(0), hard: Some(RESERVE) };
-    crate::snapshots::with_small_snapshots(parts).with_disk_space_marks(marks)
+fn with_a_reserve(mut parts: ServerParts) -> Server {
+    parts.settings.storage.disk_space = DiskSpaceMarks { soft: Some(0), hard: Some(RESERVE) };
+    crate::snapshots::with_small_snapshots(parts)
 }
 
 /// A burst of writes takes half of the reserve before the disk is measured, and a snapshot is being written. If it is on

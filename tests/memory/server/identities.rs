@@ -4,10 +4,7 @@ use crate::client::{connect, take};
 use harness::history::acl::Acl;
 use harness::history::{Op, Outcome, codec};
 use harness::memory::cluster::MemoryCluster;
-use harness::memory::settings::TICK_MS;
 use zkctl_core::auth::digest_id;
-use zkctl_core::server::{Server, ServerParts};
-use zkctl_core::zab::Failover;
 use zkctl_proto::jute::Reader;
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::frame;
@@ -20,8 +17,7 @@ const CONN: u64 = 1;
 const FIRST_XID: i32 = 2;
 
 fn session_at(sid: i64) -> MemoryCluster {
-    let make = |parts: ServerParts| Server::new(parts).with_failover(Failover::by_default(TICK_MS));
-    let mut stage = MemoryCluster::ensemble_made(&[FOLLOWER, 2, LEADER], None, make);
+    let mut stage = MemoryCluster::ensemble(&[FOLLOWER, 2, LEADER], None);
     stage.pass(3000);
     connect(&mut stage, sid, CONN);
     stage

@@ -24,8 +24,13 @@ fn for_clients(mut parts: ServerParts) -> Server {
     let (config, _) = Draft::read("zoo.cfg", text, &[]).finish(MyId::Missing, None).unwrap();
     parts.settings.rules.logins.super_users.insert("superUser".into(), "root".into());
     parts.settings.rules.logins.sasl_acls = true;
-    let clients = config.kerberos().mapping("A").ok();
-    Server::new(parts).with_kerberos(KerberosRoles { clients, ..KerberosRoles::default() })
+    parts.settings.kerberos.clients = config.kerberos().mapping("A").ok();
+    Server::new(parts)
+}
+
+/// The GSSAPI calls that were asked for since the last call.
+fn gss_actions(stage: &mut MemoryCluster) -> Vec<GssAction> {
+    std::mem::take(&mut stage.gss_actions)
 }
 
 fn sasl(xid: i32, token: &[u8]) -> Vec<u8> {
@@ -49,10 +54,10 @@ fn replies(stage: &mut MemoryCluster) -> Vec<(i32, i32, Vec<u8>)> {
 /// Answers the one step that server 1 has asked for.
 #[track_caller]
 fn step(stage: &mut MemoryCluster, party: Party, outcome: GssOutcome) {
-    let mut asked = stage.server_mut(1).take_gss_actions();
+    let mut asked = gss_actions(stage);
     asked.retain(|action| matches!(action, GssAction::Step { .. } | GssAction::Initiate { .. }));
     assert_eq!(asked.len(), 1, "{asked:?}");
-    stage.give_gss(1, GssEvent::Stepped(party, outcome));
+    stage.give(1, Event::Gss(GssEvent::Stepped(party, outcome)));
     stage.pass(0);
 }
 
@@ -122,7 +127,7 @@ fn a_failure_ends_as_the_settings_say() {
             );
             // A connection tries once.
             stage.client_says(1, 1, &sasl(2, TICKET));
-            assert_eq!(stage.server_mut(1).take_gss_actions(), []);
+            assert_eq!(gss_actions(&mut stage), []);
         }
     }
     let mut stage = MemoryCluster::standalone_made(|mut parts| {
@@ -131,7 +136,7 @@ fn a_failure_ends_as_the_settings_say() {
     });
     connect(&mut stage, 1, 1);
     stage.client_says(1, 1, &sasl(1, &too_long));
-    assert_eq!((replies(&mut stage)[0].1, stage.server_mut(1).take_gss_actions()), (-115, Vec::new()));
+    assert_eq!((replies(&mut stage)[0].1, gss_actions(&mut stage)), (-115, Vec::new()));
 }
 
 #[test]
@@ -146,7 +151,7 @@ fn with_users_the_first_token_chooses_the_mechanism() {
     assert!(String::from_utf8_lossy(&replies(&mut stage)[0].2).contains("nonce="));
     stage.client_says(1, 2, &sasl(1, TICKET));
     let party = Party::Client(ConnId(2));
-    assert_eq!(stage.server_mut(1).take_gss_actions(), [GssAction::Step { party, token: TICKET.into() }]);
+    assert_eq!(gss_actions(&mut stage), [GssAction::Step { party, token: TICKET.into() }]);
 }
 
 #[test]
@@ -181,15 +186,12 @@ fn steps_of_closed_connections_are_bounded_and_freed() {
         assert_eq!(stage.clients[&(1, conn)].closed, conn > 512, "32 MB are 512 of these");
         stage.give(1, Event::ClientClosed(ConnId(conn)));
     }
-    assert_eq!(stage.server_mut(1).take_gss_actions().len(), 512);
-    stage.give_gss(1, GssEvent::Stepped(CLIENT, GssOutcome::Token(b"x".into())));
-    assert_eq!(
-        (stage.server_mut(1).take_gss_actions(), replies(&mut stage)),
-        (vec![GssAction::Forget(CLIENT)], Vec::new())
-    );
+    assert_eq!(gss_actions(&mut stage).len(), 512);
+    stage.give(1, Event::Gss(GssEvent::Stepped(CLIENT, GssOutcome::Token(b"x".into()))));
+    assert_eq!((gss_actions(&mut stage), replies(&mut stage)), (vec![GssAction::Forget(CLIENT)], Vec::new()));
     connect(&mut stage, 1, 601);
     stage.client_says(1, 601, &request);
-    assert_eq!(stage.server_mut(1).take_gss_actions().len(), 1);
+    assert_eq!(gss_actions(&mut stage).len(), 1);
 }
 
 /// Server 1 of three, whose hosts are named 1, 2 and 3. The test plays server 3.
@@ -198,7 +200,8 @@ fn among_peers() -> MemoryCluster {
         let accounts = Accounts { service: SERVERS, users: Default::default(), secret: [0; 32] };
         parts.settings.peer_logins = Some(PeerLogins { accounts, own: None, are_demanded: true });
         let peers = Some(PeerPrincipals { services: vec!["zookeeper".into()], realms: vec!["A".into()] });
-        Server::new(parts).with_kerberos(KerberosRoles { clients: None, peers, initiates: true })
+        parts.settings.kerberos = KerberosRoles { clients: None, peers, initiates: true };
+        Server::new(parts)
     })
 }
 
@@ -232,10 +235,11 @@ fn a_peer_needs_the_host_service_and_realm_of_a_server() {
         ("zookeeper/4@A", "zookeeper/3@A", Some("the peer asks to act as another")),
     ] {
         let mut stage = among_peers();
-        stage.server_mut(1).expect_hosts(&["Joining".into()]);
+        gss_actions(&mut stage);
+        stage.give(1, Event::HostsExpected(&["Joining".into()]));
         let hosts = ["2", "3", "Joining"].map(String::from).into();
-        assert_eq!(stage.server_mut(1).take_gss_actions(), [GssAction::Prepare(hosts)]);
-        stage.give_gss(1, GssEvent::CanonicalName { host: "2".into(), name: "canonical".into() });
+        assert_eq!(gss_actions(&mut stage), [GssAction::Prepare(hosts)]);
+        stage.give(1, Event::Gss(GssEvent::CanonicalName { host: "2".into(), name: "canonical".into() }));
         let link = call(&mut stage);
         step(&mut stage, Party::Caller(link), authenticated(principal, claim));
         let got = &stage.outside[&(1, link)];
@@ -261,14 +265,14 @@ fn a_peer_that_talks_out_of_turn_or_stalls_is_closed_and_freed() {
     let (hasty, stalled) = (call(&mut stage), call(&mut stage));
     stage.peer_says(1, hasty, &packet(Progress::GoesOn, b"choice"));
     assert!(stage.outside[&(1, hasty)].closed);
-    stage.server_mut(1).take_gss_actions();
+    gss_actions(&mut stage);
     for link in [hasty, stalled] {
-        stage.give_gss(1, GssEvent::Stepped(Party::Caller(link), GssOutcome::Token(b"offer".into())));
+        stage.give(1, Event::Gss(GssEvent::Stepped(Party::Caller(link), GssOutcome::Token(b"offer".into()))));
     }
-    assert_eq!(stage.server_mut(1).take_gss_actions(), [GssAction::Forget(Party::Caller(hasty))]);
+    assert_eq!(gss_actions(&mut stage), [GssAction::Forget(Party::Caller(hasty))]);
     stage.pass(zkctl_proto::limits::ELECTION_HELLO_MS);
     assert!(stage.outside[&(1, stalled)].closed);
-    assert_eq!(stage.server_mut(1).take_gss_actions(), [GssAction::Forget(Party::Caller(stalled))]);
+    assert_eq!(gss_actions(&mut stage), [GssAction::Forget(Party::Caller(stalled))]);
 }
 
 /// A host that has taken over a member's address has no key, and could only claim success.
@@ -283,7 +287,7 @@ fn a_dialled_peer_must_take_the_ticket_and_prove_its_key() {
         assert!(stage.outside[&(1, link)].bytes.ends_with(&packet(Progress::GoesOn, TICKET)));
         stage.peer_says(1, link, &packet(answer, b""));
         assert!(stage.outside[&(1, link)].closed);
-        let asked = stage.server_mut(1).take_gss_actions();
+        let asked = gss_actions(&mut stage);
         assert!(asked.contains(&GssAction::Forget(Party::Callee(link))));
         assert_eq!(asked.contains(&GssAction::Renew("3".into())), renews);
     }

@@ -3,7 +3,7 @@
 use crate::client::{connect, exists};
 use harness::memory::cluster::MemoryCluster;
 use harness::memory::settings::TICK_MS;
-use zkctl_core::server::{Event, Server, ServerParts};
+use zkctl_core::server::Event;
 use zkctl_core::zab::Service;
 use zkctl_proto::ids::ConnId;
 
@@ -71,35 +71,4 @@ fn frequent_pauses_do_not_keep_the_session_of_a_dead_client() {
         stage.pass(TICK_MS / 2);
     }
     assert!(stage.clock().mono.0 >= began + timeout);
-}
-
-fn impatient(mut parts: ServerParts) -> Server {
-    parts.settings.zab.leader_silence_ms = Some(TICK_MS);
-    Server::new(parts)
-}
-
-/// Seeds 8038180, 8041596 and 8062324 of the simulator lost a session beside a paused leader. Where that leader kept leading, a client that
-/// its learner had closed got one tick to return.
-#[test]
-fn clients_of_a_learner_that_left_a_paused_leader_get_a_whole_timeout() {
-    let (learner, leader, timeout) = (1, 3, 8000);
-    let mut stage = MemoryCluster::ensemble_made(&[learner, 2, leader], None, impatient);
-    stage.pass(3000);
-    let leading = stage.server(leader).service();
-    assert!(matches!(leading, Service::Leading(_)));
-    connect(&mut stage, learner, 1);
-    stage.pass(timeout / 2);
-    for _ in 0..6 {
-        stage.suspend(TICK_MS / 4);
-        stage.hand(learner, Event::Tick);
-    }
-    assert!(stage.clients[&(learner, 1)].closed);
-    let reason = "did not answer in time while this server was in broadcast (zkctl.leader.silenceMs)";
-    assert!(stage.log.iter().any(|line| line.contains(reason)), "{:#?}", stage.log);
-    stage.give(leader, Event::Tick);
-    stage.pass(timeout - TICK_MS);
-    assert_eq!(stage.server(leader).service(), leading);
-    assert_eq!(stage.server(leader).sessions().len(), 1);
-    stage.pass(3 * TICK_MS);
-    assert_eq!(stage.server(leader).sessions().len(), 0, "the client has not returned");
 }

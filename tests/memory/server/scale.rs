@@ -7,7 +7,7 @@ use harness::memory::cluster::MemoryCluster;
 use std::time::Instant;
 use zkctl_core::auth::AuthRules;
 use zkctl_core::pipeline::{Prepare, ReadRequest, Reading, WriteRequest};
-use zkctl_core::server::{Event, MemoryLimit, Server, ServerParts};
+use zkctl_core::server::{Event, Server, ServerParts};
 use zkctl_core::session::{SessionTable, SessionTracker};
 use zkctl_core::tree::{Loader, Tree, TreeOptions, WatchMode, WatchTable};
 use zkctl_proto::ids::{ConnId, SessionId, Sid};
@@ -207,11 +207,10 @@ fn with_a_long_queue(mut parts: ServerParts) -> Server {
         let path = &if number == 0 { "/q".into() } else { format!("/q/n{number:010}") };
         let kind = CreateKind::Plain { ephemeral: false };
         let create = CreateTxn { path, data: None, acl: AclList::OPEN, kind, parent_cversion: -1 };
-        parts.recovered.tree.apply(&header(0, OpCode::Create), &Txn::Create(create), None, &mut |_| {});
+        parts.stored.database.tree.apply(&header(0, OpCode::Create), &Txn::Create(create), None, &mut |_| {});
     }
-    let mut server = Server::new(parts);
-    server.limit_memory(MemoryLimit { capacity: Some(8 << 30), ..MemoryLimit::default() });
-    server
+    parts.memory.capacity = Some(8 << 30);
+    Server::new(parts)
 }
 
 #[test]

@@ -19,7 +19,7 @@ fn with_an_old_queue(mut parts: ServerParts) -> Server {
         let kind = CreateKind::Plain { ephemeral: false };
         let create = CreateTxn { path, data: None, acl: AclList::OPEN, kind, parent_cversion };
         let header = TxnHeader { session: SessionId(1), cxid: 1, zxid: Zxid(0), time: 1, op: OpCode::Create };
-        parts.recovered.tree.apply(&header, &Txn::Create(create), None, &mut |_| {});
+        parts.stored.database.tree.apply(&header, &Txn::Create(create), None, &mut |_| {});
     }
     Server::new(parts)
 }

@@ -4,7 +4,7 @@ use crate::client::{connect, request};
 use harness::client::set_body;
 use harness::memory::cluster::MemoryCluster;
 use std::rc::Rc;
-use zkctl_core::server::{Intake, MemoryLimit, Server, ServerParts};
+use zkctl_core::server::{Event, Intake, MemoryLimit, Server, ServerParts};
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::jute::Reader;
 use zkctl_proto::wire::frame;
@@ -17,8 +17,8 @@ const READ_BYTES: usize = 64 << 10;
 const STEP_MS: u64 = 100;
 const UPLOAD_BYTES: usize = 800_000;
 
-fn with_capacity(server: &mut Server, bytes: u64) {
-    server.limit_memory(MemoryLimit { capacity: Some(bytes), ..MemoryLimit::default() });
+fn with_capacity(stage: &mut MemoryCluster, bytes: u64) {
+    stage.give(1, Event::Memory(MemoryLimit { capacity: Some(bytes), ..MemoryLimit::default() }));
 }
 
 fn in_a_container(mut parts: ServerParts) -> Server {
@@ -26,9 +26,8 @@ fn in_a_container(mut parts: ServerParts) -> Server {
     parts.settings.session_ms = (40_000, 40_000);
     // The disk in memory copies a whole file at each sync.
     parts.settings.storage.force_sync = false;
-    let mut server = Server::new(parts);
-    with_capacity(&mut server, CAPACITY);
-    server
+    parts.memory.capacity = Some(CAPACITY);
+    Server::new(parts)
 }
 
 /// A connection with one write, of which `sent` bytes have reached its socket, and the server has `read` some.
@@ -241,7 +240,7 @@ fn shorter_writes_that_pass_a_waiting_one_do_not_starve_it() {
 fn short_requests_are_not_blocked_by_stalled_large_ones() {
     let mut uploads = Uploads::new();
     // With little memory and many connections, a request of 50 KB needs room too.
-    with_capacity(uploads.stage.server_mut(1), 8 << 20);
+    with_capacity(&mut uploads.stage, 8 << 20);
     uploads.add(100, UPLOAD_BYTES, 790_000, 0);
     uploads.add(1, 50_000, usize::MAX, 0);
     assert_eq!(uploads.answered(), 1);
@@ -251,7 +250,7 @@ fn short_requests_are_not_blocked_by_stalled_large_ones() {
 fn requests_that_are_larger_than_the_room_complete_one_after_the_other() {
     let mut uploads = Uploads::new();
     uploads.add(40, UPLOAD_BYTES, 300_000, 0);
-    with_capacity(uploads.stage.server_mut(1), 1 << 20);
+    with_capacity(&mut uploads.stage, 1 << 20);
     uploads.pass(3000);
     uploads.set_rate(10 * UPLOAD_BYTES);
     uploads.pass(STEP_MS);

@@ -3,7 +3,7 @@
 use crate::client::{connect, create, exists, request, take};
 use harness::client::{delete_body, ephemeral_body, get_body, set_body};
 use harness::memory::cluster::MemoryCluster;
-use zkctl_core::server::{Event, MemoryLimit, Server, ServerParts};
+use zkctl_core::server::{Event, Server, ServerParts};
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::jute::Reader;
 use zkctl_proto::wire::frame;
@@ -16,9 +16,8 @@ const WRITER: u64 = 2;
 
 fn with_megabytes<const MB: u64>(mut parts: ServerParts) -> Server {
     (parts.settings.frame_max, parts.settings.txn_max) = (1 << 20, 2 << 20);
-    let mut server = Server::new(parts).with_namespace_metrics(4);
-    server.limit_memory(MemoryLimit { capacity: Some(MB << 20), ..MemoryLimit::default() });
-    server
+    (parts.settings.namespaces_max, parts.memory.capacity) = (4, Some(MB << 20));
+    Server::new(parts)
 }
 
 fn stage(make: fn(ServerParts) -> Server) -> MemoryCluster {
@@ -199,8 +198,10 @@ fn a_few_reads_of_large_values_before_their_deletion_cost_no_connection() {
 /// The deletes must wait for the reader, or the tree would have to keep all these values for it.
 #[test]
 fn reads_of_values_that_their_session_is_about_to_create_and_delete_cost_no_connection() {
-    let mut stage = stage(with_megabytes::<4096>);
-    stage.server_mut(1).limit_output(2 << 20);
+    let mut stage = stage(|mut parts| {
+        parts.settings.output_max = Some(2 << 20);
+        with_megabytes::<4096>(parts)
+    });
     stage.stalled_disk = Some(1);
     for path in (0..20).map(|n| format!("/q/{n}")) {
         let read = request(3, OpCode::GetData, &get_body(&path));

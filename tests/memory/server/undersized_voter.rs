@@ -17,11 +17,10 @@ static VALUE: [u8; 50_000] = [7; 50_000];
 /// Long enough for an election and a leadership transfer.
 const SETTLE_MS: u64 = 5000;
 
-fn with_capacity<const BYTES: u64>(parts: ServerParts) -> Server {
-    let marks = DiskSpaceMarks { soft: Some(0), hard: Some(0) };
-    let mut server = Server::new(parts).with_disk_space_marks(marks);
-    server.limit_memory(MemoryLimit { capacity: Some(BYTES), ..MemoryLimit::default() });
-    server
+fn with_capacity<const BYTES: u64>(mut parts: ServerParts) -> Server {
+    parts.settings.storage.disk_space = DiskSpaceMarks { soft: Some(0), hard: Some(0) };
+    parts.memory.capacity = Some(BYTES);
+    Server::new(parts)
 }
 
 struct Ensemble {
@@ -85,7 +84,7 @@ impl Ensemble {
 
     fn report_headroom(&mut self, sid: i64, bytes: u64) {
         let limit = MemoryLimit { capacity: Some(SMALL), tree_setting: None, headroom: Some(bytes) };
-        self.stage.server_mut(sid).limit_memory(limit);
+        self.stage.give(sid, Event::Memory(limit));
     }
 }
 

@@ -124,7 +124,10 @@ impl World {
         self.conns.insert(conn, new);
         self.current.insert(id, conn);
         let ip = IpAddr::V4(Ipv4Addr::new(127, 0, 0, id as u8));
-        self.give(node, Event::ClientOpened { conn: ConnId(conn), ip, port: 1, is_secure: false })?;
+        self.give(
+            node,
+            Event::ClientOpened { conn: ConnId(conn), ip, port: 1, is_secure: false, is_exempt: false },
+        )?;
         self.after(1, SimEvent::ClientBytes { client: id, conn, to_server: true });
         Ok(())
     }

@@ -4,7 +4,7 @@ use harness::client::{ephemeral_body, set_body};
 use harness::memory::client::{connect, connect_to_learner, create, exists, hello_of, request, take};
 use harness::memory::cluster::MemoryCluster;
 use harness::memory::scripted_leader::{LEARNER, Leader};
-use zkctl_core::server::{Event, MemoryLimit, Server, ServerParts};
+use zkctl_core::server::{Event, Server, ServerParts};
 use zkctl_core::session::password;
 use zkctl_core::zab::{Failover, Message, Service};
 use zkctl_proto::ids::{ConnId, SessionId};
@@ -23,11 +23,12 @@ fn server(mut parts: ServerParts, timeout_ms: i32, failover: Failover) -> Server
     parts.settings.tick_ms = TICK_MS;
     parts.settings.zab.tick_ms = TICK_MS;
     parts.settings.session_ms = (timeout_ms, timeout_ms);
-    Server::new(parts).with_failover(failover)
+    parts.settings.zab.failover = failover;
+    Server::new(parts)
 }
 
 fn by_default<const TIMEOUT_MS: i32>(parts: ServerParts) -> Server {
-    server(parts, TIMEOUT_MS, Failover::by_default(TICK_MS))
+    server(parts, TIMEOUT_MS, Failover { hold_ms: TICK_MS, silence_ms: Some(TICK_MS / 2) })
 }
 
 fn turned_off<const TIMEOUT_MS: i32>(parts: ServerParts) -> Server {
@@ -237,10 +238,9 @@ fn a_paused_leader_is_replaced_and_keeps_its_clients() {
     }
 }
 
-fn with_little_memory(parts: ServerParts) -> Server {
-    let mut server = by_default::<10_000>(parts);
-    server.limit_memory(MemoryLimit { capacity: Some(16 << 20), ..MemoryLimit::default() });
-    server
+fn with_little_memory(mut parts: ServerParts) -> Server {
+    parts.memory.capacity = Some(16 << 20);
+    by_default::<10_000>(parts)
 }
 
 /// The events are withheld over all the turns in which the DIFF is applied.

@@ -4,6 +4,7 @@
 
 use crate::invariants::Check;
 use crate::world::{SimEvent, World};
+use harness::memory::cluster::all_bytes;
 use std::collections::VecDeque;
 use zkctl_core::server::{Action, Event, FrontClient};
 use zkctl_proto::ids::ConnId;
@@ -121,6 +122,10 @@ impl World {
                 if tell {
                     self.drain(sid, conn)?;
                 }
+            }
+            Action::ClientSendEvents { conn: id, events, tell } => {
+                let bytes = all_bytes(*events);
+                self.execute(sid, conn, Action::ClientSend { conn: id, events: bytes.len(), bytes, tell })?;
             }
             Action::ClientPermit { permit, .. } => {
                 if let Some(at_front) = self.at_front(conn) {

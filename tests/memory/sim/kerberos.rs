@@ -3,15 +3,14 @@
 //! No seed draws it, so that the others keep their runs. Violations begin with `Authentication`.
 
 use crate::invariants::Check;
-use crate::options::Options;
-use crate::world::{SimEvent, World};
+use crate::world::{Node, SimEvent, World};
 use crate::{report, run_in};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use zkctl_core::auth::digest_md5::{Accounts, SERVERS};
 use zkctl_core::server::{
-    GssAction, GssEvent, GssOutcome, KerberosRoles, Party, PeerLogins, PeerPrincipals, Server, Settings,
+    Environment, Event, GssAction, GssEvent, GssOutcome, KerberosRoles, Party, PeerLogins, PeerPrincipals,
 };
-use zkctl_proto::config::{Draft, MyId};
+use zkctl_proto::config::ServerConfig;
 use zkctl_proto::ids::LinkId;
 use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::wire::frame;
@@ -40,56 +39,45 @@ pub(crate) struct Gss {
     proven: BTreeSet<LinkId>,
 }
 
-pub(crate) fn settings(options: &Options, mut settings: Settings) -> Settings {
-    if options.kerberos {
-        let accounts = Accounts { service: SERVERS, users: BTreeMap::new(), secret: [0; 32] };
-        settings.peer_logins = Some(PeerLogins { accounts, own: None, are_demanded: true });
-        settings.rules.logins.sasl_acls = true;
-    }
-    settings
-}
-
-pub(crate) fn roles(options: &Options) -> KerberosRoles {
-    if !options.kerberos {
-        return KerberosRoles::default();
-    }
-    let text = "dataDir=/d\nclientPort=1\nkerberos.removeRealmFromPrincipal=true\n";
-    let (config, _) = Draft::read("zoo.cfg", text, &[]).finish(MyId::Missing, None).unwrap();
+/// Enables Kerberos for clients and between servers.
+pub(crate) fn enable(config: &mut ServerConfig, environment: &mut Environment) {
+    config.logins.sasl_acls = true;
+    config.properties.insert("kerberos.removeRealmFromPrincipal".into(), "true".into());
+    let accounts = Accounts { service: SERVERS, users: BTreeMap::new(), secret: [0; 32] };
+    environment.peer_logins = Some(PeerLogins { accounts, own: None, are_demanded: true });
     let peers = PeerPrincipals { services: vec!["zookeeper".into()], realms: vec!["SIM".into()] };
-    KerberosRoles { clients: config.kerberos().mapping("SIM").ok(), peers: Some(peers), initiates: true }
+    environment.kerberos =
+        KerberosRoles { clients: config.kerberos().mapping("SIM").ok(), peers: Some(peers), initiates: true };
 }
 
 impl World {
-    /// Begins the GSSAPI calls that a server asks for, and checks that it has freed those of ended connections.
-    pub(crate) fn call_gss(&mut self, sid: u64) -> Check {
-        if !self.options.kerberos {
-            return Ok(());
+    /// Begins a GSSAPI call that a server asks for.
+    pub(crate) fn call_gss(&mut self, sid: u64, action: GssAction) -> Check {
+        let Node { gss, life, .. } = self.nodes.get_mut(&sid).unwrap();
+        let life = *life;
+        let (party, token) = match action {
+            GssAction::Initiate { link, .. } => (Party::Callee(link), Vec::new()),
+            GssAction::Step { party, token } => (party, token),
+            GssAction::Forget(party) if gss.open.remove(&party).is_some() => return Ok(()),
+            GssAction::Forget(party) => return Err(format!("Authentication: {sid} frees {party:?} twice")),
+            GssAction::Prepare(_) | GssAction::Renew(_) => return Ok(()),
+        };
+        let outcome = self.outcome(sid, party, &token)?;
+        if self.nodes.get_mut(&sid).unwrap().gss.stepping.insert(party, outcome).is_some() {
+            return Err(format!("Authentication: {sid} asks for two steps of {party:?} at once"));
         }
-        let node = self.nodes.get_mut(&sid).unwrap();
-        let life = node.life;
-        for action in node.server.as_mut().map(Server::take_gss_actions).unwrap_or_default() {
-            let gss = &mut self.nodes.get_mut(&sid).unwrap().gss;
-            let (party, token) = match action {
-                GssAction::Initiate { link, .. } => (Party::Callee(link), Vec::new()),
-                GssAction::Step { party, token } => (party, token),
-                GssAction::Forget(party) if gss.open.remove(&party).is_some() => continue,
-                GssAction::Forget(party) => {
-                    return Err(format!("Authentication: {sid} frees {party:?} twice"));
-                }
-                GssAction::Prepare(_) | GssAction::Renew(_) => continue,
-            };
-            let outcome = self.outcome(sid, party, &token)?;
-            if self.nodes.get_mut(&sid).unwrap().gss.stepping.insert(party, outcome).is_some() {
-                return Err(format!("Authentication: {sid} asks for two steps of {party:?} at once"));
-            }
-            let is_slow = !self.healed && self.prng.chance(1, 6);
-            let delay = self.prng.below(if is_slow { 400 } else { 3 });
-            self.after(delay, SimEvent::Gss(sid, life, party));
-        }
+        let is_slow = !self.healed && self.prng.chance(1, 6);
+        let delay = self.prng.below(if is_slow { 400 } else { 3 });
+        self.after(delay, SimEvent::Gss(sid, life, party));
+        Ok(())
+    }
+
+    /// Checks that a server has freed the exchanges of ended connections.
+    pub(crate) fn check_gss_freed(&self, sid: u64) -> Check {
         let node = &self.nodes[&sid];
         let has_ended = |party: &&Party| match **party {
             Party::Client(conn) => node.server.as_ref().is_some_and(|s| s.session_of(conn).is_none()),
-            Party::Caller(link) | Party::Callee(link) => !self.by_link.contains_key(&(sid, life, link)),
+            Party::Caller(link) | Party::Callee(link) => !self.by_link.contains_key(&(sid, node.life, link)),
         };
         let mut idle = node.gss.open.keys().filter(|party| !node.gss.stepping.contains_key(party));
         let kept = idle.find(has_ended).filter(|_| node.server.is_some());
@@ -153,12 +141,12 @@ impl World {
                 !self.by_link.contains_key(&(sid, life, link))
             }
         };
+        let mut actions = Vec::new();
         // Servers that a reconfig has removed go on learning here, and a later one may add them again.
         if self.options.reconfig_every > 0 {
-            server.expect_hosts(&hosts);
+            server.handle(now, Event::HostsExpected(&hosts), &mut actions);
         }
-        let mut actions = Vec::new();
-        server.handle_gss(now, GssEvent::Stepped(party, outcome), &mut actions);
+        server.handle(now, Event::Gss(GssEvent::Stepped(party, outcome)), &mut actions);
         if is_late {
             self.count("GSSAPI result after a close");
         }

@@ -5,7 +5,7 @@ use crate::world::{SimEvent, World};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use zkctl_core::server::{
-    AccountId, Cause, CutOff, Event, MemoryLimit, OutputLedger, Unsent, Usage, client_share,
+    AccountId, Action, Cause, CutOff, Event, MemoryLimit, OutputLedger, Unsent, Usage, client_share,
 };
 use zkctl_proto::ids::ConnId;
 
@@ -32,19 +32,21 @@ impl World {
     }
 
     /// Begins a server's turn. Bytes that have not arrived count as unsent.
-    pub(crate) fn report_memory(&mut self, sid: u64) {
+    pub(crate) fn report_memory(&mut self, sid: u64, actions: &mut Vec<Action>) {
         if !self.has_little_memory() {
             return;
         }
         let (limit, peers) = (self.memory_limit(sid), self.unsent_to_peers(sid));
+        let now = self.clock(sid);
         let node = self.nodes.get_mut(&sid).unwrap();
         let (Some(server), Output { ledger, accounts }) = (&mut node.server, &mut node.output) else {
             return;
         };
-        server.limit_memory(limit);
+        server.handle(now, Event::Memory(limit), actions);
         // For half of the time, further clients that read slowly have used up all shares, and most of the room.
         let others = if !self.healed && (self.now / PHASE_MS).is_multiple_of(2) { 4 << 10 } else { 0 };
-        let room = server.note_unsent(Unsent { clients: ledger.total() + others, peers });
+        server.handle(now, Event::Unsent(Unsent { clients: ledger.total() + others, peers }), actions);
+        let room = server.output_room();
         let left = room.saturating_sub(others).max(room / 16);
         let (mut earlier, mut cut) = (std::mem::take(accounts), Vec::new());
         for (&conn, c) in
@@ -86,7 +88,7 @@ impl World {
             (c.node, CutOff { bytes: c.to_client.iter().map(Vec::len).sum(), cause, path: None });
         let (now, mut actions) = (self.clock(sid), Vec::new());
         let Some(server) = &mut self.nodes.get_mut(&sid).unwrap().server else { return Ok(()) };
-        server.on_cut_off(now, ConnId(conn), &why, &mut actions);
+        server.handle(now, Event::ClientCutOff { conn: ConnId(conn), why: &why }, &mut actions);
         self.count("client cut off for its output");
         self.carry_out(sid, actions)?;
         self.drop_conn(conn, true)

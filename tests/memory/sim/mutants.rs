@@ -62,7 +62,7 @@ const OF_HOLDERS: [Mutant; 4] = [
     Mutant::OldBytesRenewLease,
 ];
 
-/// Bugs of `with_failover`.
+/// Bugs in holding clients and in leases.
 const OF_FAILOVER: [Mutant; 15] = [
     Mutant::OldBytesRenewLease,
     Mutant::JoiningRenewsSessions,
@@ -211,7 +211,6 @@ fn world_for(mutant: Option<Mutant>, seed: u64) -> World {
         options.compression = None;
         options.deep_session &= mutant.is_none();
         options.auth_in_pipelines = is_among(&[Mutant::RequestGetsLaterIdentity]);
-        options.watches_files = mutant.is_none();
         (options.local_sessions, options.read_only) = (false, false);
         options.quotas &= is_among(&OF_QUOTAS);
         options.tree_limit = options.tree_limit.filter(|_| mutant.is_none());
@@ -255,7 +254,7 @@ fn world_for(mutant: Option<Mutant>, seed: u64) -> World {
             ];
             if is_among(&of_sync_limit) {
                 options.impatient = false;
-                options.failover.iter_mut().for_each(|failover| failover.silence_ms = None);
+                options.failover.silence_ms = None;
             }
             if mutant == Some(Mutant::ResubmittedToSameLeader) {
                 (options.reset_every, options.slow_disk, options.cut_every, options.crash_every) =

@@ -4,6 +4,7 @@
 
 use crate::invariants::Check;
 use crate::world::{SimEvent, World};
+use harness::memory::earlier_release::{MissingFeatures, has_keeper_write};
 use harness::memory::settings::{ELECTION, QUORUM};
 use std::collections::VecDeque;
 use zkctl_core::server::{Event, PeerPort};
@@ -93,14 +94,36 @@ impl World {
         self.give(sid, Event::PeerDialled(link))
     }
 
-    pub(crate) fn peer_send(&mut self, sid: u64, life: u64, link: LinkId, bytes: Vec<u8>) {
+    pub(crate) fn peer_send(
+        &mut self,
+        sid: u64,
+        life: u64,
+        link: LinkId,
+        mut bytes: Vec<u8>,
+        tell: bool,
+    ) -> Check {
+        self.check_proven(sid, link, &bytes)?;
         self.hash(&bytes);
-        let Some(id) = self.by_link.get(&(sid, life, link)).copied() else { return };
-        let wire = self.wires.get_mut(&id).unwrap();
-        let side = usize::from(wire.ends[0] != (sid, life, link));
-        wire.pipes[side].bytes.push_back(bytes);
-        let delay = self.delay();
-        self.after(delay, SimEvent::Bytes(id));
+        if let Some(id) = self.by_link.get(&(sid, life, link)).copied() {
+            let wire = self.wires.get_mut(&id).unwrap();
+            if wire
+                .ends
+                .iter()
+                .any(|(end, ..)| self.nodes.get(end).is_some_and(|node| node.is_earlier_release))
+            {
+                MissingFeatures::KEEPER_WRITES.hide_in(&mut bytes);
+                if has_keeper_write(&bytes) {
+                    return Err(format!(
+                        "KnownPackets: server {sid} forwards a write that an earlier release would ignore"
+                    ));
+                }
+            }
+            let side = usize::from(wire.ends[0] != (sid, life, link));
+            wire.pipes[side].bytes.push_back(bytes);
+            let delay = self.delay();
+            self.after(delay, SimEvent::Bytes(id));
+        }
+        if tell { self.give(sid, Event::PeerDrained(link)) } else { Ok(()) }
     }
 
     pub(crate) fn unsent_to_peers(&self, sid: u64) -> usize {

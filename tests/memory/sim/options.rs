@@ -4,6 +4,7 @@
 
 use harness::memory::settings::TICK_MS;
 use zkctl_core::zab::Failover;
+use zkctl_proto::config::MultiReadLimits;
 use zkctl_proto::format::compressed::Compression;
 use zkctl_proto::limits;
 use zkctl_proto::prng::Prng;
@@ -75,8 +76,8 @@ pub(crate) struct Options {
     pub(crate) limits: (u64, u64),
     /// Leaders may be silent, or wait for their disks, for less than a tick.
     pub(crate) impatient: bool,
-    /// For how long clients are held, and when a silent leader is given up. `None`: as in Apache ZooKeeper.
-    pub(crate) failover: Option<Failover>,
+    /// For how long clients are held, and when a silent leader is given up. A number for the silence stands for its default.
+    pub(crate) failover: Failover,
     /// A server may learn late that a client has left, and get its last requests late.
     pub(crate) lingering: bool,
     /// Every other client only pings, as the holder of a lock does, and any server may be cut off for long.
@@ -103,8 +104,12 @@ pub(crate) struct Options {
     /// How snapshots are compressed.
     pub(crate) compression: Option<Compression>,
     pub(crate) log_bytes: Option<u64>,
-    /// With `watch_needed_files`, `share_client_ports` and identities of files, as in production. The mutants' seeds were found without them.
-    pub(crate) watches_files: bool,
+    /// `multiRead.maxOps` and `multiRead.maxResponseBytes`. No answer reaches the second limit.
+    pub(crate) multi_read: MultiReadLimits,
+    /// Top-level znodes have metrics of their own.
+    pub(crate) namespace_metrics: bool,
+    /// All servers appear to each other as a release without Keeper's writes. Never drawn: the named seeds were found with those messages.
+    pub(crate) hides_keeper_writes: bool,
     /// Proposals and bytes that DIFF is served from.
     pub(crate) window: (usize, usize),
     /// Events between two reconfigs to members that are drawn anew.
@@ -187,6 +192,7 @@ impl Options {
         let mut failovers = Prng::new(prng.clone().next_u64().rotate_left(11));
         let mut memory = Prng::new(prng.clone().next_u64().rotate_left(17));
         let mut depths = Prng::new(prng.clone().next_u64().rotate_left(41));
+        let mut observation = Prng::new(prng.clone().next_u64().rotate_left(3));
         let hold_ms = one_of(&mut failovers, &[0, TICK_MS, 1000, 1000, 2000, 2000]);
         let silence_ms = [None, Some(300), Some(600)][failovers.below(3) as usize];
         Options {
@@ -241,7 +247,12 @@ impl Options {
             compression: [None, None, Some(Compression::Gzip), Some(Compression::Snappy)]
                 [compressions.below(4) as usize],
             log_bytes: prng.chance(1, 3).then_some(3000),
-            watches_files: true,
+            multi_read: MultiReadLimits {
+                operations: one_of(&mut observation, &[0, 0, 0, 1, 3]) as usize,
+                bytes: one_of(&mut observation, &[0, 1 << 30]) as usize,
+            },
+            namespace_metrics: observation.chance(1, 4),
+            hides_keeper_writes: false,
             window: [(3, 1 << 20), (20, 1 << 20), (100, 2000), (50_000, 16 << 20)][prng.below(4) as usize],
             hand_over_every: one_of(&mut hand_overs, &[0, 0, 0, 100, 600]),
             reconfig_every: one_of(&mut reconfigs, &[0, 0, 0, 100, 600]),
@@ -256,7 +267,7 @@ impl Options {
             observer_masters: masters.chance(1, 3),
             read_only: scopes.chance(1, 4),
             impatient: patience.chance(1, 5),
-            failover: Some(Failover { hold_ms, silence_ms }),
+            failover: Failover { hold_ms, silence_ms },
             lingering: failovers.chance(1, 2),
             unreachable: failovers.chance(1, 8),
             holders: failovers.chance(1, 4),
@@ -278,8 +289,8 @@ impl Options {
         if self.reconfig_every > 0 || self.groups.is_some() {
             self.converted = None;
         }
-        if let Some(failover) = self.failover.as_mut().filter(|_| self.impatient) {
-            failover.silence_ms = None;
+        if self.impatient {
+            self.failover.silence_ms = None;
         }
         // The other voters must be a majority that can lead, and for longer than a few writes.
         let loses_data = self.wipes || self.rot || self.rot_small || self.deletes;
@@ -288,9 +299,10 @@ impl Options {
         self
     }
 
-    /// Turns off what `Server::with_failover` adds, and the faults that test it.
+    /// Turns off the hold, the early replacement of leaders, and the faults that test them.
     pub(crate) fn without_failover(&mut self) {
-        (self.failover, self.lingering, self.unreachable, self.holders) = (None, false, false, false);
+        self.failover = Failover { hold_ms: 0, silence_ms: None };
+        (self.impatient, self.lingering, self.unreachable, self.holders) = (false, false, false, false);
         (self.throttle_every, self.flap_every, self.backs_off) = (0, 0, false);
     }
 
@@ -308,7 +320,7 @@ impl Options {
             (self.crash_every, self.reset_every, self.restart_every) = (4000, 4000, 0);
             (self.slow_disk, self.fill_every, self.rolling, self.converted) = (0, 0, false, None);
         }
-        self.failover.iter_mut().for_each(|failover| failover.hold_ms = failover.hold_ms.max(1000));
+        self.failover.hold_ms = self.failover.hold_ms.max(1000);
     }
 
     /// Two voters, whose members never change, and of which `favored` may decide alone. So it may have the only copy of a write.
@@ -320,7 +332,7 @@ impl Options {
 
     /// Whether learners may leave a leader before `syncLimit`.
     pub(crate) fn replaces_silent_leaders(&self) -> bool {
-        self.impatient || self.failover.is_some_and(|failover| failover.silence_ms.is_some())
+        self.impatient || self.failover.silence_ms.is_some()
     }
 
     /// Whom the ensemble lists.

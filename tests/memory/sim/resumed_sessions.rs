@@ -20,7 +20,8 @@ use zkctl_proto::zxid::{Epoch, Zxid};
 /// A server whose sessions last `TIMEOUT` milliseconds.
 fn holding<const TIMEOUT: i32>(mut parts: ServerParts) -> Server {
     parts.settings.session_ms = (TIMEOUT, TIMEOUT);
-    Server::new(parts).with_failover(Failover { hold_ms: 1000, silence_ms: None })
+    parts.settings.zab.failover = Failover { hold_ms: 1000, silence_ms: None };
+    Server::new(parts)
 }
 
 /// Servers 1 and 2 of three, of which 2 leads.

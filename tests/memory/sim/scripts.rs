@@ -4,9 +4,9 @@
 use harness::client::ephemeral_body;
 use harness::memory::client::{connect, connect_to_learner, create, exists, request, take};
 use harness::memory::cluster::{MemoryCluster, hello};
+use harness::memory::earlier_release::MissingFeatures;
 use harness::memory::scripted_leader::{LEARNER, Leader};
 use harness::memory::settings::TICK_MS;
-use zkctl_core::server::MemoryLimit;
 use zkctl_core::server::{Event, Intake, Server, ServerParts};
 use zkctl_core::zab::Failover;
 use zkctl_core::zab::{Message, Proposal};
@@ -21,8 +21,13 @@ use zkctl_proto::zxid::{Epoch, Zxid};
 const HOLD_MS: u64 = 4 * TICK_MS;
 const SILENCE_MS: u64 = 2 * TICK_MS;
 
+fn with_silence(mut parts: ServerParts, silence_ms: Option<u64>) -> Server {
+    parts.settings.zab.failover = Failover { hold_ms: HOLD_MS, silence_ms };
+    Server::new(parts)
+}
+
 fn holding(parts: ServerParts) -> Server {
-    Server::new(parts).with_failover(Failover { hold_ms: HOLD_MS, silence_ms: Some(SILENCE_MS) })
+    with_silence(parts, Some(SILENCE_MS))
 }
 
 /// A learner with a client, whose leader has announced these features (docs/reference/formats.md).
@@ -35,8 +40,11 @@ fn learner_with(features: i32) -> (MemoryCluster, Leader) {
 }
 
 /// A write is on its way when the leader falls silent. Returns how long its reply took, unless the client was closed.
-fn write_beside_a_silent_leader(make: fn(ServerParts) -> Server) -> Option<u64> {
-    let mut stage = MemoryCluster::ensemble_made(&[1, 2, 3], None, make);
+fn write_beside_a_silent_leader(
+    make: fn(ServerParts) -> Server,
+    earlier: &[(i64, MissingFeatures)],
+) -> Option<u64> {
+    let mut stage = MemoryCluster::of_releases(&[], earlier, make);
     stage.pass(3000);
     connect(&mut stage, 1, 1);
     assert_eq!(stage.server(1).leader(), Some(Sid(3)));
@@ -57,17 +65,15 @@ fn write_beside_a_silent_leader(make: fn(ServerParts) -> Server) -> Option<u64> 
 
 #[test]
 pub(crate) fn a_silent_leader_is_replaced_early_and_unnoticed_only_if_all_members_can_do_that() {
-    assert!(write_beside_a_silent_leader(holding).is_some_and(|ms| ms < SILENCE_MS + 50));
-    let mixed =
-        |parts: ServerParts| if parts.settings.me == Sid(2) { Server::new(parts) } else { holding(parts) };
-    assert_eq!(write_beside_a_silent_leader(mixed), None);
-    let patient = |parts| Server::new(parts).with_failover(Failover { hold_ms: HOLD_MS, silence_ms: None });
-    assert_eq!(write_beside_a_silent_leader(patient), None, "there is no hold after syncLimit");
+    assert!(write_beside_a_silent_leader(holding, &[]).is_some_and(|ms| ms < SILENCE_MS + 50));
+    assert_eq!(write_beside_a_silent_leader(holding, &[(2, MissingFeatures::ALL)]), None);
+    let patient = |parts| with_silence(parts, None);
+    assert_eq!(write_beside_a_silent_leader(patient, &[]), None, "there is no hold after syncLimit");
     let patient_leader = |parts: ServerParts| {
         let silence_ms = (parts.settings.me != Sid(3)).then_some(SILENCE_MS);
-        Server::new(parts).with_failover(Failover { hold_ms: HOLD_MS, silence_ms })
+        with_silence(parts, silence_ms)
     };
-    assert_eq!(write_beside_a_silent_leader(patient_leader), None);
+    assert_eq!(write_beside_a_silent_leader(patient_leader, &[]), None);
 }
 
 #[test]
@@ -154,9 +160,8 @@ pub(crate) fn a_tail_is_copied_before_it_is_truncated() {
 
 fn with_a_megabyte(mut parts: ServerParts) -> Server {
     (parts.settings.slice, parts.settings.storage.snap_count) = (1000, Some(200));
-    let mut server = Server::new(parts);
-    server.limit_memory(MemoryLimit { capacity: Some(1 << 20), ..MemoryLimit::default() });
-    server
+    parts.memory.capacity = Some(1 << 20);
+    Server::new(parts)
 }
 
 #[test]
@@ -228,5 +233,7 @@ fn a_list_of_ephemerals_may_be_longer_than_a_multi_read() {
         take(&mut stage, 1, 1);
     }
     stage.client_says(1, 1, &request(2, OpCode::GetEphemerals, &[0; 4]));
+    // The answer is sent in pieces.
+    stage.pass(0);
     assert_eq!(take(&mut stage, 1, 1).len(), 24 + 1200 * 60_010);
 }

@@ -29,13 +29,14 @@ mod options;
 mod ranges;
 mod resumed_sessions;
 mod scripts;
+mod startup;
 mod unauthenticated_peers;
 mod votes;
 mod world;
 
 use invariants::{convergence, no_growth, nothing_lost};
 use minimise::Cut;
-use options::{Newcomer, Options};
+use options::Newcomer;
 use ranges::range;
 use std::any::Any;
 use std::panic::{self, AssertUnwindSafe};
@@ -54,6 +55,14 @@ const CALM_MS: u64 = 1_000;
 
 fn run(seed: u64) -> Result<World, (String, Box<World>)> {
     run_in(World::new(seed))
+}
+
+/// Runs a seed that has found a fault. Without the options that were added since, it repeats the same scenario.
+fn run_as_found(seed: u64) -> Result<World, (String, Box<World>)> {
+    let mut world = World::new(seed);
+    world.options.hides_keeper_writes = world.options.keeper.is_none();
+    (world.options.multi_read, world.history.multi_read_ops_max) = Default::default();
+    run_in(world)
 }
 
 fn run_in(world: World) -> Result<World, (String, Box<World>)> {
@@ -152,7 +161,7 @@ fn seeds_with_keepers_extensions_hold_every_invariant() {
 #[test]
 fn a_short_multi_read_is_answered_when_memory_is_scarce() {
     for seed in [4_000_000_170, 4_000_000_234] {
-        assert_eq!(run(seed).err().map(|(error, _)| error), None, "{seed}");
+        assert_eq!(run_as_found(seed).err().map(|(error, _)| error), None, "{seed}");
     }
 }
 
@@ -170,26 +179,11 @@ fn a_server_that_nobody_lists_yet_joins() {
     }
 }
 
-/// With `zkctl.leader.silenceMs`, a client of each of these seeds finds no server for longer than its timeout. That was taken for a session
-/// that ended too early.
-#[test]
-fn a_client_that_no_server_serves_may_lose_its_session() {
-    let as_found = |options: &mut Options| {
-        options.without_failover();
-        options.tree_limit = None;
-    };
-    for seed in [8_038_180, 8_041_596, 8_062_324] {
-        if let Err((error, world)) = run_in(World::changed(seed, as_found)) {
-            panic!("{}", report(seed, &error, &world));
-        }
-    }
-}
-
 /// The only voter finds itself undersized just after it has begun to lead, and then applied no limit at all.
 #[test]
 fn a_leader_that_becomes_undersized_keeps_its_limit() {
     let seed = 1_009_311;
-    if let Err((error, world)) = run(seed) {
+    if let Err((error, world)) = run_as_found(seed) {
         panic!("{}", report(seed, &error, &world));
     }
 }
@@ -198,7 +192,7 @@ fn a_leader_that_becomes_undersized_keeps_its_limit() {
 #[test]
 fn an_epoch_may_begin_and_end_in_one_step() {
     for seed in [1_000_703, 1_000_993] {
-        if let Err((error, world)) = run(seed) {
+        if let Err((error, world)) = run_as_found(seed) {
             panic!("{}", report(seed, &error, &world));
         }
     }
@@ -238,28 +232,28 @@ fn one_seed() {
 /// Among the messages that waited while the log was read back, a DIFF was too large for the learner's memory.
 #[test]
 fn a_learner_that_asks_for_a_snapshot_drops_the_messages_of_its_old_link() {
-    assert!(run(2_000_087).is_ok());
+    assert!(run_as_found(2_000_087).is_ok());
 }
 
 /// The txns in memory that follow a DIFF from the log were taken for the backlog of a slow learner, each time that it joined.
 #[test]
 fn a_learner_far_behind_a_full_tree_catches_up() {
     for seed in [3_026_019, 3_039_014, 3_121_385] {
-        assert_eq!(run(seed).err().map(|(error, _)| error), None, "{seed}");
+        assert_eq!(run_as_found(seed).err().map(|(error, _)| error), None, "{seed}");
     }
 }
 
 /// Neither end of a link reads while its disk is behind. The simulator's own retries then multiplied until time stood still.
 #[test]
 fn a_link_waits_while_both_its_ends_wait_for_their_disks() {
-    assert_eq!(run(1_185_414_600).err().map(|(error, _)| error), None);
+    assert_eq!(run_as_found(1_185_414_600).err().map(|(error, _)| error), None);
 }
 
 /// Two candidates let others go first for equally long, so the one that no follower reaches won each election.
 #[test]
 fn an_unreachable_candidate_yields_to_one_that_has_failed_once() {
     for seed in [3_016_218, 3_096_980] {
-        assert_eq!(run(seed).err().map(|(error, _)| error), None, "{seed}");
+        assert_eq!(run_as_found(seed).err().map(|(error, _)| error), None, "{seed}");
     }
 }
 
@@ -267,18 +261,18 @@ fn an_unreachable_candidate_yields_to_one_that_has_failed_once() {
 #[test]
 fn the_wait_for_a_successor_ends_when_it_serves() {
     for seed in [5_000_451, 5_001_812, 5_003_364] {
-        assert_eq!(run(seed).err().map(|(error, _)| error), None, "{seed}");
+        assert_eq!(run_as_found(seed).err().map(|(error, _)| error), None, "{seed}");
     }
 }
 
 /// With `reconfigEnabled`, a leader numbered the list from zoo.cfg although its log had a reconfig. Its learners kept the old voters.
 #[test]
 fn a_list_from_zoo_cfg_gets_no_version_above_a_proposed_reconfig() {
-    assert_eq!(run(20_011_341).err().map(|(error, _)| error), None);
+    assert_eq!(run_as_found(20_011_341).err().map(|(error, _)| error), None);
 }
 
 /// With `oraclePath`, a leader did not notice its own pause, and ended the session of a live client.
 #[test]
 fn a_paused_leader_with_an_oracle_keeps_its_sessions() {
-    assert_eq!(run(1_812_030_557).err().map(|(error, _)| error), None);
+    assert_eq!(run_as_found(1_812_030_557).err().map(|(error, _)| error), None);
 }

@@ -4,28 +4,23 @@ use crate::client::SimClient;
 use crate::faults::Faults;
 use crate::invariants::dead_clients::SessionUse;
 use crate::invariants::failover::Observed;
-use crate::invariants::{Check, Contact, Invariants, Seen, no_false_alarm};
+use crate::invariants::{Check, Contact, Invariants, Seen};
 use crate::io_threads::AtFront;
-use crate::kerberos::{self, Gss};
+use crate::kerberos::Gss;
 use crate::memory::Output;
 use crate::network::{Throttle, Wire};
 use crate::options::{KeeperServers, Newcomer, Options};
 use crate::votes;
 use foldhash::fast::FixedState;
 use harness::history::History;
-use harness::history::model::NEVER_USED_MS;
 use harness::memory::disk::SimDisk;
-use harness::memory::settings::{OBSERVERS, QUORUM, TICK_MS, member_list, settings};
+use harness::memory::settings::{OBSERVERS, QUORUM, member_list};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::hash::BuildHasher;
 use std::ops::Range;
-use zkctl_core::server::{
-    Action, Cause, Event, ExpirySettings, Front, Level, Party, ProcessFacts, Server, ServerParts, Settings,
-};
-use zkctl_core::storage::{
-    self, Batch, BatchDone, Dir, Disk, DiskOp, DiskSpaceMarks, Found, Lane, RecoveryOptions, StorageOptions,
-};
+use zkctl_core::server::{Action, Cause, Event, Front, Level, Party, ProcessFacts, Server};
+use zkctl_core::storage::{self, Batch, BatchDone, DiskOp, Found, Lane, RecoveryOptions};
 use zkctl_core::tree::ExtendedTypes;
 use zkctl_core::zab;
 use zkctl_proto::config::MemberList;
@@ -92,10 +87,10 @@ pub(crate) struct Node {
     pub(crate) disk: SimDisk,
     /// Counts incarnations, so that what belongs to an older one is dropped.
     pub(crate) life: u64,
-    lanes: BTreeMap<Lane, VecDeque<(Batch, VecDeque<DiskOp>)>>,
+    pub(crate) lanes: BTreeMap<Lane, VecDeque<(Batch, VecDeque<DiskOp>)>>,
     /// Where learners can connect to it.
     pub(crate) learner_port: Option<u16>,
-    tick_at: Option<u64>,
+    pub(crate) tick_at: Option<u64>,
     /// The epoch that it has begun to lead since its last check.
     begun_epoch: Option<Epoch>,
     pub(crate) began: u64,
@@ -109,9 +104,11 @@ pub(crate) struct Node {
     /// Its next member list tells of the conversion.
     pub(crate) knows: bool,
     /// The member list in its configuration.
-    configured: MemberList,
+    pub(crate) configured: MemberList,
     /// The lists that it went by when it was last stopped.
     went_by: Vec<MemberList>,
+    /// In this life it appears to its peers as an earlier release.
+    pub(crate) is_earlier_release: bool,
     /// It lost memory that was durable, once.
     pub(crate) damaged: bool,
 }
@@ -331,12 +328,13 @@ impl World {
             prng,
         };
         world.history.limits_tree = options.tree_limit.is_some();
+        world.history.multi_read_ops_max = options.multi_read.operations;
         world.history.may_lack_flags =
             options.keeper.is_some_and(|servers| servers.off.or(servers.older).is_some());
         for sid in options.all() {
             let mut disk = SimDisk::new();
             disk.share(options.one_volume);
-            disk.has_identities = options.watches_files;
+            disk.has_identities = true;
             if options.initialised && options.newcomer.is_none_or(|n| n.sid != sid) {
                 disk.touch_initialize();
             }
@@ -360,6 +358,7 @@ impl World {
                 knows: false,
                 configured: world.members(sid, false),
                 went_by: Vec::new(),
+                is_earlier_release: false,
                 damaged: false,
             };
             world.nodes.insert(sid, node);
@@ -510,42 +509,6 @@ impl World {
         }
     }
 
-    fn settings(&self, sid: u64) -> Settings {
-        let base = settings(sid as i64, self.recovery(sid));
-        Settings {
-            slice: self.options.slice,
-            turn_work: self.options.turn_work,
-            enforce_quota: self.options.quotas,
-            local_sessions: self.options.local_sessions,
-            upgrade_local_sessions: true,
-            read_only_mode: self.options.read_only,
-            snapshot_size_factor: self.options.snapshot_size_factor,
-            expiry: ExpirySettings { never_used_ms: NEVER_USED_MS, ..base.expiry },
-            began_wall_ms: 1_000_000 + self.now as i64,
-            storage: StorageOptions {
-                snap_count: (!self.options.long_segments || sid.is_multiple_of(2))
-                    .then_some(self.options.snap_count),
-                log_bytes: self.options.log_bytes,
-                prealloc_bytes: self.options.prealloc,
-                compression: self.options.compression,
-                purge: (3, 400),
-                seed: sid + self.now,
-                ..base.storage
-            },
-            zab: zab::Config {
-                window: self.options.window,
-                observer_master_port: self.options.observer_masters.then_some(OBSERVERS),
-                counter_max: self.options.counter_max,
-                reconfig: self.options.reconfig_enabled,
-                init_limit: self.options.limits.0,
-                sync_limit: self.options.limits.1,
-                leader_silence_ms: self.options.impatient.then_some(TICK_MS * 3 / 4),
-                ..base.zab
-            },
-            ..base
-        }
-    }
-
     pub(crate) fn recovery(&self, sid: u64) -> RecoveryOptions {
         let extended_types = ExtendedTypes::new(self.options.expiring, false);
         RecoveryOptions { seed: sid, extended_types, may_begin: false, trust_empty: false }
@@ -562,97 +525,13 @@ impl World {
         votes::decide(&self.nodes[&sid].configured, |voter| voter != sid)
     }
 
-    fn start(&mut self, sid: u64) -> Check {
-        let options = self.recovery(sid);
-        let now = self.now;
-        let node = self.nodes.get_mut(&sid).unwrap();
-        if node.server.is_some() {
-            return Ok(());
-        }
-        (node.stopping, node.paused_until) = (false, 0);
-        let knows = node.knows;
-        let (settings, configured) =
-            (kerberos::settings(&self.options, self.settings(sid)), self.members(sid, knows));
-        self.nodes.get_mut(&sid).unwrap().configured = configured.clone();
-        let memory = self.memory_limit(sid);
-        let repairable = self.can_be_repaired(sid);
-        let node = self.nodes.get_mut(&sid).unwrap();
-        let recovered = match repairable {
-            true => storage::recover_repairable(&mut node.disk, &options),
-            false => storage::recover(&mut node.disk, &options),
-        };
-        let recovered = match recovered {
-            Ok(recovered) => recovered,
-            Err(e) if node.disk.explains(&e.to_string()) => {
-                node.disk.kill();
-                self.count("disk failed while starting");
-                self.after(50, SimEvent::Start(sid));
-                return Ok(());
-            }
-            Err(_) if node.disk.dead => {
-                let mut prng = self.prng.split();
-                self.nodes.get_mut(&sid).unwrap().disk.crash(&mut prng);
-                *self.faults.entry("power cut while starting").or_default() += 1;
-                self.after(50, SimEvent::Start(sid));
-                return Ok(());
-            }
-            Err(e) => {
-                let files: Vec<_> =
-                    [Dir::Data, Dir::Log].map(|d| node.disk.list(d).unwrap_or_default()).concat();
-                return Err(format!("server {sid} cannot start: {e}\nfiles: {files:?}"));
-            }
-        };
-        no_false_alarm::check(sid, node.damaged, &mut node.disk, &recovered.notes)?;
-        node.life += 1;
-        (node.began, node.gss) = (now, Gss::default());
-        node.lanes = [(Lane::Log, VecDeque::new()), (Lane::Bulk, VecDeque::new())].into();
-        node.tick_at = None;
-        node.learner_port = None;
-        let in_tree = recovered.tree.config_version();
-        let stored = recovered.members.as_deref();
-        let members = zab::Members::recovered(Sid(sid as i64), configured, stored, in_tree).unwrap();
-        let members = members.with_oracle(self.options.oracle.is_some());
-        let trust = recovered.zab.trust;
-        let last = recovered.zab.last;
-        let notes = recovered.notes.join("; ");
-        let (soft, hard) = self.options.marks;
-        let marks = DiskSpaceMarks { soft: Some(soft), hard: Some(hard) };
-        let server = Server::new(ServerParts { settings, members, recovered }).with_disk_space_marks(marks);
-        let mut server = server.with_kerberos(kerberos::roles(&self.options));
-        if let Some(failover) = self.options.failover {
-            server = server.with_failover(failover);
-        }
-        server.limit_memory(memory);
-        if self.options.watches_files {
-            server.watch_needed_files();
-            server.share_client_ports();
-        }
-        if let Some(servers) = self.options.keeper
-            && !(servers.older == Some(sid) && self.prng.chance(1, 2))
-        {
-            server.know_keeper_extensions(servers.off != Some(sid));
-        }
-        if storage::is_copy(&mut node.disk).unwrap() {
-            server.start_from_copy();
-            // Its currentEpoch may have been lowered.
-            self.invariants.forget(sid);
-        }
-        node.fronts = (0..self.options.fronts).map(|_| server.add_front()).collect();
-        let mut actions = Vec::new();
-        server.start(self.clock(sid), &mut actions);
-        self.nodes.get_mut(&sid).unwrap().server = Some(server);
-        self.note(format!("{sid} starts at {last}, {trust:?} {notes}"));
-        self.carry_out(sid, actions)?;
-        self.settle(sid)
-    }
-
     /// Hands an event to a server and carries out what it wants.
     pub(crate) fn give(&mut self, sid: u64, event: Event<'_>) -> Check {
-        self.report_memory(sid);
+        let mut actions = Vec::new();
+        self.report_memory(sid, &mut actions);
         let now = self.clock(sid);
         let node = self.nodes.get_mut(&sid).unwrap();
         let Some(server) = &mut node.server else { return Ok(()) };
-        let mut actions = Vec::new();
         server.handle(now, event, &mut actions);
         self.end_turn(sid, actions)
     }
@@ -662,12 +541,12 @@ impl World {
         self.nodes.get_mut(&sid).unwrap().server.as_mut().unwrap().handle(now, Event::TurnEnd, &mut actions);
         self.check_held_output(sid, &actions)?;
         self.carry_out(sid, actions)?;
-        self.call_gss(sid)?;
+        self.check_gss_freed(sid)?;
         self.settle(sid)
     }
 
     /// After a server moved: its next tick, and what must hold.
-    fn settle(&mut self, sid: u64) -> Check {
+    pub(crate) fn settle(&mut self, sid: u64) -> Check {
         let node = self.nodes.get_mut(&sid).unwrap();
         let begun_epoch = node.begun_epoch.take();
         let Some(server) = &node.server else { return Ok(()) };
@@ -723,6 +602,7 @@ impl World {
         for action in actions {
             match action {
                 Action::ClientSend { conn, .. }
+                | Action::ClientSendEvents { conn, .. }
                 | Action::ClientPermit { conn, .. }
                 | Action::ClientClose(conn) => self.for_client(sid, conn.0, action)?,
                 Action::PeerDial { link, places } => {
@@ -730,13 +610,12 @@ impl World {
                     let delay = self.delay();
                     self.after(delay, SimEvent::Dialled { node: sid, life, link, to, port });
                 }
-                Action::PeerSend { link, bytes, tell } => {
-                    self.check_proven(sid, link, &bytes)?;
-                    self.peer_send(sid, life, link, bytes);
-                    if tell {
-                        self.give(sid, Event::PeerDrained(link))?;
-                    }
+                Action::PeerSend { link, bytes, tell } => self.peer_send(sid, life, link, bytes, tell)?,
+                Action::PeerSendParts { link, parts, tell } => {
+                    self.count("output for a peer in parts");
+                    self.peer_send(sid, life, link, parts.concat(), tell)?;
                 }
+                Action::Gss(action) => self.call_gss(sid, action)?,
                 Action::PeerClose(link) => self.close_wire(sid, life, link),
                 Action::Listen(port) => {
                     let port = if port == zab::LearnerPort::Quorum { QUORUM } else { OBSERVERS };

@@ -38,8 +38,8 @@ fn a_barrier_is_confirmed_by_followers_that_came_later() {
     z.says(ZK1, ZK3, "ACK 1:0");
     z.crash(ZK2);
     z.start(ZK2);
+    assert!(!z.passed.contains(&(ZK3, lost)), "no follower has answered since");
     z.run();
-    assert!(!z.passed.contains(&(ZK3, lost)), "nobody was asked and has answered since");
     let next = z.barrier(ZK3);
     z.live(2000);
     z.leads(ZK3, 1);

@@ -72,6 +72,8 @@ impl Disk {
 
     pub(crate) fn recovered(&self) -> Recovered {
         Recovered {
+            is_copy: false,
+            alone_since: None,
             accepted_epoch: self.accepted_epoch,
             current_epoch: self.current_epoch,
             last: self.everything().last().map_or(Zxid::ZERO, |p| p.zxid),

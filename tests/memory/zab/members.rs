@@ -3,7 +3,7 @@
 use crate::script::{INIT_MS, RESEND_MS, SETTLE_MS};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use zkctl_core::zab::{self, Config, Proposal};
+use zkctl_core::zab::{self, Config, Failover, Proposal};
 use zkctl_proto::config::{DEFAULTS, MemberList, SyncsMax};
 use zkctl_proto::ids::{SessionId, Sid};
 use zkctl_proto::wire::opcode::OpCode;
@@ -117,7 +117,8 @@ impl Members {
             init_limit: 10,
             connect_limit: 10,
             sync_limit: 5,
-            leader_silence_ms: self.leader_silence_ms,
+            failover: Failover { hold_ms: INIT_MS / 10, silence_ms: self.leader_silence_ms },
+            leader_disk_ms: self.leader_silence_ms,
             syncs_max: self.syncs_max,
             finalize_wait_ms: SETTLE_MS,
             resend_ms: (SETTLE_MS, RESEND_MS),

@@ -296,9 +296,13 @@ impl Script {
         self.crash(sid);
     }
 
-    /// The next message on the wire from `from` to `to` is this one; it arrives.
+    /// The next message on the wire from `from` to `to` is this one; it arrives. PINGs carry leases and notices at any time, so
+    /// those before it arrive too.
     #[track_caller]
     pub(crate) fn says(&mut self, from: Sid, to: Sid, what: &str) {
+        while what != "PING" && self.on_wire(from, to) == "PING" {
+            self.deliver_one(from, to);
+        }
         assert_eq!(self.on_wire(from, to), what, "from {from} to {to}");
         self.deliver_one(from, to);
     }
@@ -535,10 +539,12 @@ impl Script {
         assert_eq!(next, what, "the next disk operation of {sid}");
     }
 
-    /// Nothing is on the wire from `from` to `to`.
+    /// Nothing but PINGs is on the wire from `from` to `to`.
     #[track_caller]
     pub(crate) fn is_silent(&self, from: Sid, to: Sid) {
-        assert_eq!(self.on_wire(from, to), "nothing", "from {from} to {to}");
+        let end = self.ends.values().find(|e| e.owner == from && e.peer == to);
+        let mut sent = end.into_iter().flat_map(|e| &e.sent).map(notation::of_item);
+        assert_eq!(sent.find(|item| item != "PING"), None, "from {from} to {to}");
     }
 
     // --- the stage's own machinery ---
@@ -566,7 +572,7 @@ impl Script {
     }
 
     fn deliver_one(&mut self, from: Sid, to: Sid) {
-        let end = self.ends.values_mut().find(|e| e.owner == from && e.peer == to).unwrap();
+        let end = self.ends.values_mut().find(|e| e.owner == from && e.peer == to && !e.sent.is_empty()).unwrap();
         let link = end.other;
         match end.sent.pop_front().unwrap() {
             Item::Message(message) => {
@@ -658,7 +664,7 @@ impl Script {
                 Action::Pong { link, zxid } => {
                     self.put(link, Item::Message(Message::Ping { zxid, touched: Default::default() }));
                 }
-                Action::CloseLink { link, .. } => self.hang_up(link),
+                Action::CloseLink { link, .. } => self.close(link),
                 Action::Deliver(p) => {
                     self.shown.insert(p.zxid, p.clone());
                     self.host(sid).tree.push(p);
@@ -774,6 +780,16 @@ impl Script {
         if let Some(end) = self.ends.get_mut(&link) {
             end.sent.push_back(item);
         }
+    }
+
+    /// A learner that is let go at once still gets the UPTODATE that was sent before.
+    fn close(&mut self, link: LinkId) {
+        if let Some(end) = self.ends.get(&link)
+            && end.sent.iter().any(|item| matches!(item, Item::Message(Message::UpToDate)))
+        {
+            self.next.push_back((end.peer, Input::Received { link: end.other, message: Message::UpToDate }));
+        }
+        self.hang_up(link);
     }
 
     fn hang_up(&mut self, link: LinkId) {

@@ -1,26 +1,17 @@
-//! The events that a server handles, and the actions that it asks its caller to execute.
+//! The events that a server handles.
 //!
 //! The caller assigns the ids of accepted connections and links; the server assigns those of the links that it dials.
 
-use super::permit::Permit;
-use crate::storage::{Batch, BatchDone};
-use crate::zab::LearnerPort;
+use super::kerberos::GssEvent;
+use crate::server::memory::{CutOff, MemoryLimit};
+use crate::storage::BatchDone;
 use std::net::IpAddr;
-use zkctl_proto::config::{HostPort, MemberList};
 use zkctl_proto::ids::{ConnId, LinkId};
-use zkctl_proto::wire::order::{Order, Outcome};
+use zkctl_proto::wire::order::Order;
 
 /// Identifies an admin command until it is answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OrderId(pub u64);
-
-/// One line of the audit log.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AuditLine {
-    pub text: String,
-    /// The operation had no effect.
-    pub failed: bool,
-}
 
 /// One of this server's two ports for peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,6 +48,14 @@ pub struct ProcessFacts {
     pub certificate_left_s: Option<u64>,
 }
 
+/// The bytes that the caller holds because sockets have not taken them.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Unsent {
+    pub clients: usize,
+    pub peers: usize,
+}
+
+/// Everything that happens to a server.
 #[derive(Debug)]
 pub enum Event<'a> {
     /// A client connected.
@@ -66,8 +65,10 @@ pub enum Event<'a> {
         port: u16,
         /// Whether it uses TLS.
         is_secure: bool,
+        /// `maxClientCnxns` and `maxCnxns` do not apply to this connection.
+        is_exempt: bool,
     },
-    /// A client has connected, and its TLS handshake has failed. Nothing else is said of it.
+    /// The TLS handshake of a client has failed. No other event names that connection.
     ClientRefused,
     /// A client that has just connected has shown a valid certificate with this subject.
     ClientCertificate { conn: ConnId, subject: &'a str },
@@ -78,6 +79,10 @@ pub enum Event<'a> {
     ClientMoved { conn: ConnId, to_front: bool },
     /// Bring watches and counters up to date with the reads that fronts have answered.
     CollectNotes,
+    /// A client whose connection is not read at present has sent more bytes, or has read some of its answers. That renews its session.
+    ClientAlive(ConnId),
+    /// The caller has closed a connection for its unsent output. `ClientClosed` must follow.
+    ClientCutOff { conn: ConnId, why: &'a CutOff },
     /// A client connection ended, other than by `Action::ClientClose`.
     ClientClosed(ConnId),
     /// A peer connected to one of this server's ports.
@@ -100,6 +105,16 @@ pub enum Event<'a> {
     ClientDrained(ConnId),
     /// A batch of disk operations was executed.
     Disk(BatchDone),
+    /// The result of a GSSAPI call.
+    Gss(GssEvent),
+    /// Servers on these hosts are about to join. Their Kerberos principals are admitted from now on.
+    HostsExpected(&'a [String]),
+    /// The memory of the process was measured again.
+    Memory(MemoryLimit),
+    /// The caller has counted its unsent output. It does that at the beginning of each turn.
+    Unsent(Unsent),
+    /// Whether the caller wants messages of `Level::Debug` from now on. At first it gets them.
+    DebugLogging(bool),
     /// The time of `Server::next_deadline` has come.
     Tick,
     /// End of a turn: all readable bytes have been passed in. The server now hands out its output.
@@ -124,74 +139,4 @@ pub enum Intake {
     Throttled,
     /// Do not read until everything sent to this client is written to the socket.
     Paused,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Level {
-    /// For debugging.
-    Debug,
-    /// Events that operators look for later.
-    Info,
-    /// Something is wrong.
-    Warn,
-}
-
-/// What the caller has to do.
-#[derive(Debug, PartialEq, Eq)]
-pub enum Action {
-    /// Send bytes to a client.
-    ClientSend {
-        conn: ConnId,
-        bytes: Vec<u8>,
-        /// How many of these bytes are watch events. A client that leaves too many bytes of events unread is
-        /// disconnected.
-        events: usize,
-        /// Report by `Event::ClientDrained` when everything is written to the socket.
-        tell: bool,
-    },
-    /// Pass this to the connection's `FrontClient`, after everything that was sent to the client before.
-    ClientPermit { conn: ConnId, permit: Permit },
-    /// Close a client connection after everything sent to it is written.
-    ClientClose(ConnId),
-    /// Connect to a peer.
-    PeerDial {
-        link: LinkId,
-        /// The host names or addresses from the member list; one of them is enough.
-        places: Vec<HostPort>,
-    },
-    /// Send bytes to a peer.
-    PeerSend {
-        link: LinkId,
-        bytes: Vec<u8>,
-        /// Report by `Event::PeerDrained` when everything is written to the socket.
-        tell: bool,
-    },
-    /// Close a link after everything sent on it is written.
-    PeerClose(LinkId),
-    /// Open this port for learners.
-    Listen(LearnerPort),
-    /// Close it.
-    StopListening,
-    /// Execute a batch of disk operations; `Event::Disk` reports the result.
-    Disk(Batch),
-    /// Measure the `ProcessFacts`; `Event::Facts` brings them.
-    GatherFacts,
-    /// Answer an admin command.
-    Answer { id: OrderId, outcome: Outcome },
-    /// Record the members that a reconfig has made.
-    SaveMembers {
-        list: MemberList,
-        /// Whether they go into the configuration files, too.
-        to_config: bool,
-    },
-    /// Write these lines to the audit log.
-    Audit(Vec<AuditLine>),
-    /// Write a message to the log.
-    Log(Level, String),
-    /// End the process.
-    Exit {
-        code: u8,
-        /// Empty after an orderly stop.
-        reason: String,
-    },
 }

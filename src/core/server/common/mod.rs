@@ -1,20 +1,25 @@
 //! Types that the parts of a server share with each other and with the caller. Nothing here knows any part.
 
+mod action;
 mod event;
 mod kerberos;
 mod logged_path;
 mod permit;
 mod rare_warning;
 mod settings;
+mod shared_events;
 
-pub use event::{Action, AuditLine, Event, Intake, Level, OrderId, PeerPort, ProcessFacts};
+pub use action::{Action, AuditLine, Level};
+pub use event::{Event, Intake, OrderId, PeerPort, ProcessFacts, Unsent};
 pub(crate) use kerberos::GssBacklog;
 pub use kerberos::{GssAction, GssEvent, GssOutcome, KerberosRoles, Party, PeerPrincipals};
 pub(crate) use logged_path::{LongRead, shown_path};
 pub use permit::Permit;
 pub(crate) use permit::{Holder, SessionScope};
 pub use rare_warning::{RareWarning, closed_text, not_logged};
-pub use settings::{ConfFacts, ExpirySettings, PeerLogins, ServerParts, Settings};
+pub use settings::{ConfFacts, PeerLogins, Settings};
+pub use shared_events::SharedEvents;
+pub(crate) use shared_events::{COMPARISON_WORK, Recorder};
 
 use zkctl_proto::ids::SessionId;
 use zkctl_proto::jute::{self, Reader};

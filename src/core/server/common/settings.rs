@@ -1,24 +1,15 @@
-//! The settings of a server, and what it starts from.
+//! The settings of a server.
 
+use super::kerberos::KerberosRoles;
 use crate::auth::AuthRules;
 use crate::auth::digest_md5::Accounts;
 use crate::session::password::Passwords;
-use crate::storage::{Recovered, StorageOptions};
+use crate::storage::StorageOptions;
 use crate::zab;
-use zkctl_proto::config::{Throttles, Whitelist};
+use zkctl_proto::config::{ContainerSettings, MemberList, MultiReadLimits, Throttles, Whitelist};
 use zkctl_proto::ids::Sid;
 
-/// The settings `znode.container.*`.
-#[derive(Clone, Copy, Debug)]
-pub struct ExpirySettings {
-    /// `checkIntervalMs`: time from the start of one search to the start of the next.
-    pub check_ms: u64,
-    /// `maxPerMinute`.
-    pub max_per_minute: u32,
-    /// `maxNeverUsedIntervalMs`: how long a container that never had a child is kept; 0: for ever.
-    pub never_used_ms: i64,
-}
-
+/// How servers authenticate to each other.
 #[derive(Clone, Debug)]
 pub struct PeerLogins {
     pub accounts: Accounts,
@@ -43,12 +34,17 @@ pub struct ConfFacts {
     pub listen_backlog: i32,
 }
 
+/// Everything that configures a server. [`Settings::new`] makes it, and it does not change while the server runs.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// This server's id; 0 for a standalone server without one.
     pub me: Sid,
     /// `tickTime`, in milliseconds.
     pub tick_ms: u64,
+    /// The members in the configuration files. Those of a later reconfig take precedence.
+    pub members: MemberList,
+    /// Whether `Event::Oracle` may let one of two voters decide alone (`oraclePath`).
+    pub has_oracle: bool,
     /// The shortest and longest session timeout, in milliseconds.
     pub session_ms: (i32, i32),
     /// Limit of connections per client address; 0: none.
@@ -61,10 +57,15 @@ pub struct Settings {
     pub outstanding_max: usize,
     /// What clients may cost in one turn, in bytes of answers. A request costs at least 1 KB.
     pub turn_work: usize,
+    /// What copying events to their watchers may cost in one turn, in bytes of answers. Beyond it they are shared, if that is cheaper.
+    pub event_copy_work: usize,
+    /// Bytes for the unsent output of all clients (`zkctl.clientOutputMb`); `None`: a part of the memory budget.
+    pub output_max: Option<usize>,
     /// How long a client connection may stay open without beginning a session, in milliseconds.
     pub sessionless_ms: u64,
     /// Largest frame from a client, in bytes.
     pub frame_max: usize,
+    pub multi_read: MultiReadLimits,
     /// Bytes of a snapshot or SNAP stream that are written at a time: about a millisecond's work.
     pub slice: usize,
     /// `snapshotSizeFactor`: a learner that is far behind gets txns from the log on disk if they are at most this part of the
@@ -84,16 +85,22 @@ pub struct Settings {
     pub upgrade_local_sessions: bool,
     /// Whether reads are served while there is no quorum (`readonlymode.enabled`).
     pub read_only_mode: bool,
-    pub expiry: ExpirySettings,
+    /// Whether clients are offered ClickHouse Keeper's extensions (`zkctl.keeperExtensions`).
+    pub keeper_extensions: bool,
+    pub expiry: ContainerSettings,
     pub rules: AuthRules,
     /// The users that clients can authenticate as by SASL; `None`: SASL is off.
     pub accounts: Option<Accounts>,
     /// How servers authenticate to each other; `None`: they do not.
     pub peer_logins: Option<PeerLogins>,
+    /// For Kerberos between servers, `peer_logins` must be set too.
+    pub kerberos: KerberosRoles,
     /// The user that runs this server, if the writes of clients are recorded (`audit.enable`).
     pub audit_user: Option<String>,
     /// A write that takes longer is logged (`zkctl.slowOperationMs`).
     pub slow_operation_ms: u64,
+    /// How many top-level znodes have metrics of their own (`zkctl.metrics.namespaces`).
+    pub namespaces_max: usize,
     /// The four-letter words that are answered.
     pub whitelist: Whitelist,
     pub conf: ConfFacts,
@@ -107,12 +114,4 @@ pub struct Settings {
     pub began_wall_ms: i64,
     pub storage: StorageOptions,
     pub zab: zab::Config,
-}
-
-pub struct ServerParts {
-    pub settings: Settings,
-    /// The members at the start.
-    pub members: zab::Members,
-    /// The database that recovery found on disk.
-    pub recovered: Recovered,
 }

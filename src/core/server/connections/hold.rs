@@ -177,10 +177,8 @@ impl Connections {
                 ctx.out.push(Action::Log(Level::Info, text));
             }
         }
-        if ctx.replica.zab().failover().is_enabled() {
-            for (_, client) in self.range(..).filter(|(_, client)| client.stage == ClientStage::Open) {
-                ctx.sessions.keep_connected(ctx.now, client.session, client.scope, client.timeout_ms);
-            }
+        for (_, client) in self.range(..).filter(|(_, client)| client.stage == ClientStage::Open) {
+            ctx.sessions.keep_connected(ctx.now, client.session, client.scope, client.timeout_ms);
         }
         self.resubmit(ctx, writes);
         if was_held {

@@ -90,13 +90,9 @@ impl KeeperRead<'_> {
 }
 
 impl Connections {
-    pub(crate) fn set_keeper_extensions(&mut self, are_on: bool) {
-        self.has_keeper_extensions = are_on;
-    }
-
     /// This server has begun to serve.
     pub(crate) fn warn_of_real_keeper_znode(&self, ctx: &mut Ctx<'_>) {
-        if self.has_keeper_extensions && has_real_znode(ctx) {
+        if ctx.settings.keeper_extensions && has_real_znode(ctx) {
             Obstacle::RealZnode.log(ctx);
         }
     }

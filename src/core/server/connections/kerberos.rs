@@ -5,7 +5,7 @@
 
 use super::Connections;
 use crate::auth::digest_md5::Login;
-use crate::server::common::{AfterFrame, GssAction, GssBacklog, GssOutcome, Level, Party};
+use crate::server::common::{Action, AfterFrame, GssAction, GssBacklog, GssOutcome, Level, Party};
 use crate::server::writes::Ctx;
 use std::collections::{BTreeMap, BTreeSet};
 use zkctl_proto::config::NameMapping;
@@ -31,6 +31,11 @@ pub(super) struct ClientKerberos {
 }
 
 impl ClientKerberos {
+    pub(super) fn new(mapping: NameMapping) -> ClientKerberos {
+        let (steps, challenged, actions) = Default::default();
+        ClientKerberos { mapping, steps, challenged, backlog: GssBacklog::new(BACKLOG_BYTES), actions }
+    }
+
     pub(super) fn on_closed(&mut self, conn: ConnId) {
         if self.challenged.remove(&conn) {
             self.actions.push(GssAction::Forget(Party::Client(conn)));
@@ -39,15 +44,9 @@ impl ClientKerberos {
 }
 
 impl Connections {
-    pub(crate) fn use_kerberos(&mut self, mapping: NameMapping) {
-        let (steps, challenged, actions) = Default::default();
-        let backlog = GssBacklog::new(BACKLOG_BYTES);
-        self.kerberos = Some(Box::new(ClientKerberos { mapping, steps, challenged, backlog, actions }));
-    }
-
-    pub(crate) fn take_gss_actions(&mut self, out: &mut Vec<GssAction>) {
+    pub(crate) fn flush_gss(&mut self, out: &mut Vec<Action>) {
         if let Some(kerberos) = &mut self.kerberos {
-            out.append(&mut kerberos.actions);
+            out.extend(kerberos.actions.drain(..).map(Action::Gss));
         }
     }
 

@@ -17,7 +17,6 @@ mod leader_transfer;
 mod read_window;
 mod replies;
 mod requests;
-mod shared_events;
 mod streaming;
 mod table;
 mod turn_budget;
@@ -25,7 +24,6 @@ mod watches;
 
 pub(crate) use client::Client;
 pub(crate) use requests::WordRequest;
-pub use shared_events::SharedEvents;
 
 use crate::server::common::{Action, Intake, Level, Settings};
 use crate::server::front::AtFront;
@@ -37,6 +35,7 @@ use crate::zab::TxnBlocks;
 use audit::Audit;
 use client::ClientStage;
 use hold::Hold;
+use kerberos::ClientKerberos;
 use large_requests::Uploads;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -60,8 +59,6 @@ pub(crate) struct Connections {
     front_clients: usize,
     by_session: KeyedMap<SessionId, ConnId>,
     per_ip: BTreeMap<IpAddr, usize>,
-    /// The connection that opens next, if the limits do not apply to it.
-    exempt: Option<ConnId>,
     /// Connections with output that leaves at the end of the turn.
     dirty: Vec<ConnId>,
     /// Connections that are closed at the end of the turn, after everything for peers has left. When thousands of clients
@@ -88,11 +85,9 @@ pub(crate) struct Connections {
     next_idle_check: Millis,
     sharing: EventSharing,
     streaming: Streaming,
-    kerberos: Option<Box<kerberos::ClientKerberos>>,
+    kerberos: Option<Box<ClientKerberos>>,
     /// `Some` while clients wait for the next leader.
     hold: Option<Hold>,
-    /// `zkctl.keeperExtensions`.
-    has_keeper_extensions: bool,
 }
 
 pub(crate) struct Counts {
@@ -112,7 +107,6 @@ impl Connections {
             front_clients: 0,
             by_session: KeyedMap::new(seed),
             per_ip: BTreeMap::new(),
-            exempt: None,
             dirty: Vec::new(),
             closed: Vec::new(),
             outstanding: 0,
@@ -128,11 +122,10 @@ impl Connections {
             budget: TurnBudget::new(settings.turn_work),
             audit: Audit::new(settings.audit_user.clone()),
             next_idle_check: Millis(0),
-            sharing: EventSharing::default(),
+            sharing: EventSharing::new(settings),
             streaming: Streaming::default(),
-            kerberos: None,
+            kerberos: settings.kerberos.clients.clone().map(ClientKerberos::new).map(Box::new),
             hold: None,
-            has_keeper_extensions: false,
         }
     }
 
@@ -180,11 +173,7 @@ impl Connections {
         }
     }
 
-    pub(crate) fn exempt(&mut self, conn: ConnId) {
-        self.exempt = Some(conn);
-    }
-
-    pub(crate) fn on_opened(&mut self, ctx: &mut Ctx<'_>, conn: ConnId, client: Client) {
+    pub(crate) fn on_opened(&mut self, ctx: &mut Ctx<'_>, conn: ConnId, client: Client, is_exempt: bool) {
         let stats = ctx.metrics.tally();
         stats.connections += 1;
         if !client.is_secure {
@@ -195,7 +184,7 @@ impl Connections {
         let (per_ip, all) = (ctx.settings.connections_per_ip, ctx.settings.connections);
         let refusal = if ctx.replica.is_stopping() {
             Some("this server is stopping".to_owned())
-        } else if self.exempt.take() == Some(conn) {
+        } else if is_exempt {
             None
         } else if per_ip > 0 && *count > per_ip {
             Some(format!("Too many connections from /{} - max is {per_ip} (maxClientCnxns)", client.ip))

@@ -240,7 +240,7 @@ impl Connections {
         }
         client.traffic.received += 1;
         client.on_request_number(ctx.now, xid);
-        let extended = if self.has_keeper_extensions { client.extension_of(ctx, op, body) } else { None };
+        let extended = if ctx.settings.keeper_extensions { client.extension_of(ctx, op, body) } else { None };
         let Some(op) = extended.as_ref().map(|it| it.op).or(OpCode::from_wire(op)) else {
             client.put_header(xid, zxid, ErrorCode::UNIMPLEMENTED);
             return client.refuse(ctx, "Received packet at server of unknown type");
@@ -329,7 +329,7 @@ impl Connections {
     ) -> AfterFrame {
         let Some(client) = self.clients.get(&conn) else { return AfterFrame::KeepOpen };
         let arrival = request.arrival();
-        if self.has_keeper_extensions
+        if ctx.settings.keeper_extensions
             && let Some(reply) = client.refusal_of_write(ctx, arrival, body)
         {
             self.push_request(
@@ -382,7 +382,7 @@ impl Connections {
         }
         let Some(client) = self.clients.get_mut(&conn) else { return Some(After::Keep) };
         let keeper_read =
-            if self.has_keeper_extensions { client.keeper_read(ctx, op, extension, body) } else { None };
+            if ctx.settings.keeper_extensions { client.keeper_read(ctx, op, extension, body) } else { None };
         client.make_room();
         let mut reads = Reading::new(ctx.db.tree(), &mut self.watches, &ctx.settings.rules);
         let identities = client.identities.at(identities);
@@ -393,7 +393,7 @@ impl Connections {
             if self.streaming.contains(conn) { COPIED_BEHIND_STREAM } else { self.budget.client_share() };
         reads.buffer_max = before.min(self.budget.buffered_max()).saturating_add(share);
         reads.gaps = Some(Vec::new());
-        reads.multi_limits = ctx.db.multi_limits();
+        reads.multi_limits = ctx.settings.multi_read;
         let mut exceeded = None;
         let after = if let Some(read) = keeper_read {
             let memory_max = ctx.db.budget().excerpts_max();

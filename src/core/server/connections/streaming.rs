@@ -2,8 +2,8 @@
 //! the one before (`tree::excerpts`). Meanwhile the connection is paused, and its later output waits here.
 
 use super::Connections;
-use super::shared_events::SharedEvents;
 use crate::server::common::Action;
+use crate::server::common::SharedEvents;
 use crate::server::database::Database;
 use crate::server::memory::Cause;
 use crate::server::writes::{Ctx, WritePath};

@@ -4,8 +4,8 @@
 //! Work is counted and not timed, so that the same events always lead to the same actions.
 
 use super::Connections;
-use super::shared_events::COMPARISON_WORK;
 use crate::pipeline::Reading;
+use crate::server::common::COMPARISON_WORK;
 use crate::server::memory::{Budget, client_share};
 use crate::server::writes::{Ctx, WritePath};
 use std::collections::VecDeque;
@@ -34,8 +34,8 @@ pub(super) struct TurnBudget {
     /// The bytes of answers to reads and of watch events that this turn has made, and how many it may make.
     output: usize,
     output_max: usize,
-    /// The output of earlier turns that is still in memory. `None` if the output has no limit.
-    unsent: Option<usize>,
+    /// The output of earlier turns that is still in memory.
+    unsent: usize,
     /// See `Budget::input_share`.
     pub(super) input_share: usize,
     /// From how many paths this turn has removed the watches of closed connections, and the connections that have more.
@@ -45,7 +45,7 @@ pub(super) struct TurnBudget {
 
 impl TurnBudget {
     pub(super) fn new(most: usize) -> TurnBudget {
-        TurnBudget { most, output_max: usize::MAX, input_share: usize::MAX, ..TurnBudget::default() }
+        TurnBudget { most, ..TurnBudget::default() }
     }
 
     /// Output that is withheld still counts in the next turn.
@@ -58,7 +58,7 @@ impl TurnBudget {
 
     /// A longer answer is sent in pieces.
     pub(super) fn client_share(&self) -> usize {
-        self.unsent.map_or(usize::MAX, |unsent| client_share(self.output_max, unsent + self.output))
+        client_share(self.output_max, self.unsent + self.output)
     }
 
     /// The requests of a client with more output wait until its socket has taken it.
@@ -68,8 +68,7 @@ impl TurnBudget {
 
     /// The most bytes of answers that a client's `ReadWindow` may expect, if the windows of the other clients expect `of_others`.
     pub(super) fn window_max(&self, of_others: usize) -> usize {
-        let share = |unsent| client_share(self.output_max, unsent + self.output + of_others);
-        self.unsent.map_or(usize::MAX, share).min(limits::CLIENT_OUT_BYTES_MAX)
+        client_share(self.output_max, self.unsent + self.output + of_others).min(limits::CLIENT_OUT_BYTES_MAX)
     }
 
     pub(super) fn add_output(&mut self, bytes: usize) {
@@ -115,11 +114,8 @@ impl TurnBudget {
 impl Connections {
     pub(crate) fn set_room(&mut self, budget: &Budget, unsent: usize) {
         self.budget.input_share = budget.input_share(self.clients.len());
-        // A caller that has asked for no limit does not take shared events either.
-        if self.sharing.is_on() {
-            self.budget.output_max = budget.output_max();
-            self.budget.unsent = Some(unsent);
-        }
+        self.budget.output_max = budget.output_max();
+        self.budget.unsent = unsent;
     }
 
     pub(crate) fn has_postponed(&self) -> bool {

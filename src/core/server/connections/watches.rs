@@ -5,16 +5,14 @@
 
 use super::Connections;
 use super::client::ClientStage;
-use super::shared_events::{COMPARISON_WORK, Recorder, SharedEvents};
 use crate::auth::{Access, AuthRules, SharedAcl};
 use crate::keeper;
-use crate::server::common::{Action, Settings};
+use crate::server::common::{Action, COMPARISON_WORK, Recorder, Settings};
 use crate::server::database::Database;
 use crate::server::memory::Cause;
 use crate::server::metrics::{Counter, Metrics, Sample, Stats};
 use crate::server::writes::Ctx;
 use crate::tree::{Outcome, Trigger};
-use std::collections::VecDeque;
 use std::sync::Arc;
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::mutant;
@@ -23,9 +21,6 @@ use zkctl_proto::wire::acl::perms;
 use zkctl_proto::wire::reply::{EventKind, put_event};
 use zkctl_proto::wire::txn::{Txn, TxnRecord};
 
-/// A turn copies events to their watchers until that has cost as much as so many bytes of answers. Then they are shared,
-/// if that is cheaper.
-const COPY_WORK_MAX: usize = 4 << 20;
 /// The cost of visiting a watcher, in bytes of answers.
 const WATCHER_WORK: usize = 64;
 /// Sharing costs each watcher about as much as so many short events, or as one event of so many bytes.
@@ -34,21 +29,25 @@ const SHARING_BYTES: usize = 1 << 10;
 /// An event's length, header, kind, state and the path's length.
 const BESIDE_PATH: usize = 32;
 
-/// The state of sharing events among watchers (`shared_events`).
-#[derive(Default)]
+/// The state of sharing events among watchers (`common::shared_events`).
 pub(super) struct EventSharing {
-    /// `None` if the caller takes no shared events.
-    rules: Option<Arc<AuthRules>>,
+    rules: Arc<AuthRules>,
     /// The number of txns whose events were shared.
     txns: u64,
     /// What copying events has cost in this turn, in bytes of answers.
     pub(super) work: usize,
-    untaken: VecDeque<SharedEvents>,
+    /// `Settings::event_copy_work`.
+    work_max: usize,
 }
 
 impl EventSharing {
-    pub(super) fn is_on(&self) -> bool {
-        self.rules.is_some()
+    pub(super) fn new(settings: &Settings) -> EventSharing {
+        EventSharing {
+            rules: Arc::new(settings.rules.clone()),
+            txns: 0,
+            work: 0,
+            work_max: settings.event_copy_work,
+        }
     }
 }
 
@@ -66,14 +65,6 @@ struct TxnEvents {
 }
 
 impl Connections {
-    pub(crate) fn share_events(&mut self, settings: &Settings) {
-        self.sharing.rules.get_or_insert_with(|| Arc::new(settings.rules.clone()));
-    }
-
-    pub(crate) fn take_shared_events(&mut self) -> Option<SharedEvents> {
-        self.sharing.untaken.pop_front()
-    }
-
     /// Has the database apply a txn, and sends each watch event to the watchers that may READ its znode.
     pub(crate) fn apply_with_events(&mut self, ctx: &mut Ctx<'_>, record: &TxnRecord<'_>) -> Outcome {
         mutant!(self.collect_watches(ctx.db), NotedWatchMissesChange => ());
@@ -165,12 +156,9 @@ impl Connections {
         let mut is_costly =
             firing.copied > SHARING_EVENTS || event.len() > SHARING_BYTES && firing.watchers.len() > 1;
         for (at, &conn) in firing.watchers.iter().enumerate() {
-            if is_costly
-                && self.sharing.work > COPY_WORK_MAX
-                && let Some(rules) = &self.sharing.rules
-            {
+            if is_costly && self.sharing.work > self.sharing.work_max {
                 self.sharing.txns += 1;
-                let recorder = Box::new(Recorder::new(self.sharing.txns, Arc::clone(rules)));
+                let recorder = Box::new(Recorder::new(self.sharing.txns, Arc::clone(&self.sharing.rules)));
                 firing.recorder.insert(recorder).add(trigger, acl, &firing.watchers[at..]);
                 count_shared(metrics, trigger, firing.watchers.len() - at);
                 break;
@@ -223,8 +211,7 @@ impl Connections {
                 let events = std::mem::take(&mut client.events);
                 ctx.out.push(Action::ClientSend { conn, bytes, events, tell: false });
             }
-            self.sharing.untaken.push_back(shared);
-            ctx.out.push(Action::ClientSend { conn, bytes: Vec::new(), events: 0, tell: client.paused });
+            ctx.out.push(Action::ClientSendEvents { conn, events: Box::new(shared), tell: client.paused });
             // For its next permit.
             self.mark_dirty(conn);
         }

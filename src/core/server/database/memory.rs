@@ -37,9 +37,9 @@ pub(super) struct Memory {
 }
 
 impl Memory {
-    pub(super) fn new(start_tree: u64) -> Memory {
+    pub(super) fn new(start_tree: u64, output_max: Option<usize>) -> Memory {
         Memory {
-            budget: Budget::default(),
+            budget: Budget::new(output_max),
             voters: VoterLimits::default(),
             fit: Fit::Unknown,
             start_tree,
@@ -88,10 +88,6 @@ impl Database {
         if self.tree.excerpt_bytes() > self.budget().excerpts_max() {
             self.limit_excerpts();
         }
-    }
-
-    pub(crate) fn limit_output(&mut self, bytes: usize) {
-        self.memory.budget.set_output(bytes);
     }
 
     /// Tells the budget what is used. `watches`, `learners` and `arriving` are bytes.

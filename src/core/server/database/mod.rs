@@ -10,9 +10,7 @@ use crate::server::common::{Action, Level, OrderId, RareWarning, Settings};
 use crate::server::front::{Front, Notes};
 use crate::server::metrics::{Meter, Metrics, Stats};
 use crate::session::SessionTable;
-use crate::storage::{
-    Batch, BatchDone, DiskSpaceMarks, Lane, LogItem, LogPosition, Space, Spaces, Storage, StorageEvent,
-};
+use crate::storage::{Batch, BatchDone, Lane, LogItem, LogPosition, Space, Spaces, Storage, StorageEvent};
 use crate::tree::shared::Shared;
 use crate::tree::{CursorId, DigestCheck, Events, Outcome, Tree};
 use crate::zab::{DatabaseState, DiskSpace, Ticket, Zab};
@@ -21,11 +19,10 @@ use snapshot_pace::SnapshotPace;
 use snapshots::Outline;
 use std::collections::VecDeque;
 use zkctl_proto::config::MemberList;
-use zkctl_proto::config::MultiReadLimits;
 use zkctl_proto::ids::LinkId;
 use zkctl_proto::time::{Millis, Now};
 use zkctl_proto::wire::txn::TxnRecord;
-use zkctl_proto::zxid::{Epoch, Zxid};
+use zkctl_proto::zxid::Zxid;
 
 /// How often differing digests are reported, in milliseconds; as in Apache ZooKeeper.
 const MISMATCH_REPORT_MS: u64 = 15 * 60 * 1000;
@@ -41,7 +38,6 @@ pub(crate) struct Database {
     /// or the synchronization ends, mismatches are expected and not reported.
     is_tree_exact: bool,
     digests_compared: u64,
-    multi_limits: MultiReadLimits,
     mismatch_warning: RareWarning,
     /// Digests of the tree after certain zxids, as `hash` shows them.
     digests: VecDeque<(Zxid, u64)>,
@@ -60,14 +56,13 @@ pub(crate) struct Database {
 }
 
 impl Database {
-    pub(crate) fn new(tree: Tree, sessions: SessionTable, storage: Storage) -> Database {
+    pub(crate) fn new(settings: &Settings, tree: Tree, sessions: SessionTable, storage: Storage) -> Database {
         Database {
-            memory: Memory::new(tree.memory_bytes()),
+            memory: Memory::new(tree.memory_bytes(), settings.output_max),
             tree: Shared::new(tree),
             sessions,
             is_tree_exact: true,
             digests_compared: 0,
-            multi_limits: MultiReadLimits::default(),
             mismatch_warning: RareWarning::new(MISMATCH_REPORT_MS),
             digests: VecDeque::new(),
             dropped: None,
@@ -106,15 +101,7 @@ impl Database {
     }
 
     pub(crate) fn add_front(&mut self, settings: &Settings, meter: Meter) -> Front {
-        Front::new(self.tree.add_reader(Notes::new(meter)), settings, self.multi_limits)
-    }
-
-    pub(crate) fn multi_limits(&self) -> MultiReadLimits {
-        self.multi_limits
-    }
-
-    pub(crate) fn limit_multi_reads(&mut self, limits: MultiReadLimits) {
-        self.multi_limits = limits;
+        Front::new(self.tree.add_reader(Notes::new(meter)), settings)
     }
 
     /// Lets the fronts read the tree until its next change.
@@ -183,10 +170,6 @@ impl Database {
         self.tree.change().set_config(text.as_bytes(), members.version as i64, now.wall.0);
     }
 
-    pub(crate) fn was_alone_in(&mut self, epoch: Epoch, first: Zxid) {
-        self.storage.alone.marked = Some((epoch, first));
-    }
-
     /// Must be called when this server's role or the member list changes.
     pub(crate) fn review_voters(&mut self, zab: &Zab, settings: &Settings) {
         let voters = zab.members().quorum().voters();
@@ -241,10 +224,6 @@ impl Database {
         false
     }
 
-    pub(crate) fn watch_needed_files(&mut self) {
-        self.storage.watch_needed_files();
-    }
-
     /// Reports needed files that something else has deleted. Storage replaces them by a snapshot.
     pub(crate) fn review_needed_files(
         &mut self,
@@ -271,14 +250,6 @@ impl Database {
             vanished.join(", ")
         );
         out.push(Action::Log(Level::Warn, text));
-    }
-
-    pub(crate) fn preallocate_from(&mut self, from: Millis) {
-        self.storage.preallocate_from(from);
-    }
-
-    pub(crate) fn watch_disk_space(&mut self, marks: DiskSpaceMarks) {
-        self.storage.watch_disk_space(marks);
     }
 
     /// Whether writes must be refused because disks are full: those of a quorum, or this server's.

@@ -62,23 +62,18 @@ struct NextRead<'a> {
 }
 
 impl Front {
-    pub(crate) fn new(
-        tree: Reader<Tree, Notes>,
-        settings: &Settings,
-        multi_limits: MultiReadLimits,
-    ) -> Front {
+    pub(crate) fn new(tree: Reader<Tree, Notes>, settings: &Settings) -> Front {
         let large_from = settings.throttles.large_from.map_or(usize::MAX, |bytes| bytes as usize);
         Front {
             tree,
             rules: settings.rules.clone(),
-            multi_limits,
+            multi_limits: settings.multi_read,
             frame_max: settings.frame_max.min(large_from),
             share: LIST_UNSIZED,
         }
     }
 
     /// A front that forwards everything, for the runtime's tests.
-    #[doc(hidden)]
     pub fn without_core() -> Front {
         let mut tree = Shared::new(Tree::new(TreeOptions::default()));
         Front {

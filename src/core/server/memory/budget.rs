@@ -81,6 +81,10 @@ pub fn client_share(room: usize, unsent: usize) -> usize {
 }
 
 impl Budget {
+    pub(crate) fn new(output_setting: Option<usize>) -> Budget {
+        Budget { output_setting, ..Budget::default() }
+    }
+
     /// What the budget does not count, such as connections and the gaps that deletes leave, can still use up the memory. Then
     /// passing needs get the least. If that is not enough, the tree stops growing.
     pub(crate) fn set_limit(&mut self, limit: MemoryLimit) {
@@ -97,10 +101,6 @@ impl Budget {
     /// How many bytes the process could take, when it was measured, before it would be out of memory.
     pub(crate) fn spare_bytes(&self) -> Option<u64> {
         Some(self.limit.headroom?.saturating_sub(margin(self.limit.capacity?)))
-    }
-
-    pub(crate) fn set_output(&mut self, bytes: usize) {
-        self.output_setting = Some(bytes);
     }
 
     pub(crate) fn is_limited(&self) -> bool {
@@ -258,7 +258,7 @@ mod tests {
         budget.used.snapshot = budget.snapshot_max() as u64;
         assert_eq!(budget.output_max() >> 20, 25);
         assert_eq!([100 << 20, 0].map(|own| budget.learner_max(own) >> 20), [100, 50]);
-        budget.set_output(7);
+        budget.output_setting = Some(7);
         assert_eq!(budget.output_max(), 7);
     }
 

@@ -19,7 +19,7 @@ pub(crate) use slow_operations::Operation;
 pub use stats::Stats;
 pub(crate) use stats::{LastAnswer, Sizes, Traffic};
 
-use crate::server::common::{Action, Level};
+use crate::server::common::{Action, Level, Settings};
 use namespaces::Namespaces;
 use slow_operations::SlowOperations;
 use timings::Timings;
@@ -40,13 +40,14 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
-    pub(crate) fn new(slow_operation_ms: u64) -> Metrics {
+    pub(crate) fn new(settings: &Settings) -> Metrics {
+        let has_namespaces = settings.namespaces_max > 0;
         Metrics {
             stats: Stats::default(),
-            meter: Meter::default(),
-            namespaces: None,
+            meter: Meter::new(has_namespaces),
+            namespaces: has_namespaces.then(|| Namespaces::new(settings.namespaces_max)),
             timings: Timings::default(),
-            slow_operations: SlowOperations::new(slow_operation_ms),
+            slow_operations: SlowOperations::new(settings.slow_operation_ms),
             logs_debug: true,
             debug_lines: Vec::new(),
         }
@@ -69,11 +70,6 @@ impl Metrics {
     /// Connections that were closed since the samples were taken.
     pub(crate) fn closed(&self) -> &[(ConnId, ClientName)] {
         self.meter.closed()
-    }
-
-    /// Turns on the metrics of up to `most` namespaces, unless that is 0.
-    pub(crate) fn count_namespaces(&mut self, most: usize) {
-        (self.meter, self.namespaces) = (Meter::new(most > 0), (most > 0).then(|| Namespaces::new(most)));
     }
 
     /// `None` unless these metrics are turned on.

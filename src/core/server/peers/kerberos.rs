@@ -66,6 +66,21 @@ pub(super) struct PeerKerberos {
 }
 
 impl PeerKerberos {
+    /// `None` if servers do not use Kerberos among each other.
+    pub(super) fn new(roles: &KerberosRoles) -> Option<PeerKerberos> {
+        (roles.peers.is_some() || roles.initiates).then(|| PeerKerberos {
+            principals: roles.peers.clone(),
+            initiates: roles.initiates,
+            exchanges: BTreeMap::new(),
+            backlog: GssBacklog::new(BACKLOG_BYTES),
+            expected: BTreeSet::new(),
+            prepared: Vec::new(),
+            canonical_names: BTreeMap::new(),
+            warnings: BTreeMap::new(),
+            actions: Vec::new(),
+        })
+    }
+
     pub(super) fn accepts(&self) -> bool {
         self.principals.is_some()
     }
@@ -170,22 +185,6 @@ impl PeerKerberos {
 }
 
 impl Peers {
-    pub(crate) fn use_kerberos(&mut self, roles: &KerberosRoles) {
-        if roles.peers.is_some() || roles.initiates {
-            self.links.kerberos = Some(Box::new(PeerKerberos {
-                principals: roles.peers.clone(),
-                initiates: roles.initiates,
-                exchanges: BTreeMap::new(),
-                backlog: GssBacklog::new(BACKLOG_BYTES),
-                expected: BTreeSet::new(),
-                prepared: Vec::new(),
-                canonical_names: BTreeMap::new(),
-                warnings: BTreeMap::new(),
-                actions: Vec::new(),
-            }));
-        }
-    }
-
     pub(crate) fn expect(&mut self, hosts: &[String]) {
         if let Some(kerberos) = &mut self.links.kerberos {
             kerberos.expected.extend(hosts.iter().cloned());
@@ -199,10 +198,10 @@ impl Peers {
     }
 
     /// Hands out the actions, with those for exchanges whose link has ended or gone on without them.
-    pub(crate) fn take_gss_actions(&mut self, me: Sid, members: &Members, out: &mut Vec<GssAction>) {
+    pub(crate) fn flush_gss(&mut self, me: Sid, members: &Members, out: &mut Vec<Action>) {
         let Some(kerberos) = &mut self.links.kerberos else { return };
         kerberos.prepare(me, members);
-        out.append(&mut kerberos.actions);
+        out.extend(kerberos.actions.drain(..).map(Action::Gss));
         kerberos.exchanges.retain(|link, exchange| {
             let entry = self.links.links.get(link);
             let is_needed = match exchange.stage {
@@ -211,7 +210,7 @@ impl Peers {
                 Stage::AwaitingToken | Stage::AwaitingVerdict => entry.is_some_and(|l| !l.login.is_over()),
             };
             if !is_needed && exchange.stage == Stage::AwaitingToken {
-                out.push(GssAction::Forget(exchange.party(*link)));
+                out.push(Action::Gss(GssAction::Forget(exchange.party(*link))));
             }
             is_needed
         });

@@ -11,7 +11,6 @@ use crate::server::common::{Action, Level, PeerLogins, PeerPort, RareWarning, cl
 use crate::server::database::IncomingSnapshot;
 use crate::tree::CursorId;
 use crate::zab::{Input, Inserts, LearnerPort, Members, Message, TurnCapacity};
-use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::net::IpAddr;
@@ -115,8 +114,6 @@ pub(super) struct Links {
     /// Servers outside the member list in the order of their hellos. Some may have no link any more.
     unlisted: Vec<Sid>,
     next_dial: u64,
-    /// What each `Action::PeerSend` without bytes stands for. `None` unless the caller takes such actions.
-    pub(super) parts: Option<VecDeque<Vec<Bytes>>>,
 }
 
 impl Links {
@@ -133,7 +130,6 @@ impl Links {
             unlisted_note: RareWarning::new(limits::LINK_WARNING_MS),
             unlisted: Vec::new(),
             next_dial: 0,
-            parts: None,
         }
     }
 
@@ -509,14 +505,12 @@ impl Links {
             if !link.outbound.is_empty() && !dialling && link.login.is_over() {
                 let tell = link.sending.is_some();
                 let next = link.capacity.next_buffer(link.outbound.len());
-                let mut bytes = std::mem::replace(&mut link.outbound, next);
-                match &mut self.parts {
-                    Some(parts) if !link.inserts.is_empty() => {
-                        parts.push_back(link.inserts.take_parts(std::mem::take(&mut bytes)));
-                    }
-                    _ => link.inserts.join(&mut bytes),
-                }
-                out.push(Action::PeerSend { link: *id, bytes, tell });
+                let bytes = std::mem::replace(&mut link.outbound, next);
+                out.push(if link.inserts.is_empty() {
+                    Action::PeerSend { link: *id, bytes, tell }
+                } else {
+                    Action::PeerSendParts { link: *id, parts: link.inserts.take_parts(bytes), tell }
+                });
             }
         }
     }
@@ -603,7 +597,7 @@ mod tests {
         links.on_dialled(&members(), call, &mut out);
         accept(&mut links, 7, 10);
         let (out, from) = receive(&mut links, 10, &hello(3, "zk3:2183"));
-        assert_eq!(out, [Action::PeerClose(call)]);
+        assert!(matches!(out[..], [Action::PeerClose(closed)] if closed == call), "{out:?}");
         assert!(matches!(from[..], [Input::ElectionUp(Sid(3))]));
         assert_eq!(links.election[&Sid(3)], LinkId(10));
     }

@@ -14,8 +14,8 @@ use crate::server::database::{Database, SnapshotPiece};
 use crate::server::metrics::Metrics;
 use crate::server::replica::Replica;
 use crate::zab::{Input, LearnerPort, Message, Zab};
-use bytes::Bytes;
 use inbound::Inbound;
+use kerberos::PeerKerberos;
 use links::{LinkKind, Links};
 use std::net::IpAddr;
 use zkctl_proto::ids::{LinkId, Sid};
@@ -53,7 +53,8 @@ pub(crate) struct Peers {
 
 impl Peers {
     pub(crate) fn new(settings: &Settings) -> Peers {
-        let links = Links::new(settings.me, settings.peer_logins.clone());
+        let mut links = Links::new(settings.me, settings.peer_logins.clone());
+        links.kerberos = PeerKerberos::new(&settings.kerberos).map(Box::new);
         Peers {
             links,
             quorum_warning: RareWarning::new(limits::LINK_WARNING_MS),
@@ -75,14 +76,6 @@ impl Peers {
 
     pub(crate) fn flush(&mut self, out: &mut Vec<Action>) {
         self.links.flush(out);
-    }
-
-    pub(crate) fn send_in_parts(&mut self) {
-        self.links.parts.get_or_insert_default();
-    }
-
-    pub(crate) fn take_parts(&mut self) -> Option<Vec<Bytes>> {
-        self.links.parts.as_mut()?.pop_front()
     }
 
     pub(crate) fn send(&mut self, link: LinkId, message: &Message) {

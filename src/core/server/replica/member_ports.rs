@@ -10,8 +10,8 @@ use zkctl_proto::ids::{SessionId, Sid};
 use zkctl_proto::vitals::ClientPorts;
 use zkctl_proto::wire::ping_key::PingKey;
 
-/// It is empty, and stays so, in a server that does not share its ports.
-#[derive(Debug, Default)]
+/// The ports by server id. This server's own are always among them.
+#[derive(Debug)]
 pub(crate) struct MemberPorts(BTreeMap<i64, ClientPorts>);
 
 pub(crate) fn own_ports(settings: &Settings) -> ClientPorts {
@@ -31,8 +31,8 @@ fn decode(ping: &[u8]) -> BTreeMap<i64, ClientPorts> {
 }
 
 impl MemberPorts {
-    pub(crate) fn add_own(&mut self, settings: &Settings) {
-        self.0.insert(settings.me.0, own_ports(settings));
+    pub(super) fn new(settings: &Settings) -> MemberPorts {
+        MemberPorts([(settings.me.0, own_ports(settings))].into())
     }
 
     pub(crate) fn table(&self) -> &BTreeMap<i64, ClientPorts> {
@@ -54,14 +54,14 @@ impl MemberPorts {
             return false;
         }
         self.0 = table;
-        self.add_own(settings);
+        self.0.insert(settings.me.0, own_ports(settings));
         true
     }
 
     /// On a leader or an observer master: learns from a learner's table. True if the learner must be sent the result.
     pub(super) fn on_learner_ping(&mut self, learner: Sid, ping: &[u8], members: &MemberList) -> bool {
         let theirs = decode(ping);
-        if self.0.is_empty() || !theirs.contains_key(&learner.0) || members.get(learner).is_none() {
+        if !theirs.contains_key(&learner.0) || members.get(learner).is_none() {
             return false;
         }
         self.0.remove(&learner.0);

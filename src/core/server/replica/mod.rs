@@ -44,7 +44,7 @@ pub(crate) struct Replica {
 }
 
 impl Replica {
-    pub(crate) fn new(zab: Zab) -> Replica {
+    pub(crate) fn new(settings: &Settings, zab: Zab) -> Replica {
         Replica {
             zab,
             actions: Vec::new(),
@@ -53,7 +53,7 @@ impl Replica {
             service: Service::Down,
             has_role: false,
             role_since: Millis(0),
-            ports: MemberPorts::default(),
+            ports: MemberPorts::new(settings),
             read_only: ReadOnly::Off,
             stuck_learners: BTreeSet::new(),
             saved_members: 0,

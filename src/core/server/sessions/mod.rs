@@ -184,7 +184,9 @@ impl Sessions {
     /// Begins to track all sessions of the database, each with a whole timeout.
     pub(crate) fn lead(&mut self, now: Now, settings: &Settings, db: &Database, replica: &Replica) {
         assert!(self.global.is_none(), "the last leader's deadlines are dropped before this server leads");
-        self.inherit(now, settings.me, db, replica.zab());
+        if !settings.zab.standalone {
+            self.inherit(now, settings.me, db, replica.zab());
+        }
         let tracker = SessionTracker::new(settings.tick_ms, settings.seed, db.sessions(), now.mono);
         // Other servers may have local sessions although this one has none: the setting is changed server by server. A closed
         // session is remembered for longer than a learner may lag behind.

@@ -34,9 +34,6 @@ impl Sessions {
     /// On a new leader: any of the other members may still serve any session.
     pub(super) fn inherit(&mut self, now: Now, me: Sid, db: &Database, zab: &Zab) {
         let failover = zab.failover();
-        if !failover.is_enabled() {
-            return;
-        }
         let lists = [zab.members().list()].into_iter().chain(zab.members().proposed());
         let members = lists.flat_map(|list| &list.members).map(|member| member.sid);
         let sessions = || db.sessions().iter().map(|(session, _)| session);
@@ -66,9 +63,6 @@ impl Sessions {
     /// Must be called before sessions expire or are reported.
     pub(crate) fn review(&mut self, now: Now, zab: &Zab) {
         let failover = zab.failover();
-        if !failover.is_enabled() {
-            return;
-        }
         self.expiry_delay.review(
             now.mono,
             |link| zab.has_learner(link),

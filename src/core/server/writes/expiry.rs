@@ -5,10 +5,10 @@
 //! wall clock decides, and a new leader waits one interval before its first search.
 
 use super::{Ctx, Leader, WritePath};
-use crate::server::common::ExpirySettings;
 use crate::server::database::Database;
 use crate::server::replica::Replica;
 use crate::tree::ExpiryRule;
+use zkctl_proto::config::ContainerSettings;
 use zkctl_proto::time::Millis;
 
 /// Containers and TTL znodes searched in one slice: well below a millisecond's work.
@@ -25,7 +25,7 @@ pub(super) struct Expiry {
 }
 
 impl Expiry {
-    pub(super) fn new(now: Millis, settings: &ExpirySettings) -> Expiry {
+    pub(super) fn new(now: Millis, settings: &ContainerSettings) -> Expiry {
         Expiry { next: now + settings.check_ms, began: now, next_slot: 0 }
     }
 }

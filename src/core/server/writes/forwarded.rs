@@ -36,7 +36,7 @@ impl WritePath {
         let sessions = ctx.sessions.take_report(ctx.now, zab, ctx.settings.tick_ms);
         let capped = |number: u64| i32::try_from(number).unwrap_or(i32::MAX);
         let mut notices = Vec::new();
-        if zab.leader_is_zkctl() && ctx.db.storage().watches_disk_space() {
+        if zab.leader_is_zkctl() {
             notices.push((PingKey::DiskSpace.id(), zab.space_to_lead().wire()));
         }
         // An observer master of an earlier release would pass an observer's limit on as its own. A follower reports its limit
@@ -92,9 +92,7 @@ impl WritePath {
 
     /// On a leader or an observer master: handles a message from the learner `sid`.
     pub(crate) fn on_learner_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, sid: Sid, message: Message) {
-        if ctx.replica.zab().failover().is_enabled() {
-            note_sessions(ctx, link, sid, &message);
-        }
+        note_sessions(ctx, link, sid, &message);
         if let Message::Ping { touched: Some(ping), .. } = &message {
             ctx.replica.exchange_ports(ctx.now, link, sid, ping);
         }
@@ -110,8 +108,7 @@ impl WritePath {
             }
             Message::Request { session, cxid, opcode, body, auth, observer } => {
                 let owner = observer.unwrap_or(sid);
-                let is_keeper_multi =
-                    opcode == keeper::op::FORWARDED_MULTI && ctx.replica.zab().knows_keeper_writes();
+                let is_keeper_multi = opcode == keeper::op::FORWARDED_MULTI;
                 let op = if is_keeper_multi { Some(OpCode::Multi) } else { OpCode::from_wire(opcode) };
                 let op = op.filter(|op| op.is_write() || *op == OpCode::CreateSession);
                 let Some(op) = op else {

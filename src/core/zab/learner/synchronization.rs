@@ -191,9 +191,7 @@ impl Learner {
         if let looking @ NextRole::Looking(_) = self.review_vote(ctx) {
             return looking;
         }
-        if let Some(older) = &mut ctx.shared.older_voters {
-            older.on_seen(self.source, self.takes_keeper_writes.is_some());
-        }
+        ctx.shared.older_voters.on_seen(self.source, self.takes_keeper_writes.is_some());
         self.phase = Phase::Active;
         self.active_since = Some(ctx.now);
         ctx.shared.failover.on_broadcast(ctx.now, self.epoch);

@@ -16,9 +16,6 @@ impl Learner {
         let cfg = &shared.cfg;
         let (setting, ms) = match self.phase {
             Phase::Dialling => ("connectToLearnerMasterLimit", cfg.connect_ms()),
-            // Without the pre-vote of `with_failover`, each learner applies `Config::leader_silence_ms` by itself. Apache leaders
-            // are exempt: they send little, and garbage collection may pause them.
-            Phase::Active if self.leader_is_zkctl && !shared.failover.is_enabled() => cfg.leader_silence(),
             Phase::Active => ("syncLimit", cfg.sync_ms()),
             _ => ("initLimit", cfg.init_ms()),
         };
@@ -38,25 +35,10 @@ impl Learner {
     pub(crate) fn extend_deadline(&mut self, ctx: &mut Ctx<'_>) {
         let deadline = ctx.now + self.timeout(ctx.shared).ms;
         let lease = &mut ctx.shared.failover.lease;
-        self.is_forgiven = false;
         if !self.is_active() {
             self.join_deadline = deadline;
         } else if mutant!(!lease.has_receipts(), OldBytesRenewLease => true) {
             lease.set_end(deadline);
-        }
-    }
-
-    /// This server was suspended, and its leader's messages are still unread. The leader gets another tick, though only once.
-    pub(crate) fn on_pause(&mut self, now: Millis, shared: &mut Shared) {
-        if self.is_forgiven || shared.failover.is_enabled() {
-            return;
-        }
-        self.is_forgiven = true;
-        let deadline = self.deadline(shared).max(now + shared.cfg.tick_ms);
-        if self.is_active() {
-            shared.failover.lease.set_end(deadline);
-        } else {
-            self.join_deadline = deadline;
         }
     }
 

@@ -74,7 +74,7 @@ impl Learners {
         learner.kind = if observer && !votes_by_our_list { Kind::Observer } else { Kind::Follower };
         learner.zkctl = info.zkctl;
         learner.features = Features::of(info);
-        learner.has_lease = learner.features.has(Features::LEASES) && ctx.shared.failover.is_enabled();
+        learner.has_lease = learner.features.has(Features::LEASES);
         learner.accepted_epoch = accepted_epoch;
         learner.members_version = last_reconfig;
         learner.stage = Stage::Waiting;

@@ -13,8 +13,8 @@ use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::{ClientPort, client_address_of, read_config, static_settings};
 use zkctl_proto::config::ClientAddress;
+use zkctl_proto::format::contents::ReadError;
 use zkctl_proto::format::files::SnapshotName;
-use zkctl_proto::memory::CONTAINER_TOO_SMALL;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// How long the server may take for the write that brings it up to date. An election fits into it.
@@ -78,8 +78,8 @@ pub async fn backup_here(
                         doubt,
                     ));
                 }
-                Err(why) if why == CONTAINER_TOO_SMALL => return Err(failed(why)),
-                Err(why) => {
+                Err(error @ ReadError::TooLittleMemory) => return Err(failed(error.to_string())),
+                Err(ReadError::Invalid(why)) => {
                     skipped += 1;
                     why
                 }

@@ -15,7 +15,7 @@ use crate::identity::{MemberHistory, cluster_id, survivors::survivors};
 use crate::inventory::Node;
 use crate::runner::event::Event;
 use crate::runner::job::{Context, Job};
-use zkctl_proto::format::contents::{Contents, Digest};
+use zkctl_proto::format::contents::{Contents, Digest, ReadError};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
@@ -25,7 +25,7 @@ pub(super) const TRIES: u32 = 8;
 pub(super) const WAIT: Duration = Duration::from_millis(100);
 
 /// Reads the database below a directory.
-pub type Read = fn(&Path) -> Result<Contents, String>;
+pub type Read = fn(&Path) -> Result<Contents, ReadError>;
 
 /// Describes a database that was copied into a stage.
 pub struct Copied {
@@ -162,10 +162,10 @@ async fn copy(
             Fetched::All(epoch) => {
                 tell("reading the copy back".into());
                 match read_back(stage, read).await {
-                    Err(why) => {
+                    Err(error) => {
                         let _ = std::fs::remove_dir_all(stage.join("version-2"));
                         skipped += 1;
-                        why
+                        error.to_string()
                     }
                     Ok(contents) if last.is_some_and(|last| contents.last_zxid < last) => {
                         format!(
@@ -209,7 +209,7 @@ async fn add_history(
 
 /// Older files must not change what a server, or `restore`, makes of the backup.
 pub(super) async fn reads_the_same(stage: &Path, read: Read, contents: &Contents) -> Result<(), String> {
-    let is_same = read_back(stage, read).await? == *contents;
+    let is_same = read_back(stage, read).await.map_err(|error| error.to_string())? == *contents;
     is_same.then_some(()).ok_or("with those files, the backup would restore a different database".into())
 }
 
@@ -225,7 +225,7 @@ fn differs(node: &Node, contents: &Contents) -> String {
     )
 }
 
-pub(super) async fn read_back(stage: &Path, read: Read) -> Result<Contents, String> {
+pub(super) async fn read_back(stage: &Path, read: Read) -> Result<Contents, ReadError> {
     let stage: PathBuf = stage.to_owned();
     tokio::task::spawn_blocking(move || read(&stage)).await.map_err(|e| e.to_string())?
 }

@@ -122,7 +122,10 @@ fn a_second_ensemble_is_reported_and_not_extended_while_the_survivor_is_unreacha
 /// No copy is accepted as a database, so a backup that is not refused fails later, with another exit code.
 fn try_backup(world: &World, node: Option<&str>) -> Failure {
     let (context, stage) = (world.context(), world.place.join("stage"));
-    world.block_on(backup(&context, node, (&stage, |_| Err("no database".into())), false)).err().unwrap()
+    world
+        .block_on(backup(&context, node, (&stage, |_| Err("no database".to_owned().into())), false))
+        .err()
+        .unwrap()
 }
 
 fn try_history(world: &World) -> Failure {

@@ -168,7 +168,8 @@ fn effect(zoo_cfg: &str, settings: &[Setting]) -> Option<(ServerConfig, Kerberos
     let kerberos = config.kerberos();
     // The other keys that are kept as text have no effect.
     config.properties.clear();
-    Some((ServerConfig { unused: Vec::new(), ..config }, kerberos))
+    config.unused.clear();
+    Some((config, kerberos))
 }
 
 /// The parser's warning, if a setting belongs to a feature that zkctl lacks.

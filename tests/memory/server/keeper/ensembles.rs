@@ -1,6 +1,7 @@
 //! When the flags are offered in an ensemble, and what its leaders are sent.
 
 use super::*;
+use harness::memory::earlier_release::MissingFeatures;
 use zkctl_core::zab::Service;
 
 fn three(make: fn(ServerParts) -> Server) -> MemoryCluster {
@@ -57,7 +58,8 @@ fn an_absent_voter_an_election_and_a_restart_withdraw_nothing() {
 fn an_older_voter_withholds_the_flags_until_it_is_seen_upgraded() {
     let mut stage = three(with_setting::<true>);
     let early = Session::with_flags(&mut stage, 2);
-    restart(&mut stage, 1, earlier_release);
+    stage.earlier_releases.insert(1, MissingFeatures::KEEPER_WRITES);
+    restart(&mut stage, 1, with_setting::<false>);
     assert!(!offers(&mut stage, 2) && !offers(&mut stage, 3));
     assert!(has_logged(&stage, "voter 1 ran Apache ZooKeeper or an earlier zkctl"));
     assert_eq!(early.ask(&mut stage, create_if_absent("/a")), created("/a"));
@@ -67,6 +69,7 @@ fn an_older_voter_withholds_the_flags_until_it_is_seen_upgraded() {
     stage.kill(1);
     stage.pass(2000);
     assert!(!offers(&mut stage, 2) && !offers(&mut stage, 3));
+    stage.earlier_releases.clear();
     stage.start_again(1, with_setting::<true>);
     stage.pass(1000);
     assert!([1, 2, 3].into_iter().all(|sid| offers(&mut stage, sid)));
@@ -77,7 +80,8 @@ fn a_held_write_goes_only_to_a_next_leader_that_knows_it() {
     for is_older in [false, true] {
         let mut stage = three(with_setting::<true>);
         let (keeper, plain) = (Session::with_flags(&mut stage, 1), Session::with_flags(&mut stage, 1));
-        restart(&mut stage, 2, if is_older { earlier_release } else { with_setting::<false> });
+        stage.earlier_releases.extend(is_older.then_some((2, MissingFeatures::KEEPER_WRITES)));
+        restart(&mut stage, 2, with_setting::<false>);
         stage.stall(1, 3);
         let (new_write, old_write) = ([create_if_absent("/a")], [create("/b", b"")]);
         keeper.send(&mut stage, &new_write);
@@ -100,7 +104,7 @@ fn an_observer_learns_through_its_master_what_the_leader_runs() {
     fn make<const LEADER_IS_OLDER: bool>(mut parts: ServerParts) -> Server {
         parts.settings.zab.observer_master_port = Some(harness::memory::settings::OBSERVERS);
         if LEADER_IS_OLDER && parts.settings.me.0 == 3 {
-            earlier_release(parts)
+            with_setting::<false>(parts)
         } else {
             with_setting::<true>(parts)
         }
@@ -108,7 +112,7 @@ fn an_observer_learns_through_its_master_what_the_leader_runs() {
     let mut stage = MemoryCluster::ensemble_observed(&[4], make::<false>);
     stage.pass(3000);
     assert_eq!(Session::with_flags(&mut stage, 4).ask(&mut stage, create_if_absent("/a")), created("/a"));
-    let mut stage = MemoryCluster::ensemble_observed(&[4], make::<true>);
+    let mut stage = MemoryCluster::of_releases(&[4], &[(3, MissingFeatures::KEEPER_WRITES)], make::<true>);
     stage.pass(3000);
     assert!(leads(&stage, 3) && !offers(&mut stage, 4));
 }

@@ -1,14 +1,13 @@
 //! Long lists, and the multiReads that the flags make ClickHouse send.
 
 use super::*;
-use zkctl_core::server::{Event, MemoryLimit};
+use zkctl_core::server::Event;
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::wire::errcode::ErrorCode;
 
-fn with_megabytes<const MB: u64>(parts: ServerParts) -> Server {
-    let mut server = with_setting::<true>(parts);
-    server.limit_memory(MemoryLimit { capacity: Some(MB << 20), ..MemoryLimit::default() });
-    server
+fn with_megabytes<const MB: u64>(mut parts: ServerParts) -> Server {
+    parts.memory.capacity = Some(MB << 20);
+    with_setting::<true>(parts)
 }
 
 /// Reads the answer piece by piece. `between` runs after each piece, with its number.

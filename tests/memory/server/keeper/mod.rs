@@ -9,23 +9,15 @@ use harness::history::acl::Acl;
 use harness::history::keeper::KeeperOp;
 use harness::history::{Op, Outcome, codec};
 use harness::memory::cluster::MemoryCluster;
-use harness::memory::settings::TICK_MS;
 use zkctl_core::server::{Server, ServerParts};
-use zkctl_core::zab::Failover;
 use zkctl_proto::jute::Reader;
 use zkctl_proto::wire::frame;
 use zkctl_proto::wire::reply::ReplyHeader;
 
-/// A server that knows nothing of the extensions.
-fn earlier_release(mut parts: ServerParts) -> Server {
+fn with_setting<const IS_ON: bool>(mut parts: ServerParts) -> Server {
     (parts.settings.frame_max, parts.settings.txn_max) = (0xf_ffff, 2 << 20);
-    Server::new(parts).with_failover(Failover::by_default(TICK_MS))
-}
-
-fn with_setting<const IS_ON: bool>(parts: ServerParts) -> Server {
-    let mut server = earlier_release(parts).with_namespace_metrics(4);
-    server.know_keeper_extensions(IS_ON);
-    server
+    (parts.settings.keeper_extensions, parts.settings.namespaces_max) = (IS_ON, 4);
+    Server::new(parts)
 }
 
 #[derive(Clone, Copy)]

@@ -38,7 +38,7 @@ impl World {
     /// Server `sid` has handled its deadlines.
     pub(crate) fn check_dead_clients(&mut self, sid: u64) -> Check {
         let Some(server) = &self.nodes[&sid].server else { return Ok(()) };
-        let Some(epoch) = server.zab().leading_epoch().filter(|_| self.options.failover.is_some()) else {
+        let Some(epoch) = server.zab().leading_epoch() else {
             return Ok(());
         };
         let zab = server.zab();

@@ -40,10 +40,6 @@ fn is_down(server: &Server) -> bool {
 }
 
 impl World {
-    fn hold_ms(&self) -> Option<u64> {
-        self.options.failover.map(|failover| failover.hold_ms)
-    }
-
     /// A server has taken a step.
     pub(crate) fn observe_step(&mut self, sid: u64) {
         let (node, observed) = (&self.nodes[&sid], &mut self.observed);
@@ -112,7 +108,7 @@ impl World {
         };
         *until = asked + timeout_ms * 2 / 3;
         // The rule tolerates a difference between clocks that depends on the limits. Random seeds exceed it, and `locks` does not.
-        let is_promised = self.options.failover.is_some() && !self.options.skew;
+        let is_promised = !self.options.skew;
         let expiries = self.observed.expiries.get(&session).into_iter().flatten();
         let mut known = expiries.filter(|(_, members)| is_promised && members.contains(&Sid(sid as i64)));
         match known.find(|(zxid, _)| self.invariants.sequence.has(*zxid) == Some(true)) {
@@ -126,8 +122,8 @@ impl World {
     /// The actions of a server's turn.
     pub(crate) fn check_held_output(&self, sid: u64, actions: &[Action]) -> Check {
         for action in actions {
-            if let Action::ClientSend { conn, .. } = action
-                && !actions.contains(&Action::ClientClose(*conn))
+            if let Action::ClientSend { conn, .. } | Action::ClientSendEvents { conn, .. } = action
+                && !actions.iter().any(|other| matches!(other, Action::ClientClose(closed) if closed == conn))
             {
                 self.check_may_answer(sid, conn.0)?;
             }
@@ -136,7 +132,7 @@ impl World {
     }
 
     pub(crate) fn check_may_answer(&self, sid: u64, conn: u64) -> Check {
-        match self.hold_ms().is_some() && self.nodes[&sid].server.as_ref().is_some_and(is_down) {
+        match self.nodes[&sid].server.as_ref().is_some_and(is_down) {
             true => Err(format!("Hold: {sid} has no leader, and answers on connection {conn}")),
             false => Ok(()),
         }
@@ -145,7 +141,8 @@ impl World {
     /// A server has handled its deadlines.
     pub(crate) fn check_hold_ends(&self, sid: u64) -> Check {
         let server = self.nodes[&sid].server.as_ref().filter(|server| is_down(server));
-        let (Some(server), Some(hold_ms)) = (server, self.hold_ms()) else { return Ok(()) };
+        let Some(server) = server else { return Ok(()) };
+        let hold_ms = self.options.failover.hold_ms;
         let held_ms = self.observed.down_since.get(&sid).map_or(0, |since| self.now - since);
         for (id, conn) in self.conns.iter().filter(|(_, conn)| conn.node == sid) {
             let (sync_ms, timeout_ms) =
@@ -169,7 +166,7 @@ impl World {
 
     pub(super) fn check_moved(&self, sequence: &[Witness]) -> Check {
         let mut last = BTreeMap::new();
-        let is_promised = self.hold_ms().is_some_and(|ms| ms > 0);
+        let is_promised = self.options.failover.hold_ms > 0;
         // The end of a session is the last thing that its client wants, wherever it is.
         let writes =
             sequence.iter().filter(|w| is_promised && w.cxid > 0 && w.err == 0 && w.kind != CLOSE_SESSION);

@@ -61,7 +61,7 @@ fn make_plain(options: &mut Options) {
     (options.skew, options.lingering, options.unreachable, options.backs_off) = (false, false, false, false);
     (options.auth, options.intruders, options.quotas, options.expiring) = (false, false, false, false);
     (options.local_sessions, options.observer_masters, options.read_only) = (false, false, false);
-    (options.impatient, options.half_open, options.watches_files) = (false, false, false);
+    (options.impatient, options.half_open) = (false, false);
     (options.slow_disk, options.reset_bytes, options.fronts, options.clients) = (0, 0, 0, 0);
     (options.snap_count, options.prealloc, options.log_bytes) = (1000, 0, None);
     (options.slice, options.turn_work, options.window) = (512 << 10, limits::TURN_WORK, (100, 1 << 20));
@@ -74,7 +74,7 @@ fn new_world(setup: Setup) -> World {
         make_plain(options);
         (options.voters, options.observers) = (LEADER, setup.servers - LEADER);
         options.limits = (2 * SYNC_LIMIT, SYNC_LIMIT);
-        options.failover = Some(Failover { silence_ms: setup.silence_ms, ..Failover::by_default(TICK_MS) });
+        options.failover = Failover { hold_ms: TICK_MS, silence_ms: setup.silence_ms };
     });
     for (sid, rate) in (1..=setup.servers).zip(setup.rates) {
         world.nodes.get_mut(&sid).unwrap().rate = rate;

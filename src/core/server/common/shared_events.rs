@@ -16,7 +16,7 @@ use zkctl_proto::wire::reply::put_event;
 
 /// The work of finding an event for a client, and of one comparison in an ACL check, in bytes copied.
 const EVENT_WORK: usize = 64;
-pub(super) const COMPARISON_WORK: usize = 8;
+pub(crate) const COMPARISON_WORK: usize = 8;
 
 /// The events of one txn.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ struct Cursor {
 }
 
 /// Collects the events of a txn while it is applied.
-pub(super) struct Recorder {
+pub(crate) struct Recorder {
     burst: Burst,
     /// The list of each audience, and the number of its members.
     lists: BTreeMap<Audience, (u32, usize)>,
@@ -51,14 +51,14 @@ pub(super) struct Recorder {
 }
 
 impl Recorder {
-    pub(super) fn new(number: u64, rules: Arc<AuthRules>) -> Recorder {
+    pub(crate) fn new(number: u64, rules: Arc<AuthRules>) -> Recorder {
         let burst =
             Burst { number, rules, frames: Vec::new(), events: Vec::new(), lists: Vec::new(), size: 0 };
         Recorder { burst, lists: BTreeMap::new(), cursors: BTreeMap::new(), acls: BTreeSet::new() }
     }
 
     /// Fires the watches of a change, and records its event. Returns the number of watches.
-    pub(super) fn fire(
+    pub(crate) fn fire(
         &mut self,
         watches: &mut WatchTable,
         trigger: &Trigger<'_>,
@@ -92,7 +92,7 @@ impl Recorder {
     }
 
     /// Records an event for these watchers, and returns its number.
-    pub(super) fn add(&mut self, trigger: &Trigger<'_>, acl: Option<&SharedAcl>, watchers: &[ConnId]) -> u32 {
+    pub(crate) fn add(&mut self, trigger: &Trigger<'_>, acl: Option<&SharedAcl>, watchers: &[ConnId]) -> u32 {
         let (burst, acl) = (&mut self.burst, acl.filter(|acl| !acl.is_open()));
         let event = burst.events.len() as u32;
         put_event(&mut burst.frames, trigger.kind, trigger.path, trigger.zxid.wire());
@@ -105,7 +105,7 @@ impl Recorder {
     }
 
     /// Each watcher with its events. The caller must set their identities.
-    pub(super) fn finish(self) -> impl Iterator<Item = (ConnId, SharedEvents)> {
+    pub(crate) fn finish(self) -> impl Iterator<Item = (ConnId, SharedEvents)> {
         let mut burst = self.burst;
         let lists: usize =
             burst.lists.iter().map(|list| size_of::<Vec<u32>>() + size_of_val(&list[..])).sum();
@@ -126,7 +126,7 @@ pub struct SharedEvents {
     /// A client gets an event once, however many of its watches fire.
     last: Option<u32>,
     /// The client's identities at the time of the txn, encoded.
-    pub(super) identities: Bytes,
+    pub(crate) identities: Bytes,
 }
 
 impl SharedEvents {
