@@ -18,8 +18,8 @@ pub const IDENTITIES_BYTES_MAX: usize = 64 << 10;
 pub const ACL_ENTRIES_MAX: usize = 4096;
 /// How much the ACL checks of one request, read or write, may cost, in comparisons of two ids: some tens of milliseconds.
 pub const READ_ACL_COST_MAX: usize = 5_000_000;
-/// Likewise for one batch of reads at a front: a millisecond or two. The core may be waiting for the tree.
-pub const FRONT_ACL_COST_MAX: usize = 250_000;
+/// Likewise for one batch of reads in an I/O thread: a millisecond or two. The core may be waiting for the tree.
+pub const IO_THREAD_ACL_COST_MAX: usize = 250_000;
 /// The largest stored ACL, in bytes.
 pub const ACL_BYTES_MAX: usize = JUTE_MAX_BUFFER;
 /// How many delivered txns stay in memory for DIFFs. Apache keeps 500 (`zookeeper.commitLogCount`). With more of them,
@@ -76,16 +76,16 @@ pub const CLIENT_OUTPUT_BYTES: usize = 256 << 20;
 /// How many bytes of watch events may wait for a client that has stopped reading before its connection is closed.
 pub const CLIENT_EVENTS_BYTES_MAX: usize = 4 << 20;
 /// The most threads for clients' sockets that zoo.cfg may ask for (`zkctl.fronts`).
-pub const FRONTS_MAX: usize = 64;
-/// How many bytes of requests a front may pass on before the main loop has handled them.
-pub const FRONT_BYTES_MAX: usize = 1 << 20;
-/// How many bytes of answers a front makes for a client before it sends them. Longer multiReads are left to the core.
-pub const FRONT_ANSWERS_MAX: usize = 256 << 10;
-/// How many bytes of new watches a front may note before the core has collected them: some thousand watches.
-pub const FRONT_WATCH_BYTES_MAX: usize = 128 << 10;
-/// For how many milliseconds a front answers after the core last collected its notes, which it does every second. If the core hangs,
+pub const IO_THREADS_MAX: usize = 64;
+/// How many bytes of requests an I/O thread may pass on before the main loop has handled them.
+pub const IO_THREAD_BYTES_MAX: usize = 1 << 20;
+/// How many bytes of answers an I/O thread makes for a client before it sends them. Longer multiReads are left to the core.
+pub const IO_THREAD_ANSWERS_MAX: usize = 256 << 10;
+/// How many bytes of new watches an I/O thread may note before the core has collected them: some thousand watches.
+pub const IO_THREAD_WATCH_BYTES_MAX: usize = 128 << 10;
+/// For how many milliseconds an I/O thread answers after the core last collected its notes, which it does every second. If the core hangs,
 /// sessions are not renewed, and clients must notice that. A third of the session's timeout counts if that is less.
-pub const FRONT_ALONE_MS: u64 = 1250;
+pub const IO_THREAD_ALONE_MS: u64 = 1250;
 /// The largest reply to a multiRead, in bytes. A short request may ask for the same znode thousands of times. Clients
 /// accept much less.
 pub const MULTI_READ_BYTES_MAX: usize = 64 << 20;

@@ -120,7 +120,7 @@ mutants! {
     FreshAnswerIgnored = "fresh_answer_ignored" from "failover, no needless election",
     /// A server without a leader sends replies and events to its held clients.
     HeldOutputSent = "held_output_sent" from "failover, held clients hear nothing",
-    /// A front goes on answering a held client.
+    /// An I/O thread goes on answering a held client.
     PermitOutlivesLeader = "permit_outlives_leader" from "failover, held clients hear nothing",
     /// Each further election begins the hold anew.
     HoldRestarts = "hold_restarts" from "failover, a hold ends",
@@ -338,27 +338,27 @@ mutants! {
     /// setWatches sends no events for changes made while the client was disconnected.
     SetWatchesMissesChange = "set_watches_misses_change" from "ZOOKEEPER-3144, -3249",
 
-    // --- fronts ---
-    /// The core lets a front answer reads while a write of the connection is unanswered.
-    PermitBeforeAnswer = "permit_before_answer" from "fronts, a client's own writes",
-    /// A front goes on answering reads after it has forwarded a request.
-    PermitOutlivesWrite = "permit_outlives_write" from "fronts, a client's own writes",
-    /// A front accepts a permit that has crossed a forwarded request.
-    LatePermitAccepted = "late_permit_accepted" from "fronts, a client's own writes",
-    /// A front shows a change whose watch event is still on its way to the front.
-    ReadOvertakesEvent = "read_overtakes_event" from "fronts, events before data",
-    /// A front answers a connection that the core has closed, and whose watches no longer fire.
-    PermitOutlivesConnection = "permit_outlives_connection" from "fronts, events before data",
-    /// A txn is applied before the watches that fronts have noted are collected.
-    NotedWatchMissesChange = "noted_watch_misses_change" from "fronts, no event is lost",
-    /// removeWatches does not find a watch that a front has noted.
-    NotedWatchNotRemoved = "noted_watch_not_removed" from "fronts, removeWatches",
+    // --- I/O threads ---
+    /// The core lets an I/O thread answer reads while a write of the connection is unanswered.
+    PermitBeforeAnswer = "permit_before_answer" from "I/O threads, a client's own writes",
+    /// An I/O thread goes on answering reads after it has forwarded a request.
+    PermitOutlivesWrite = "permit_outlives_write" from "I/O threads, a client's own writes",
+    /// An I/O thread accepts a permit that has crossed a forwarded request.
+    LatePermitAccepted = "late_permit_accepted" from "I/O threads, a client's own writes",
+    /// An I/O thread shows a change whose watch event is still on its way to the I/O thread.
+    ReadOvertakesEvent = "read_overtakes_event" from "I/O threads, events before data",
+    /// An I/O thread answers a connection that the core has closed, and whose watches no longer fire.
+    PermitOutlivesConnection = "permit_outlives_connection" from "I/O threads, events before data",
+    /// A txn is applied before the watches that I/O threads have noted are collected.
+    NotedWatchMissesChange = "noted_watch_misses_change" from "I/O threads, no event is lost",
+    /// removeWatches does not find a watch that an I/O thread has noted.
+    NotedWatchNotRemoved = "noted_watch_not_removed" from "I/O threads, removeWatches",
     /// A noted watch is registered although its connection has ended.
-    WatchOfClosedClientKept = "watch_of_closed_client_kept" from "fronts, no watch is left behind",
-    /// Reads and pings that a front answers do not keep the session alive.
-    FrontTouchesLost = "front_touches_lost" from "fronts, session liveness",
-    /// A front checks ACLs against the identities that a connection had before its addauth.
-    FrontKeepsIdentities = "front_keeps_identities" from "fronts, ACLs",
+    WatchOfClosedClientKept = "watch_of_closed_client_kept" from "I/O threads, no watch is left behind",
+    /// Reads and pings that an I/O thread answers do not keep the session alive.
+    IoThreadTouchesLost = "io_thread_touches_lost" from "I/O threads, session liveness",
+    /// An I/O thread checks ACLs against the identities that a connection had before its addauth.
+    IoThreadKeepsIdentities = "io_thread_keeps_identities" from "I/O threads, ACLs",
     /// A request that waits gets the identities that its connection adds meanwhile.
     RequestGetsLaterIdentity = "request_gets_later_identity" from "pipelines, ACLs",
     ;

@@ -161,7 +161,7 @@ fn run(
             oracle,
             encryption,
             kerberos,
-            io_threads: config.zkctl.fronts.map(|fronts| fronts as usize),
+            io_threads: config.zkctl.fronts.map(|io_threads| io_threads as usize),
             memory: memory::watch(&config, &waker)?,
         })
     };

@@ -10,7 +10,7 @@ use x509_parser::x509::X509Version;
 
 use super::der;
 use super::general_names;
-use super::refusal::{Refusal, printable};
+use super::refusal::{ChainError, printable};
 use super::x500::{self, Canonical};
 
 /// The last numbers of the extensions under 2.5.29 that are checked: key usage, alternative names, basic constraints,
@@ -45,9 +45,9 @@ impl<'a> Deref for Certificate<'a> {
 }
 
 impl<'a> Certificate<'a> {
-    pub(super) fn leaf(der: &'a [u8]) -> Result<Certificate<'a>, Refusal> {
+    pub(super) fn leaf(der: &'a [u8]) -> Result<Certificate<'a>, ChainError> {
         let parsed = Certificate::issuer(der).map(|parsed| Certificate { is_leaf: true, ..parsed });
-        parsed.ok_or_else(|| Refusal::Invalid("it is malformed".into()))
+        parsed.ok_or_else(|| ChainError::Invalid("it is malformed".into()))
     }
 
     pub(super) fn issuer(der: &'a [u8]) -> Option<Certificate<'a>> {
@@ -66,12 +66,12 @@ impl<'a> Certificate<'a> {
     }
 
     /// A refusal whose text is this certificate and `predicate`.
-    pub(super) fn flaw(&self, predicate: &str) -> Refusal {
-        Refusal::Invalid(format!("{} {predicate}", self.called()))
+    pub(super) fn flaw(&self, predicate: &str) -> ChainError {
+        ChainError::Invalid(format!("{} {predicate}", self.called()))
     }
 
     /// Fails with [`Certificate::flaw`] unless the condition holds.
-    pub(super) fn require(&self, holds: bool, otherwise: &str) -> Result<(), Refusal> {
+    pub(super) fn require(&self, holds: bool, otherwise: &str) -> Result<(), ChainError> {
         if holds { Ok(()) } else { Err(self.flaw(otherwise)) }
     }
 
@@ -91,7 +91,7 @@ impl<'a> Certificate<'a> {
     }
 
     /// Refuses what Java cannot parse. That ends a handshake wherever in the chain it is, even if the certificate is trusted.
-    pub(super) fn check_encoding(&self) -> Result<(), Refusal> {
+    pub(super) fn check_encoding(&self) -> Result<(), ChainError> {
         let is_old = self.version().0 < X509Version::V3.0 && !self.has_extension_list();
         let has_ids = self.issuer_uid.is_some() || self.subject_uid.is_some();
         let fits = self.has_version_3() || (is_old && !(has_ids && self.version() == X509Version::V1));
@@ -127,7 +127,7 @@ impl<'a> Certificate<'a> {
     }
 
     /// Refuses a certificate with a restriction that would go unnoticed. Only after this may a missing extension count as absent.
-    pub(super) fn check_form(&self) -> Result<(), Refusal> {
+    pub(super) fn check_form(&self) -> Result<(), ChainError> {
         self.check_encoding()?;
         for extension in self.extensions() {
             let is_checked = matches!(extension.oid.as_bytes(), [85, 29, last] if CHECKED.contains(last));
@@ -144,7 +144,7 @@ impl<'a> Certificate<'a> {
         Ok(())
     }
 
-    fn extension_flaw(&self, problem: &str, extension: &X509Extension<'_>) -> Refusal {
+    fn extension_flaw(&self, problem: &str, extension: &X509Extension<'_>) -> ChainError {
         self.flaw(&format!("has {problem} extension, {}", printable(&extension.oid.to_id_string())))
     }
 }

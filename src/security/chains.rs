@@ -10,7 +10,7 @@ use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 use super::certificate::Certificate;
 use super::crls::{self, Crls};
 use super::path_rules::{self, Usage};
-use super::refusal::Refusal;
+use super::refusal::ChainError;
 use super::revoked_names::{self, RevokedNames};
 use super::signatures::{Algorithms, BadSignature};
 use super::x500::Canonical;
@@ -71,7 +71,7 @@ impl Validator {
         others: &[CertificateDer<'_>],
         usage: Usage,
         now: UnixTime,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ChainError> {
         let leaf = Certificate::leaf(first)?;
         revoked_names::check(&self.revoked, &leaf)?;
         leaf.require(others.len() < CHAIN_MAX, "is part of a chain of more than 10 certificates")?;
@@ -93,7 +93,7 @@ impl Validator {
     }
 
     /// Whether a chain that was accepted earlier is refused now because of its name or a CRL entry.
-    pub(super) fn is_revoked(&self, chain: &[CertificateDer<'_>]) -> Option<Refusal> {
+    pub(super) fn is_revoked(&self, chain: &[CertificateDer<'_>]) -> Option<ChainError> {
         let (first, others) = chain.split_first()?;
         if let Err(refusal) = revoked_names::check(&self.revoked, &Certificate::leaf(first).ok()?) {
             return Some(refusal);
@@ -105,11 +105,11 @@ impl Validator {
             .find(|shown| self.crls.listing(shown).is_some())?;
         let [server, client] = [Usage::Server, Usage::Client]
             .map(|usage| self.check(first, others, usage, UnixTime::now()).err());
-        Some(server?.max(client?)).filter(|refusal| matches!(refusal, Refusal::Revoked(_)))
+        Some(server?.max(client?)).filter(|refusal| matches!(refusal, ChainError::Revoked(_)))
     }
 
     /// A certificate that is in the trust store itself needs no issuer and no usage. Unlike in Java, it must not be expired or revoked.
-    fn check_pinned(&self, leaf: &Certificate<'_>, now: u64) -> Result<(), Refusal> {
+    fn check_pinned(&self, leaf: &Certificate<'_>, now: u64) -> Result<(), ChainError> {
         if let Some(file) = self.crls.listing(leaf) {
             return Err(crls::revoked(leaf, file));
         }
@@ -136,11 +136,11 @@ impl Validator {
     }
 
     /// Begins at the anchor, so that no key is used before a CA has vouched for it.
-    fn check_signatures(&self, path: &[&Certificate<'_>]) -> Result<(), Refusal> {
+    fn check_signatures(&self, path: &[&Certificate<'_>]) -> Result<(), ChainError> {
         for pair in path.windows(2).rev() {
             self.algorithms.check_key(pair[1])?;
             self.algorithms.verify_signed(pair[0].as_raw(), pair[1]).map_err(|bad| match bad {
-                BadSignature::Wrong => Refusal::Untrusted,
+                BadSignature::Wrong => ChainError::Untrusted,
                 _ => pair[0].flaw(&bad.predicate()),
             })?;
         }
@@ -148,10 +148,10 @@ impl Validator {
     }
 
     /// Checks a path whose signatures are right.
-    fn check_signed(&self, path: &[&Certificate<'_>], usage: Usage, now: u64) -> Result<(), Refusal> {
+    fn check_signed(&self, path: &[&Certificate<'_>], usage: Usage, now: u64) -> Result<(), ChainError> {
         let rules = path_rules::check(path, usage, now).and_then(|()| self.algorithms.check_key(path[0]));
         match self.crls.check(path, &self.algorithms, now) {
-            Err(revoked @ Refusal::Revoked(_)) => Err(revoked),
+            Err(revoked @ ChainError::Revoked(_)) => Err(revoked),
             status => rules.and(status),
         }
     }
@@ -167,7 +167,7 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    fn extend(&mut self, path: &[&Certificate<'_>]) -> Result<(), Refusal> {
+    fn extend(&mut self, path: &[&Certificate<'_>]) -> Result<(), ChainError> {
         let (validator, shown) = (self.validator, self.shown);
         let wanted = &path[path.len() - 1].issuer_name;
         let anchors = validator.anchors.iter().filter(|(_, subject)| subject == wanted);
@@ -177,7 +177,7 @@ impl Search<'_> {
         };
         let others = shown.iter().filter(|issuer| issuer.subject_name == *wanted && is_new(issuer));
         let others = others.map(|issuer| (issuer, false));
-        let mut refusal = Refusal::Untrusted;
+        let mut refusal = ChainError::Untrusted;
         for (issuer, is_anchor) in anchors.iter().map(|anchor| (anchor, true)).chain(others) {
             self.steps += 1;
             if self.steps > STEPS_MAX {

@@ -11,7 +11,7 @@ use zkctl_proto::time::rfc3339;
 
 use super::certificate::{Certificate, extension};
 use super::pem_text::{self, Label};
-use super::refusal::{Refusal, printable};
+use super::refusal::{ChainError, printable};
 use super::signatures::{Algorithms, BadSignature};
 use super::x500::{self, Canonical};
 use super::{ReadFile, der, stores};
@@ -86,7 +86,7 @@ impl Crls {
         path: &[&Certificate<'_>],
         algorithms: &Algorithms,
         now: u64,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ChainError> {
         if self.0.is_empty() {
             return Ok(());
         }
@@ -101,7 +101,7 @@ impl Crls {
         issuer: &Certificate<'_>,
         algorithms: &Algorithms,
         now: u64,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ChainError> {
         let (mut is_covered, mut problem) = (false, None);
         for crl in self.of(certificate) {
             let usable = crl.check_signer(issuer, algorithms);
@@ -123,8 +123,8 @@ impl Crls {
     }
 }
 
-pub(super) fn revoked(certificate: &Certificate<'_>, file: &str) -> Refusal {
-    Refusal::Revoked(format!("{} is revoked by the CRL in {file}", certificate.called()))
+pub(super) fn revoked(certificate: &Certificate<'_>, file: &str) -> ChainError {
+    ChainError::Revoked(format!("{} is revoked by the CRL in {file}", certificate.called()))
 }
 
 impl Crl {

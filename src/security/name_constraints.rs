@@ -10,14 +10,14 @@ use x509_parser::extensions::{GeneralName, GeneralSubtree, NameConstraints};
 use x509_parser::oid_registry::OID_X509_EXT_NAME_CONSTRAINTS;
 
 use super::certificate::{Certificate, extension};
-use super::refusal::{Refusal, printable};
+use super::refusal::{ChainError, printable};
 use super::{der, general_names, names, x500};
 
 /// How an IPv4 address begins when it is written as one of IPv6.
 const IPV4_MAPPED: [u8; 12] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff];
 
 /// Checks each certificate of a path against the constraints of all above it.
-pub(super) fn check(path: &[&Certificate<'_>]) -> Result<(), Refusal> {
+pub(super) fn check(path: &[&Certificate<'_>]) -> Result<(), ChainError> {
     for (level, issuer) in path.iter().enumerate().skip(1) {
         let Some(constraints) = constraints_of(issuer)? else { continue };
         // Java ignores the anchor's constraints, and under them a client may have any CN.
@@ -59,7 +59,7 @@ fn are_disjoint(one: &NameConstraints<'_>, other: &NameConstraints<'_>) -> bool 
     })
 }
 
-fn constraints_of<'a>(issuer: &'a Certificate<'_>) -> Result<Option<&'a NameConstraints<'a>>, Refusal> {
+fn constraints_of<'a>(issuer: &'a Certificate<'_>) -> Result<Option<&'a NameConstraints<'a>>, ChainError> {
     let Some(raw) = issuer.iter_extensions().find(|raw| raw.oid == OID_X509_EXT_NAME_CONSTRAINTS) else {
         return Ok(None);
     };
@@ -84,7 +84,7 @@ fn check_certificate(
     certificate: &Certificate<'_>,
     constraints: &NameConstraints<'_>,
     checks_common_name: bool,
-) -> Result<(), Refusal> {
+) -> Result<(), ChainError> {
     let subject = certificate.subject();
     let common = subject.iter_common_name().last().filter(|_| checks_common_name);
     let common = common.map(|name| text_of(name.attr_value())).unwrap_or_default();

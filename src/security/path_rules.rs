@@ -6,7 +6,7 @@
 use zkctl_proto::time::rfc3339;
 
 use super::certificate::{Certificate, extension};
-use super::refusal::Refusal;
+use super::refusal::ChainError;
 use super::{name_constraints, names, policies};
 
 /// The side of the connection that shows a certificate.
@@ -17,8 +17,8 @@ pub(super) enum Usage {
 }
 
 /// Checks a path whose signatures are right. `now` is in seconds since 1970.
-pub(super) fn check(path: &[&Certificate<'_>], usage: Usage, now: u64) -> Result<(), Refusal> {
-    let [leaf, intermediates @ .., anchor] = path else { return Err(Refusal::Untrusted) };
+pub(super) fn check(path: &[&Certificate<'_>], usage: Usage, now: u64) -> Result<(), ChainError> {
+    let [leaf, intermediates @ .., anchor] = path else { return Err(ChainError::Untrusted) };
     let issued = &path[..path.len() - 1];
     for certificate in issued {
         certificate.check_form()?;
@@ -45,7 +45,7 @@ pub(super) fn check(path: &[&Certificate<'_>], usage: Usage, now: u64) -> Result
 }
 
 /// Java chooses the anchor by the authority key identifier: by the key's id, and by the serial number of the CA's certificate.
-fn check_anchor_id(issued: &Certificate<'_>, anchor: &Certificate<'_>) -> Result<(), Refusal> {
+fn check_anchor_id(issued: &Certificate<'_>, anchor: &Certificate<'_>) -> Result<(), ChainError> {
     let Some(wanted) = extension!(issued, AuthorityKeyIdentifier) else { return Ok(()) };
     let ids = wanted.key_identifier.as_ref().zip(extension!(anchor, SubjectKeyIdentifier));
     let serial = wanted.authority_cert_serial.filter(|_| anchor.has_version_3());
@@ -56,7 +56,7 @@ fn check_anchor_id(issued: &Certificate<'_>, anchor: &Certificate<'_>) -> Result
     )
 }
 
-fn check_dates(certificate: &Certificate<'_>, now: u64) -> Result<(), Refusal> {
+fn check_dates(certificate: &Certificate<'_>, now: u64) -> Result<(), ChainError> {
     let from = names::period(certificate).start;
     if now < from {
         let [from, now] = [from, now].map(rfc3339);
@@ -67,18 +67,18 @@ fn check_dates(certificate: &Certificate<'_>, now: u64) -> Result<(), Refusal> {
     check_expiry(certificate, now)
 }
 
-pub(super) fn check_expiry(certificate: &Certificate<'_>, now: u64) -> Result<(), Refusal> {
+pub(super) fn check_expiry(certificate: &Certificate<'_>, now: u64) -> Result<(), ChainError> {
     let until = names::period(certificate).end;
     if now > until { Err(certificate.flaw(&format!("has expired, at {}", rfc3339(until)))) } else { Ok(()) }
 }
 
-fn check_issuer(issuer: &Certificate<'_>) -> Result<(), Refusal> {
+fn check_issuer(issuer: &Certificate<'_>) -> Result<(), ChainError> {
     issuer.require(issuer.is_ca(), "may not issue certificates: it lacks the basic constraint CA:TRUE")?;
     let may_sign = extension!(issuer, KeyUsage).is_none_or(|usage| usage.key_cert_sign());
     issuer.require(may_sign, "may not issue certificates: its key usage lacks keyCertSign")
 }
 
-fn check_usage(leaf: &Certificate<'_>, usage: Usage) -> Result<(), Refusal> {
+fn check_usage(leaf: &Certificate<'_>, usage: Usage) -> Result<(), ChainError> {
     /// Netscape's and Microsoft's Server Gated Cryptography, which Java takes for serverAuth.
     const GATED: [&str; 2] = ["2.16.840.1.113730.4.1", "1.3.6.1.4.1.311.10.3.3"];
     let may_sign = extension!(leaf, KeyUsage).is_none_or(|usage| usage.digital_signature());

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use x509_parser::oid_registry::OID_X509_EXT_CERTIFICATE_POLICIES;
 
 use super::certificate::{Certificate, extension};
-use super::refusal::Refusal;
+use super::refusal::ChainError;
 
 /// anyPolicy, 2.5.29.32.0.
 const ANY: &[u8] = &[85, 29, 32, 0];
 
 /// Checks the certificates of a path without its anchor, the peer's first.
-pub(super) fn check(issued: &[&Certificate<'_>]) -> Result<(), Refusal> {
+pub(super) fn check(issued: &[&Certificate<'_>]) -> Result<(), ChainError> {
     // The policies that the next certificate may continue: the leaves of the RFC's tree.
     let mut expected = BTreeSet::from([ANY]);
     // Certificates until a policy is required, until mappings are forbidden, and until anyPolicy no longer counts.
@@ -40,7 +40,7 @@ pub(super) fn check(issued: &[&Certificate<'_>]) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn named_by<'a>(certificate: &'a Certificate<'_>) -> Result<BTreeSet<&'a [u8]>, Refusal> {
+fn named_by<'a>(certificate: &'a Certificate<'_>) -> Result<BTreeSet<&'a [u8]>, ChainError> {
     let policies = extension!(certificate, CertificatePolicies).into_iter().flatten();
     let is_critical =
         certificate.iter_extensions().any(|raw| raw.critical && raw.oid == OID_X509_EXT_CERTIFICATE_POLICIES);
@@ -55,7 +55,7 @@ fn mapped<'a>(
     certificate: &'a Certificate<'_>,
     valid: &BTreeSet<&'a [u8]>,
     may_map: bool,
-) -> Result<BTreeSet<&'a [u8]>, Refusal> {
+) -> Result<BTreeSet<&'a [u8]>, ChainError> {
     let (mut kept, mut renamed) = (valid.clone(), BTreeSet::new());
     for mapping in extension!(certificate, PolicyMappings).into_iter().flat_map(|all| &all.mappings) {
         let (from, to) = (mapping.issuer_domain_policy.as_bytes(), mapping.subject_domain_policy.as_bytes());

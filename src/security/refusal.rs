@@ -9,7 +9,7 @@ const NAME_MAX: usize = 200;
 
 /// Why a chain is not accepted. Of several paths, the greatest refusal is reported.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Refusal {
+pub(super) enum ChainError {
     /// No signatures lead to a trusted certificate.
     Untrusted,
     /// A clause that names the flaw.
@@ -18,11 +18,13 @@ pub(super) enum Refusal {
     Revoked(String),
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for ChainError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Refusal::Untrusted => "the issuing CA is not trusted, or an intermediate certificate is missing",
-            Refusal::Invalid(why) | Refusal::Revoked(why) => why,
+            ChainError::Untrusted => {
+                "the issuing CA is not trusted, or an intermediate certificate is missing"
+            }
+            ChainError::Invalid(why) | ChainError::Revoked(why) => why,
         })
     }
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::certificate::Certificate;
-use super::refusal::Refusal;
+use super::refusal::ChainError;
 use super::{names, x500};
 
 /// The start of a line. The expiry and the subject follow.
@@ -34,11 +34,11 @@ pub fn revoked_lines(names: &RevokedNames) -> String {
     names.iter().map(|(subject, until)| format!("{START}{until} {subject}\n")).collect()
 }
 
-pub(super) fn check(names: &RevokedNames, leaf: &Certificate<'_>) -> Result<(), Refusal> {
+pub(super) fn check(names: &RevokedNames, leaf: &Certificate<'_>) -> Result<(), ChainError> {
     let is_listed =
         || names.get(&x500::text(leaf.subject())).is_some_and(|until| names::period(leaf).end <= *until);
     if !names.is_empty() && is_listed() {
-        return Err(Refusal::Revoked("the certificate was revoked with `zkctl tls revoke`".into()));
+        return Err(ChainError::Revoked("the certificate was revoked with `zkctl tls revoke`".into()));
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ use zkctl_proto::config::ALLOW_WEAK_CERTIFICATES;
 use super::certificate::Certificate;
 use super::der::{self, Element, OID};
 use super::extra_rsa::{self, STRONG_BITS, WEAK_BITS};
-use super::refusal::Refusal;
+use super::refusal::ChainError;
 
 const RSA_SHA1: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, 0x05];
 const ECDSA_SHA1: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x3d, 0x04, 0x01];
@@ -52,7 +52,7 @@ pub(super) fn weak(statement: &str) -> String {
 
 impl Algorithms {
     /// Refuses an RSA key that is too short.
-    pub(super) fn check_key(&self, holder: &Certificate<'_>) -> Result<(), Refusal> {
+    pub(super) fn check_key(&self, holder: &Certificate<'_>) -> Result<(), ChainError> {
         let Some(bits) = extra_rsa::bits(holder.public_key()) else { return Ok(()) };
         let has = || format!("has an RSA key of {bits} bits");
         match bits {

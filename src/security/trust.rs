@@ -13,7 +13,7 @@ use super::certificate::Certificate;
 use super::chains::Validator;
 use super::names::its_certificate;
 use super::path_rules::Usage;
-use super::refusal::{Refusal, handshake_error};
+use super::refusal::{ChainError, handshake_error};
 use super::signatures::BadSignature;
 
 #[derive(Debug)]
@@ -23,7 +23,7 @@ pub(super) struct Trust {
 }
 
 /// The message for a peer that has shown this certificate.
-pub(super) fn refused(certificate: &CertificateDer<'_>, why: &Refusal) -> String {
+pub(super) fn refused(certificate: &CertificateDer<'_>, why: &ChainError) -> String {
     format!("{} is refused: {why}", its_certificate(certificate))
 }
 
@@ -55,9 +55,9 @@ impl Trust {
                 algorithms.verify_handshake(&leaf, (signed.scheme, is_tls13), message, signed.signature());
             verified.map_err(|bad| match bad {
                 BadSignature::Wrong => {
-                    Refusal::Invalid("the handshake is not signed with the certificate's key".into())
+                    ChainError::Invalid("the handshake is not signed with the certificate's key".into())
                 }
-                _ => Refusal::Invalid(format!("the handshake {}", bad.predicate())),
+                _ => ChainError::Invalid(format!("the handshake {}", bad.predicate())),
             })
         });
         verified

@@ -84,7 +84,7 @@ fn a_thread_that_has_to_wait_goes_on() {
             let orders = Arc::new(Mailbox::<()>::new(Arc::clone(&own)));
             let reports = Arc::new(Mailbox::new(Arc::clone(&other)));
             let unhandled = Arc::new(Unhandled::new(0));
-            let front = {
+            let io_thread = {
                 let (orders, reports, unhandled) =
                     (Arc::clone(&orders), Arc::clone(&reports), Arc::clone(&unhandled));
                 shuttle::thread::spawn(move || {
@@ -112,20 +112,20 @@ fn a_thread_that_has_to_wait_goes_on() {
                     handled += 1;
                 }
             }
-            front.join().unwrap();
+            io_thread.join().unwrap();
         },
         orders(),
     );
 }
 
-/// Two fronts read a znode with a watch while the core changes it twice. The tree is the znode's version, and a note is the version at
+/// Two I/O threads read a znode with a watch while the core changes it twice. The tree is the znode's version, and a note is the version at
 /// which a watch was set. `revokes_first`: the core revokes permits before it lends the tree, as `Server::handle` does.
 fn reads_beside_changes(revokes_first: bool) {
     let mut tree = Shared::<u64, Vec<u64>>::new(0);
     let readers = [(); 2].map(|()| tree.add_reader(Vec::new()));
     let generations = [(); 2].map(|()| Arc::new(Generation::default()));
     tree.lend();
-    let front = |(reader, generation): (shared::Reader<u64, Vec<u64>>, Arc<Generation>)| {
+    let io_thread = |(reader, generation): (shared::Reader<u64, Vec<u64>>, Arc<Generation>)| {
         shuttle::thread::spawn(move || {
             let read = |version: &u64, watches: &mut Vec<u64>| {
                 (generation.get() == 0).then(|| {
@@ -138,7 +138,7 @@ fn reads_beside_changes(revokes_first: bool) {
             seen.len()
         })
     };
-    let fronts: Vec<_> = readers.into_iter().zip(generations.clone()).map(front).collect();
+    let io_threads: Vec<_> = readers.into_iter().zip(generations.clone()).map(io_thread).collect();
     let mut collected = 0;
     for version in 0..2 {
         let mut watches = Vec::new();
@@ -156,13 +156,13 @@ fn reads_beside_changes(revokes_first: bool) {
             .for_each(|(g, _)| g.raise());
         tree.lend();
     }
-    let answered: usize = fronts.into_iter().map(|front| front.join().unwrap()).sum();
+    let answered: usize = io_threads.into_iter().map(|io_thread| io_thread.join().unwrap()).sum();
     tree.visit_notes(|notes| collected += notes.len());
     assert_eq!(collected, answered, "a watch is lost");
 }
 
 #[test]
-fn no_front_shows_a_change_before_its_event_or_loses_a_watch() {
+fn no_io_thread_shows_a_change_before_its_event_or_loses_a_watch() {
     shuttle::check_random(|| reads_beside_changes(true), orders());
 }
 

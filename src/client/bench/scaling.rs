@@ -282,7 +282,7 @@ pub fn run(options: &BenchOptions, mut each: impl FnMut(&Row)) -> io::Result<Sca
     } else {
         (&own, vec![&own])
     };
-    let most = servers.len().min(limits::FRONTS_MAX);
+    let most = servers.len().min(limits::IO_THREADS_MAX);
     let mut scaling = Scaling { cores: count, apart, rows: Vec::new() };
     let mut fronts = 0;
     while fronts <= most {

@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use std::slice;
 use zkctl_proto::wire::quorum::AuthInfo;
 
-/// Checks for up to so many identities, of up to so many bytes each, are ordinary work: they are not counted or remembered.
+/// Checks for up to this many identities, of up to this many bytes each, are ordinary work: they are not counted or remembered.
 const FEW_IDENTITIES: usize = 4;
 const SHORT_ID: usize = 256;
-/// Comparing so many bytes of two ids counts as one more comparison.
+/// Comparing this many bytes of two ids counts as one more comparison.
 const BYTES_PER_COMPARISON: usize = 64;
 
 pub(crate) struct Access<'a> {

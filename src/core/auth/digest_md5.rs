@@ -74,11 +74,11 @@ pub enum Reply {
 }
 
 /// Why authentication has failed, for the server's log. The client is not told.
-pub type Refusal = &'static str;
+pub type DigestError = &'static str;
 
 impl Login {
     /// Handles a client's token. `once` must differ for each authentication, as a connection's number does.
-    pub fn answer(&mut self, accounts: &Accounts, once: u64, token: &[u8]) -> Result<Reply, Refusal> {
+    pub fn answer(&mut self, accounts: &Accounts, once: u64, token: &[u8]) -> Result<Reply, DigestError> {
         match std::mem::replace(self, Login::Over) {
             Login::NotBegun => {
                 let (realm, nonce) = (accounts.service.realm, accounts.nonce(once));
@@ -93,7 +93,7 @@ impl Login {
     }
 }
 
-fn check(accounts: &Accounts, nonce: &str, token: &[u8]) -> Result<Reply, Refusal> {
+fn check(accounts: &Accounts, nonce: &str, token: &[u8]) -> Result<Reply, DigestError> {
     let Accounts { service, users, .. } = accounts;
     if token.len() > ANSWER_MAX {
         return Err("the response to the challenge is too long");
@@ -246,7 +246,7 @@ mod tests {
             .collect()
     }
 
-    fn login(service: Service, nonce: &str, answer: &str) -> Result<(String, String), Refusal> {
+    fn login(service: Service, nonce: &str, answer: &str) -> Result<(String, String), DigestError> {
         let accounts = Accounts { service, users: users(), secret: [0; 32] };
         let mut login = Login::Challenged { nonce: nonce.into() };
         let reply = login.answer(&accounts, 1, answer.as_bytes());

@@ -33,16 +33,16 @@ fn parse_v6(text: &str, bytes: &mut [u8; 16]) -> Option<()> {
         }
         part.split(':').map(|s| if s.len() > 4 { None } else { u16::from_str_radix(s, 16).ok() }).collect()
     };
-    let (front, back) = match text.split_once("::") {
+    let (io_thread, back) = match text.split_once("::") {
         None => (segments(text)?, Vec::new()),
-        Some((front, back)) => (segments(front)?, segments(back)?),
+        Some((io_thread, back)) => (segments(io_thread)?, segments(back)?),
     };
-    let total = front.len() + back.len();
+    let total = io_thread.len() + back.len();
     if total > 8 || (total == 8) == text.contains("::") {
         return None;
     }
     let at = 8 - back.len();
-    let placed = front.iter().enumerate().chain(back.iter().enumerate().map(|(i, s)| (at + i, s)));
+    let placed = io_thread.iter().enumerate().chain(back.iter().enumerate().map(|(i, s)| (at + i, s)));
     for (i, segment) in placed {
         bytes[2 * i..2 * i + 2].copy_from_slice(&segment.to_be_bytes());
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use zkctl_proto::wire::acl::{AclList, perms};
 use zkctl_proto::wire::quorum::AuthInfo;
 
-/// A list of up to so many entries, none of them `ip`, is compared as it is stored. Trees can have millions of such lists.
+/// A list of up to this many entries, none of them `ip`, is compared as it is stored. Trees can have millions of such lists.
 const PLAIN_ENTRIES_MAX: usize = 4;
 
 /// An ACL that znodes, outstanding changes and unsent watch events share.

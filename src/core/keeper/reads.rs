@@ -14,7 +14,7 @@ use zkctl_proto::wire::request::{MultiOp, WatchedRequest};
 
 /// What `expected_bytes` counts for the header and stat of a result, and for a child's name, stat or data.
 const PART_BYTES: usize = 96;
-/// A multiRead fails beyond so many bytes. The rest of what a frame can hold is for its headers.
+/// A multiRead fails beyond this many bytes. The rest of what a frame can hold is for its headers.
 const ANSWER_BYTES_MAX: usize = i32::MAX as usize - 1024;
 
 type Reads<'a> = Reading<'a, WatchTable>;

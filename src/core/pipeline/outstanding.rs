@@ -186,7 +186,7 @@ impl OutstandingChanges {
         self.lose_children(tree, &parent, siblings, zxid);
     }
 
-    /// The last of `closes` deletes so many children of a znode.
+    /// The last of `closes` deletes this many children of a znode.
     fn lose_children(&mut self, tree: &Tree, path: &str, count: usize, zxid: Zxid) {
         let Some(mut state) = self.get(tree, path).filter(|_| count > 0) else { return };
         let before = state.digest;

@@ -118,7 +118,7 @@ impl Prepare {
         self.quotas.exceeded.take()
     }
 
-    /// From now on, writes that would grow the tree beyond so many bytes fail.
+    /// From now on, writes that would grow the tree beyond this many bytes fail.
     pub(crate) fn limit_tree(&mut self, limit: Option<u64>, tree: &Tree) {
         self.tree_limit.set(limit, || tree.memory_bytes());
     }

@@ -27,7 +27,7 @@ use zkctl_proto::wire::request::{self, MultiOp, MultiOps, PathIntRequest, SetWat
 pub(crate) const MULTI_READ_UNSIZED: usize = 1 << 20;
 /// Likewise for a list of children.
 pub(crate) const LIST_UNSIZED: usize = limits::CLIENT_OUT_BYTES_MAX;
-/// A multiRead fails if it goes on after listing so many children. Each costs a cache miss, however short its name is.
+/// A multiRead fails if it goes on after listing this many children. Each costs a cache miss, however short its name is.
 pub(crate) const MULTI_READ_CHILDREN_MAX: usize = 1_000_000;
 /// Type, end flag and error of one result.
 const MULTI_HEADER_LEN: usize = 9;
@@ -70,7 +70,7 @@ pub struct Reading<'a, W> {
     pub visited: usize,
     /// How many bytes were copied or measured for multiReads and lists, and are not in the answer's buffer.
     pub(crate) discarded: usize,
-    /// A multiRead fails when its answer has grown beyond so many bytes.
+    /// A multiRead fails when its answer has grown beyond this many bytes.
     pub(crate) multi_max: usize,
     pub(crate) multi_limits: MultiReadLimits,
     /// What the checks of ACLs have cost beyond the ordinary, in comparisons of two ids.
@@ -83,7 +83,7 @@ pub struct Reading<'a, W> {
     pub(crate) gaps: Option<Vec<Gap>>,
     /// The bytes of the gaps.
     pub(crate) gap_bytes: usize,
-    /// A request has failed because its answer has at least so many bytes.
+    /// A request has failed because its answer has at least this many bytes.
     pub(crate) too_long: Option<usize>,
 }
 

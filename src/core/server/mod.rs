@@ -8,7 +8,7 @@
 //! | `common` | no state: events, actions, settings, permits |
 //! | `startup` | no state: makes the settings, and reads the disk at the start |
 //! | `metrics` | counters, latencies, slow operations, debug lines |
-//! | `front` | reads in other threads, and the notes that they leave |
+//! | `io_thread` | reads in other threads, and the notes that they leave |
 //! | `replica` | Zab, this server's role, read-only mode, stopping |
 //! | `database` | tree, session table, storage, snapshots |
 //! | `peers` | links to other servers, transfers to learners |
@@ -54,7 +54,7 @@ mod budget;
 mod common;
 mod connections;
 mod database;
-mod front;
+mod io_thread;
 mod lock_deadlines;
 mod memory;
 mod metrics;
@@ -69,11 +69,11 @@ mod writes;
 
 pub use admin::{Listing, Load, VERSION};
 pub use common::{
-    Action, AuditLine, ConfFacts, Event, GssAction, GssEvent, GssOutcome, Intake, KerberosRoles, Level,
-    OrderId, Party, PeerLogins, PeerPort, PeerPrincipals, Permit, ProcessFacts, RareWarning, Settings,
+    Action, AuditLine, CommandId, ConfFacts, Event, GssAction, GssEvent, GssOutcome, Intake, KerberosRoles,
+    Level, Party, PeerLogins, PeerPort, PeerPrincipals, Permit, ProcessFacts, RareWarning, Settings,
     SharedEvents, Unsent, closed_text, not_logged,
 };
-pub use front::{Front, FrontClient, FrontOutput};
+pub use io_thread::{IoThreadClient, IoThreadOutput, IoThreadReader};
 pub use lock_deadlines::LockDeadlines;
 pub use memory::{AccountId, Cause, CutOff, MemoryLimit, OutputLedger, Usage, client_share};
 pub use metrics::{LoadSample, LoadSamples, Stats};
@@ -107,7 +107,7 @@ const PAUSE_MS: u64 = 500;
 ///    connection and link, and one log batch. If executing the actions causes further events, another `Event::TurnEnd` follows them.
 /// 4. After `Action::Exit`, the server ignores all events.
 ///
-/// Between two events, the caller may ask the server anything, and each [`Front`] may answer reads in its I/O thread.
+/// Between two events, the caller may ask the server anything, and each [`IoThreadReader`] may answer reads in its I/O thread.
 ///
 /// # Invariants
 ///
@@ -163,9 +163,9 @@ impl Server {
         server
     }
 
-    /// A new front, which can answer reads in another thread.
-    pub fn add_front(&mut self) -> Front {
-        self.db.add_front(&self.settings, Meter::new(self.metrics.namespaces().is_some()))
+    /// A new I/O thread, which can answer reads in another thread.
+    pub fn add_reader(&mut self) -> IoThreadReader {
+        self.db.add_reader(&self.settings, Meter::new(self.metrics.namespaces().is_some()))
     }
 
     /// Starts the election, or standalone service. Must be called once, before `handle`.
@@ -210,7 +210,7 @@ impl Server {
                 self.connections.on_certificate(&self.settings, conn, subject)
             }
             Event::ClientBytes { conn, bytes } => self.on_client_bytes(now, conn, bytes, out),
-            Event::ClientMoved { conn, to_front } => self.connections.on_moved(conn, to_front),
+            Event::ClientMoved { conn, to_io_thread } => self.connections.on_moved(conn, to_io_thread),
             Event::CollectNotes => self.connections.collect_notes(ctx!(self, now, out)),
             Event::ClientAlive(conn) => self.connections.on_sign_of_life(ctx!(self, now, out), conn),
             Event::ClientCutOff { conn, why } => {
@@ -251,7 +251,7 @@ impl Server {
             Event::Facts(facts) => {
                 self.admin.on_facts(ctx!(self, now, out), &self.writes, &mut self.connections, &facts)
             }
-            Event::Ordered { id, order } => {
+            Event::Command { id, order } => {
                 self.admin.on_command(ctx!(self, now, out), &mut self.writes, id, order)
             }
             Event::Stop => self.transfer_and_stop(now, out),
@@ -328,7 +328,7 @@ impl Server {
             self.connections.close_session(ctx, session);
         }
         self.writes.expire_znodes(ctx);
-        // Listings and postponed requests can take long. Fronts may read meanwhile.
+        // Listings and postponed requests can take long. I/O threads may read meanwhile.
         self.lend_tree();
         let ctx = ctx!(self, now, out);
         self.admin.continue_listings(ctx, &self.writes, &mut self.connections);

@@ -72,7 +72,7 @@ impl Server {
             ("ephemerals", self.tree().ephemeral_count()),
             ("sessions to be closed", self.sessions.pending_close_count()),
             ("connections", counts.connections),
-            ("connections at fronts", counts.at_fronts),
+            ("connections at fronts", counts.in_io_threads),
             ("connections by session", counts.sessions),
             ("addresses", counts.addresses),
             ("watches", watches.watch_count()),

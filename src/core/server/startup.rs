@@ -6,7 +6,9 @@ use super::memory::MemoryLimit;
 use crate::auth::AuthRules;
 use crate::auth::digest_md5::Accounts;
 use crate::session::password::Passwords;
-use crate::storage::{self, Disk, DiskError, DiskSpaceMarks, Recovered, RecoveryOptions, StorageOptions};
+use crate::storage::{
+    self, Disk, DiskError, DiskSpaceThresholds, Recovered, RecoveryOptions, StorageOptions,
+};
 use crate::zab::{self, DatabaseState, Failover, Members, MembersDiffer};
 use zkctl_proto::config::{ClientAddress, ServerConfig};
 use zkctl_proto::ids::Sid;
@@ -131,7 +133,7 @@ fn storage_options(config: &ServerConfig, seed: u64) -> StorageOptions {
         log_bytes: from_kb(config.txn_log_size_limit_kb),
         prealloc_bytes: config.prealloc_bytes,
         preallocate_from: Millis(if config.is_standalone() { 0 } else { limits::PREALLOCATE_AFTER_MS }),
-        disk_space: DiskSpaceMarks {
+        disk_space: DiskSpaceThresholds {
             soft: from_mb(config.zkctl.disk_soft_mb),
             hard: from_mb(config.zkctl.disk_hard_mb),
         },

@@ -21,7 +21,7 @@ const TIME_MASK: u64 = (1 << 40) - 1;
 type Password = [u8; PASSWORD_LEN];
 
 /// Apache ZooKeeper's password of a session.
-pub fn of_original(session: SessionId) -> Password {
+pub fn of_apache(session: SessionId) -> Password {
     let mut state = ((session.0 ^ SECRET) as u64 ^ MULTIPLIER) & MASK_48;
     let mut password = [0; PASSWORD_LEN];
     for chunk in password.as_chunks_mut::<4>().0 {
@@ -83,7 +83,7 @@ impl Passwords {
     }
 
     /// The same, and Apache ZooKeeper's passwords are accepted for every session.
-    pub fn or_of_original(mut self) -> Passwords {
+    pub fn or_of_apache(mut self) -> Passwords {
         self.key.iter_mut().for_each(|key| key.is_optional = true);
         self
     }
@@ -91,7 +91,7 @@ impl Passwords {
     pub fn of(&self, session: SessionId) -> Password {
         match self.key.as_ref().filter(|key| key.applies_to(session)) {
             Some(key) => key.password(session),
-            None => of_original(session),
+            None => of_apache(session),
         }
     }
 
@@ -110,7 +110,7 @@ impl Passwords {
     pub fn is_valid(&self, session: SessionId, given: &[u8]) -> bool {
         let either = self.key.as_ref().filter(|key| key.from_ms.is_none() || key.is_optional);
         let is_either =
-            |key: &Key| [key.password(session), of_original(session)].iter().any(|own| is_equal(own, given));
+            |key: &Key| [key.password(session), of_apache(session)].iter().any(|own| is_equal(own, given));
         let is_right = is_equal(&self.of(session), given) || either.is_some_and(is_either);
         session.0 != 0 && mutant!(is_right, PasswordUnchecked => true)
     }
@@ -162,17 +162,17 @@ mod tests {
         let apache = SessionId(1 << 56 | 86_400_000 << 16);
         let keyed = Passwords::keyed("a secret", Some(switched));
         for (session, is_keyed) in [(old, false), (new, true), (apache, false)] {
-            assert_eq!(keyed.of(session) != of_original(session), is_keyed, "{session:?}");
-            assert_eq!(keyed.is_valid(session, &of_original(session)), !is_keyed, "{session:?}");
+            assert_eq!(keyed.of(session) != of_apache(session), is_keyed, "{session:?}");
+            assert_eq!(keyed.is_valid(session, &of_apache(session)), !is_keyed, "{session:?}");
             assert!(keyed.is_valid(session, &keyed.of(session)));
         }
         assert!(!Passwords::keyed("another", Some(switched)).is_valid(new, &keyed.of(new)));
         // Before the switch and after the way back, both are accepted.
         let both = Passwords::keyed("a secret", None);
-        assert_eq!(both.of(new), of_original(new));
-        assert!(both.is_valid(new, &keyed.of(new)) && both.is_valid(new, &of_original(new)));
+        assert_eq!(both.of(new), of_apache(new));
+        assert!(both.is_valid(new, &keyed.of(new)) && both.is_valid(new, &of_apache(new)));
         // On the way back, no server refuses what another one hands out: neither one before this step nor one after it.
-        let leaving = Passwords::keyed("a secret", Some(switched)).or_of_original();
+        let leaving = Passwords::keyed("a secret", Some(switched)).or_of_apache();
         for session in [old, new, apache] {
             assert!(
                 keyed.is_valid(session, &leaving.of(session))
@@ -191,9 +191,9 @@ mod tests {
         let keyed = Passwords::keyed("a secret", Some(switched));
         let not_yet = Passwords::keyed("a secret", None);
         assert!(keyed.is_valid(session, &not_yet.of_resumed(session, &keyed.of(session))));
-        assert_eq!(not_yet.of_resumed(session, &of_original(session)), of_original(session));
-        let back = Passwords::keyed("a secret", None).or_of_original();
-        assert_eq!(back.of_resumed(session, &keyed.of(session)), of_original(session));
+        assert_eq!(not_yet.of_resumed(session, &of_apache(session)), of_apache(session));
+        let back = Passwords::keyed("a secret", None).or_of_apache();
+        assert_eq!(back.of_resumed(session, &keyed.of(session)), of_apache(session));
     }
 
     const GOLDEN: &str = "054cc74a37327db215e702e20c73f005";

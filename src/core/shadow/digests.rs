@@ -39,7 +39,7 @@ pub(super) struct DigestJudge {
 }
 
 pub(super) enum Judgement {
-    /// The digests agree, which excuses so many wrong ones before this txn.
+    /// The digests agree, which excuses this many wrong ones before this txn.
     Same {
         excused: u64,
     },

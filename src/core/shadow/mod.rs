@@ -29,7 +29,7 @@ use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// The shadow gives up instead of costing the leaders one more snapshot.
 pub const SNAPSHOTS_MAX: u64 = 3;
-/// A snapshot gets one more millisecond for so many bytes. The leader's queue thus stays in proportion to its tree.
+/// A snapshot gets one more millisecond for this many bytes. The leader's queue thus stays in proportion to its tree.
 const SNAPSHOT_BYTES_PER_MS: u64 = 10_000;
 /// The link is reset when the handshake or a snapshot makes no progress for this long.
 pub const STALL_MAX_MS: u64 = 5000;

@@ -2,7 +2,7 @@
 //!
 //! A server may start before its log disk is mounted. Its database is untrusted then, but it keeps its generation (`identity`), and
 //! the directory below the mount point gets no id. If the disk is back at the next start, the database is as it was. The wait ends
-//! when a leader's database arrives, when other damage is found, or when the operator accepts the loss.
+//! when a leader's database arrives, when other corruption is found, or when the operator accepts the loss.
 //!
 //! The file holds the database's id and the reasons of `zkctl.untrusted`. It is written after that file and removed before it, so
 //! a crash in between leaves the database untrusted.

@@ -94,7 +94,7 @@ fn find_cut(disk: &mut dyn Disk, first: Zxid, after: Zxid, rest: Rest) -> Result
         }
         len = reader.offset();
     }
-    // A torn tail was cut when the server started. So any damage in a running server is corruption.
+    // A torn tail was cut when the server started. So any invalid record in a running server is corruption.
     let damage = reader.end().and_then(|end| end.damage.clone());
     if let Some(why) = damage.filter(|_| rest == Rest::History && !holds_last) {
         return Err(RecoveryError::Corrupt { file: file.name, offset: len, why, durable: len }.into());

@@ -26,7 +26,7 @@ pub struct Spaces {
 
 /// The configured thresholds in bytes; 0 turns one off. `None`: computed from the sizes of file system and files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct DiskSpaceMarks {
+pub struct DiskSpaceThresholds {
     pub soft: Option<u64>,
     pub hard: Option<u64>,
 }
@@ -43,10 +43,10 @@ pub(super) struct FileSizes {
 /// The last measurement, and what was written to the log since.
 #[derive(Debug)]
 pub(super) struct DiskSpaceGauge {
-    marks: DiskSpaceMarks,
+    thresholds: DiskSpaceThresholds,
     measuring: bool,
     next_measurement: Millis,
-    /// After so many more log bytes, space is measured without waiting for `next_measurement`.
+    /// After this many more log bytes, space is measured without waiting for `next_measurement`.
     bytes_until_due: u64,
     data: DiskSpace,
     log: DiskSpace,
@@ -65,9 +65,9 @@ pub(super) struct DiskSpaceGauge {
 }
 
 impl DiskSpaceGauge {
-    pub(super) fn new(marks: DiskSpaceMarks) -> DiskSpaceGauge {
+    pub(super) fn new(thresholds: DiskSpaceThresholds) -> DiskSpaceGauge {
         DiskSpaceGauge {
-            marks,
+            thresholds,
             measuring: false,
             next_measurement: Millis(0),
             bytes_until_due: 0,
@@ -109,7 +109,7 @@ impl DiskSpaceGauge {
 
     /// Whether the log may have reached the reserve since the last measurement, which a burst of writes can outrun.
     pub(super) fn may_have_reached_reserve(&self) -> bool {
-        self.marks.hard != Some(0) && self.has_outgrown(0)
+        self.thresholds.hard != Some(0) && self.has_outgrown(0)
     }
 
     /// Whether the log may have used up half of the reserve since the last measurement.
@@ -198,8 +198,8 @@ impl DiskSpaceGauge {
             true => (segments + sizes.snapshot, segments + sizes.snapshot),
             false => (sizes.snapshot, segments),
         };
-        let data = self.marks_for(spaces.data, for_data);
-        let log = self.marks_for(spaces.log, for_log);
+        let data = self.thresholds_for(spaces.data, for_data);
+        let log = self.thresholds_for(spaces.log, for_log);
         self.data = judge(spaces.data.free, data, self.data);
         self.log = judge(spaces.log.free, log, self.log);
         let above_reserve = spaces.log.free.saturating_sub(log.hard);
@@ -212,26 +212,27 @@ impl DiskSpaceGauge {
     }
 
     /// The thresholds of a file system that must hold `large_files` more bytes. Configured ones take precedence.
-    fn marks_for(&self, space: Space, large_files: u64) -> Marks {
+    fn thresholds_for(&self, space: Space, large_files: u64) -> Thresholds {
         let hard = limits::DISK_SPACE_HARD_BYTES.min(space.total / limits::DISK_SPACE_HARD_SHARE);
-        let hard = self.marks.hard.unwrap_or(hard);
+        let hard = self.thresholds.hard.unwrap_or(hard);
         let soft = (large_files + hard).min(space.total / limits::DISK_SPACE_SOFT_SHARE);
-        Marks { soft: self.marks.soft.unwrap_or(soft).max(hard), hard }
+        Thresholds { soft: self.thresholds.soft.unwrap_or(soft).max(hard), hard }
     }
 }
 
 /// The thresholds of a file system, in bytes.
 #[derive(Clone, Copy, Debug)]
-struct Marks {
+struct Thresholds {
     soft: u64,
     hard: u64,
 }
 
 /// Judges `free` bytes; `before` is the result of the last measurement. `Low` ends at 1.25 times the soft threshold and
 /// `Full` at twice the hard threshold, so that a single file does not change the state back and forth.
-fn judge(free: u64, marks: Marks, before: DiskSpace) -> DiskSpace {
-    let soft = if before < DiskSpace::Ample { marks.soft + marks.soft / 4 } else { marks.soft };
-    let hard = if before == DiskSpace::Full { 2 * marks.hard } else { marks.hard };
+fn judge(free: u64, thresholds: Thresholds, before: DiskSpace) -> DiskSpace {
+    let soft =
+        if before < DiskSpace::Ample { thresholds.soft + thresholds.soft / 4 } else { thresholds.soft };
+    let hard = if before == DiskSpace::Full { 2 * thresholds.hard } else { thresholds.hard };
     if free < hard {
         DiskSpace::Full
     } else if free < soft {
@@ -254,8 +255,8 @@ mod tests {
     }
 
     /// Measures a disk of `total` MB once for each value in `free` (MB); returns the resulting states.
-    fn levels(marks: DiskSpaceMarks, total: u64, free: &[u64]) -> Vec<DiskSpace> {
-        let mut gauge = DiskSpaceGauge::new(marks);
+    fn levels(thresholds: DiskSpaceThresholds, total: u64, free: &[u64]) -> Vec<DiskSpace> {
+        let mut gauge = DiskSpaceGauge::new(thresholds);
         let mut measured = |free: &u64| {
             gauge.on_measured(&one_disk(total * MB, free * MB), SIZES);
             gauge.level()
@@ -266,9 +267,9 @@ mod tests {
     #[test]
     fn free_space_is_judged_by_both_marks() {
         use DiskSpace::{Ample, Full, Low};
-        let own = DiskSpaceMarks::default();
-        let set = |soft, hard| DiskSpaceMarks { soft: Some(soft * MB), hard: Some(hard * MB) };
-        let table: &[(DiskSpaceMarks, u64, &[u64], &[DiskSpace])] = &[
+        let own = DiskSpaceThresholds::default();
+        let set = |soft, hard| DiskSpaceThresholds { soft: Some(soft * MB), hard: Some(hard * MB) };
+        let table: &[(DiskSpaceThresholds, u64, &[u64], &[DiskSpace])] = &[
             // A large disk. The soft threshold is two segments, a snapshot and the reserve: 244 MB. The hard threshold
             // is 16 MB.
             (own, 100_000, &[244, 243, 300, 305], &[Ample, Low, Low, Ample]),
@@ -280,14 +281,18 @@ mod tests {
             (set(20, 0), 40, &[20, 0, 25], &[Ample, Low, Ample]),
             (set(0, 0), 40, &[0], &[Ample]),
         ];
-        for (marks, total, free, expected) in table {
-            assert_eq!(levels(*marks, *total, free), *expected, "{marks:?} on {total} MB: {free:?}");
+        for (thresholds, total, free, expected) in table {
+            assert_eq!(
+                levels(*thresholds, *total, free),
+                *expected,
+                "{thresholds:?} on {total} MB: {free:?}"
+            );
         }
     }
 
     #[test]
     fn the_worse_of_two_disks_counts() {
-        let mut gauge = DiskSpaceGauge::new(DiskSpaceMarks::default());
+        let mut gauge = DiskSpaceGauge::new(DiskSpaceThresholds::default());
         let big = |free| Space { total: 100_000 * MB, free: free * MB };
         let mut measured = |data, log| {
             gauge.on_measured(&Spaces { data: big(data), log: big(log), shared: false }, SIZES);
@@ -302,7 +307,7 @@ mod tests {
 
     #[test]
     fn preallocation_leaves_the_reserve() {
-        let mut gauge = DiskSpaceGauge::new(DiskSpaceMarks::default());
+        let mut gauge = DiskSpaceGauge::new(DiskSpaceThresholds::default());
         assert_eq!(gauge.preallocation(64 * MB), None, "not measured yet");
         let mut segment = |total, free| {
             gauge.on_measured(&one_disk(total * MB, free * MB), SIZES);
@@ -317,7 +322,7 @@ mod tests {
 
     #[test]
     fn space_is_measured_each_second_and_after_many_writes() {
-        let mut gauge = DiskSpaceGauge::new(DiskSpaceMarks::default());
+        let mut gauge = DiskSpaceGauge::new(DiskSpaceThresholds::default());
         let measure = |gauge: &mut DiskSpaceGauge, at: u64| {
             gauge.begin_measuring(Millis(at), 0, 0);
             assert!(!gauge.is_due(Millis(at + 5000)), "one at a time");
@@ -340,7 +345,7 @@ mod tests {
 
     #[test]
     fn a_disk_that_cannot_be_measured_counts_as_ample() {
-        let mut gauge = DiskSpaceGauge::new(DiskSpaceMarks::default());
+        let mut gauge = DiskSpaceGauge::new(DiskSpaceThresholds::default());
         gauge.begin_measuring(Millis(0), 0, 0);
         gauge.on_measured(&one_disk(100_000 * MB, 10 * MB), SIZES);
         assert_eq!(gauge.level(), DiskSpace::Full);
@@ -358,7 +363,7 @@ mod tests {
 
     #[test]
     fn a_snapshot_may_go_below_the_soft_mark_but_not_into_the_reserve() {
-        let mut gauge = DiskSpaceGauge::new(DiskSpaceMarks::default());
+        let mut gauge = DiskSpaceGauge::new(DiskSpaceThresholds::default());
         for (total, free, fits) in
             [(100_000, 180, true), (100_000, 179, false), (1000, 200, true), (1000, 150, false)]
         {
@@ -369,7 +374,7 @@ mod tests {
 
     #[test]
     fn a_burst_that_uses_half_of_the_reserve_is_noticed() {
-        let mut gauge = DiskSpaceGauge::new(DiskSpaceMarks::default());
+        let mut gauge = DiskSpaceGauge::new(DiskSpaceThresholds::default());
         gauge.on_measured(&one_disk(100_000 * MB, 36 * MB), SIZES);
         gauge.count_log_bytes(28 * MB);
         assert!(gauge.may_have_reached_reserve() && !gauge.may_have_used_half_of_reserve());
@@ -379,7 +384,7 @@ mod tests {
 
     #[test]
     fn a_burst_that_reaches_the_reserve_is_noticed_before_the_next_measurement() {
-        let mut gauge = DiskSpaceGauge::new(DiskSpaceMarks::default());
+        let mut gauge = DiskSpaceGauge::new(DiskSpaceThresholds::default());
         gauge.count_log_bytes(1000 * MB);
         assert!(!gauge.may_have_reached_reserve(), "nothing is known yet");
         // The log may use 20 MB above the reserve and 5 MB that are preallocated; 3 MB are not written yet.

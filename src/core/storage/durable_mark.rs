@@ -1,4 +1,4 @@
-//! `zkctl.durable`: how far the log was known to be durable. Damage after this point is a torn tail, damage before it
+//! `zkctl.durable`: how far the log was known to be durable. An invalid record after this point is a torn tail, and one before it
 //! is corruption. Apache servers ignore the file; it is no longer valid if one of them has written to the log since.
 
 use zkctl_proto::jute::{self, Reader};
@@ -51,9 +51,9 @@ mod tests {
         let bytes = mark.encode();
         assert_eq!(DurableMark::decode(&bytes), Some(mark));
         for at in 0..bytes.len() {
-            let mut damaged = bytes.clone();
-            damaged[at] ^= 1;
-            assert_eq!(DurableMark::decode(&damaged), None, "flip at {at}");
+            let mut corrupt = bytes.clone();
+            corrupt[at] ^= 1;
+            assert_eq!(DurableMark::decode(&corrupt), None, "flip at {at}");
         }
         assert_eq!(DurableMark::decode(&bytes[..20]), None);
     }

@@ -78,7 +78,7 @@ pub(super) fn lower_after_loss(disk: &mut dyn Disk, last: Zxid) -> Result<(), Di
 /// `read_both` replaces such values by a guess. That is enough for a server that cannot get a database from others. Any
 /// other server must not guess: it could win an election with an epoch in which it never was, or accept an epoch from a
 /// second leader.
-pub(super) fn find_damage(
+pub(super) fn find_corruption(
     disk: &mut dyn Disk,
     trust: DatabaseState,
 ) -> Result<Option<RecoveryError>, DiskError> {

@@ -205,9 +205,9 @@ mod tests {
         assert_eq!(DatabaseId::decode(&bytes), Some(id));
         for at in 0..bytes.len() {
             for bit in 0..8 {
-                let mut damaged = bytes.clone();
-                damaged[at] ^= 1 << bit;
-                assert_eq!(DatabaseId::decode(&damaged), None, "bit {bit} at {at}");
+                let mut corrupt = bytes.clone();
+                corrupt[at] ^= 1 << bit;
+                assert_eq!(DatabaseId::decode(&corrupt), None, "bit {bit} at {at}");
             }
             assert_eq!(DatabaseId::decode(&bytes[..at]), None, "cut at {at}");
         }

@@ -14,9 +14,9 @@ pub struct End {
     pub offset: u64,
     /// What is wrong with the bytes at `offset`. `None`: the file ends there, or only zeros follow.
     pub damage: Option<String>,
-    /// Whether a valid record follows somewhere after the damage.
+    /// Whether a valid record follows somewhere after the invalid one.
     pub record_follows: bool,
-    /// A crash cannot have caused this damage: the disk has written all of these bytes, or it cannot read this part of the
+    /// A crash cannot have caused this invalid record: the disk has written all of these bytes, or it cannot read this part of the
     /// file, or the records belong to another segment.
     pub cannot_be_torn: bool,
 }
@@ -63,7 +63,7 @@ pub struct LogReader {
     end: Option<End>,
 }
 
-/// The most bytes after a damaged record that are searched for a valid one. If more follow, a valid record is assumed.
+/// The most bytes after a corrupt record that are searched for a valid one. If more follow, a valid record is assumed.
 const SEARCH_MAX: u64 = 512 << 20;
 
 /// The least that a disk writes at once, in bytes.
@@ -77,7 +77,7 @@ fn are_written(bytes: &[u8], offset: u64) -> bool {
 }
 
 impl LogReader {
-    /// Opens a segment. If the file header is damaged, the segment has no records and `end` reports the damage.
+    /// Opens a segment. If the file header is corrupt, the segment has no records and `end` reports that.
     pub fn open(disk: &mut dyn Disk, file: FileRef) -> Result<LogReader, DiskError> {
         LogReader::open_for_slices(disk, file, usize::MAX)
     }
@@ -160,7 +160,7 @@ impl LogReader {
         Ok(())
     }
 
-    /// The end of the records at `offset`, with this damage. `len` is the length of the damaged record if its last byte is there.
+    /// The end of the records at `offset`, where a record is invalid. `len` is the length of that record if its last byte is there.
     fn end_with(
         &self,
         disk: &mut dyn Disk,
@@ -224,7 +224,7 @@ impl LogReader {
         }
     }
 
-    /// The content from the damage at `offset` on. `None` if that is too much, or if the disk cannot read it: a crash does not make
+    /// The content from the invalid record at `offset` on. `None` if that is too much, or if the disk cannot read it: a crash does not make
     /// a part of a file unreadable, so the worst is assumed, which is that records follow.
     fn rest(&self, disk: &mut dyn Disk, offset: u64) -> Result<Option<Vec<u8>>, DiskError> {
         let len = match self.end_of_content(disk, offset) {

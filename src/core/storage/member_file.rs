@@ -34,9 +34,9 @@ mod tests {
         let bytes = encode(text);
         assert_eq!(decode(&bytes).as_deref(), Some(text));
         for at in 0..bytes.len() {
-            let mut damaged = bytes.clone();
-            damaged[at] ^= 1;
-            assert_eq!(decode(&damaged), None, "flip at {at}");
+            let mut corrupt = bytes.clone();
+            corrupt[at] ^= 1;
+            assert_eq!(decode(&corrupt), None, "flip at {at}");
         }
     }
 }

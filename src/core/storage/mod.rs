@@ -43,7 +43,7 @@ mod untrusted;
 pub use disk::{
     ApplyPart, CopiedFile, Dir, Disk, DiskError, FileRef, Part, ReadPart, SafetyCopy, read_all, write_zeros,
 };
-pub use disk_space::{DiskSpaceMarks, Space, Spaces};
+pub use disk_space::{DiskSpaceThresholds, Space, Spaces};
 pub use durable_mark::DurableMark;
 pub use execute::{BatchDone, Found, execute};
 pub use file_copy::{accept_copy, is_copy, is_only_short};
@@ -98,7 +98,7 @@ pub struct StorageOptions {
     pub prealloc_bytes: u64,
     /// No large segment is preallocated before this time. Its zeros would delay each of the syncs that a server needs to join.
     pub preallocate_from: Millis,
-    pub disk_space: DiskSpaceMarks,
+    pub disk_space: DiskSpaceThresholds,
     /// How snapshots of this server's tree are compressed. One that a leader sends is written as it arrives.
     pub compression: Option<Compression>,
     /// Whether the log is synced (`forceSync`). Without it a power cut can lose acknowledged txns.
@@ -171,7 +171,7 @@ enum BulkWork {
     Snapshot,
     /// Write the last part and give the snapshot its name.
     SnapshotEnd(Zxid),
-    /// Write so many bytes of the snapshot from a leader.
+    /// Write this many bytes of the snapshot from a leader.
     Incoming(usize),
     /// Write its last part. Holds the number of the SNAP stream.
     IncomingEnd(u64),
@@ -236,7 +236,7 @@ pub struct Storage {
     since_snapshot: LogAmount,
     /// The log bytes between the last two snapshots.
     last_interval: u64,
-    is_snapshot_ordered: bool,
+    is_snapshot_requested: bool,
     /// Needed files that have vanished, until the server has logged that.
     vanished: Vec<String>,
     /// The last txn that may have been in a vanished file.
@@ -266,7 +266,7 @@ impl Storage {
         };
         let marked = recovered.zab.alone_since.map(|first| (recovered.zab.last.epoch(), first));
         let alone = AloneState { marked, ..AloneState::default() };
-        Storage { small_files, alone, purge_waits: recovered.has_damaged_snapshots, ..storage }
+        Storage { small_files, alone, purge_waits: recovered.has_corrupt_snapshots, ..storage }
     }
 
     fn begin(
@@ -308,7 +308,7 @@ impl Storage {
             queued_incoming_bytes: 0,
             since_snapshot: replayed,
             last_interval: 0,
-            is_snapshot_ordered: false,
+            is_snapshot_requested: false,
             vanished: Vec::new(),
             vanished_upto: Zxid::ZERO,
             small_files: SmallFiles::default(),
@@ -657,7 +657,7 @@ impl Storage {
                     self.durable_last = recovered.zab.last;
                     self.written_mark = recovered.mark;
                     self.since_snapshot = recovered.replayed;
-                    self.purge_waits = recovered.has_damaged_snapshots;
+                    self.purge_waits = recovered.has_corrupt_snapshots;
                     events.push(StorageEvent::Reloaded(recovered));
                 }
                 events.extend(batch.ticket.map(StorageEvent::Done));
@@ -759,7 +759,7 @@ impl Storage {
         let are_many = self.options.log_bytes.is_none()
             && needed.has_too_many_segments(self.log.segment.is_none().into());
         if (can_replace || are_many) && self.snapshot.is_none() && needed.admit_snapshot(now) {
-            self.is_snapshot_ordered = true;
+            self.is_snapshot_requested = true;
         }
         std::mem::take(&mut self.vanished)
     }
@@ -822,7 +822,7 @@ impl Storage {
             self.bulk_queue.retain(|(work, _)| *work != BulkWork::Snapshot);
             let removal = DiskOp::Remove(FileRef::data(snapshot_file::OUTGOING));
             self.bulk_queue.push_back((BulkWork::Snapshot, vec![removal]));
-            self.is_snapshot_ordered = true;
+            self.is_snapshot_requested = true;
         }
     }
 
@@ -852,7 +852,7 @@ impl Storage {
 
     /// Whether the operator or the settings ask for a snapshot now.
     fn is_snapshot_demanded(&self) -> bool {
-        self.is_snapshot_ordered
+        self.is_snapshot_requested
             || self.options.snap_count.is_some_and(|count| self.since_snapshot.txns >= self.share_of(count))
             || self.since_snapshot.bytes >= self.share_of(self.options.snap_bytes)
     }
@@ -862,9 +862,9 @@ impl Storage {
     }
 
     /// The next snapshot is due at once. False if the disk has no space for it.
-    pub fn order_snapshot(&mut self) -> bool {
-        self.is_snapshot_ordered = self.gauge.fits_snapshot();
-        self.is_snapshot_ordered
+    pub fn request_snapshot(&mut self) -> bool {
+        self.is_snapshot_requested = self.gauge.fits_snapshot();
+        self.is_snapshot_requested
     }
 
     /// Begins a snapshot of the tree at `zxid`. The next record begins a new log segment, as in Apache ZooKeeper. But
@@ -876,7 +876,7 @@ impl Storage {
         self.log.roll |= self.is_snapshot_demanded() || !is_due_by_size || !is_preallocated;
         self.last_interval = self.since_snapshot.bytes;
         self.reset_snapshot_counters();
-        self.is_snapshot_ordered = false;
+        self.is_snapshot_requested = false;
         let name = SnapshotName { zxid, compression: self.options.compression };
         let (sink, ops) = SnapshotSink::begin(name, snapshot_file::OUTGOING);
         self.snapshot = Some(sink);

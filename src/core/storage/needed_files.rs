@@ -55,7 +55,7 @@ pub(super) struct NeededFiles {
 enum Stop {
     NotBegun,
     Begun,
-    HasOrderedSnapshot,
+    HasRequestedSnapshot,
 }
 
 impl Default for NeededFiles {
@@ -165,7 +165,7 @@ impl NeededFiles {
     pub(super) fn admit_snapshot(&mut self, now: Millis) -> bool {
         if self.stop != Stop::NotBegun {
             return self.lacks_file()
-                && std::mem::replace(&mut self.stop, Stop::HasOrderedSnapshot) == Stop::Begun;
+                && std::mem::replace(&mut self.stop, Stop::HasRequestedSnapshot) == Stop::Begun;
         }
         let is_allowed = now >= self.next_snapshot;
         if is_allowed {

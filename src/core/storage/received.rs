@@ -70,9 +70,9 @@ mod tests {
         let bytes = encode(zxid);
         assert_eq!(decode(&bytes), Some(zxid));
         for at in 0..bytes.len() {
-            let mut damaged = bytes.clone();
-            damaged[at] ^= 1;
-            assert_eq!(decode(&damaged), None, "flip at {at}");
+            let mut corrupt = bytes.clone();
+            corrupt[at] ^= 1;
+            assert_eq!(decode(&corrupt), None, "flip at {at}");
             assert_eq!(decode(&bytes[..at]), None, "cut at {at}");
         }
     }

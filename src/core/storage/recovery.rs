@@ -1,6 +1,7 @@
 //! Reads the database back: loads the newest valid snapshot and replays the log after it.
 //!
-//! Damage in the log is either a torn tail, which is cut off, or corruption, which is an error that names the position. Recovery never begins with an empty tree if there are log files (ZOOKEEPER-2325), and never
+//! An invalid record in the log is either a torn tail, which is cut off, or corruption, which is an error that names the position.
+//! Recovery never begins with an empty tree if there are log files (ZOOKEEPER-2325), and never
 //! ignores that txns are missing between two zxids. A counter that an Apache leader has skipped is no missing txn:
 //! `Replay::check_order` tells the two apart.
 
@@ -61,7 +62,7 @@ pub struct Recovered {
     pub replayed: LogAmount,
     pub members: Option<String>,
     /// Newer snapshots than the loaded one cannot be used.
-    pub has_damaged_snapshots: bool,
+    pub has_corrupt_snapshots: bool,
     /// Warnings for the log.
     pub notes: Vec<String>,
 }
@@ -122,7 +123,7 @@ struct Replay {
     holds_snapshot_txn: bool,
     notes: Vec<String>,
     /// Corrupt snapshots that are newer than the loaded one and not checked yet. The oldest is last.
-    damaged: Vec<SnapshotName>,
+    corrupt: Vec<SnapshotName>,
     /// After the last txn the tree had the digest that the leader had recorded.
     digest_matched: bool,
     mismatch_reported: bool,
@@ -130,7 +131,7 @@ struct Replay {
 
 impl Replay {
     fn begin(newest: NewestSnapshot, notes: Vec<String>) -> Replay {
-        let NewestSnapshot { loaded: LoadedSnapshot { tree, sessions, is_exact }, damaged } = newest;
+        let NewestSnapshot { loaded: LoadedSnapshot { tree, sessions, is_exact }, corrupt } = newest;
         Replay {
             tree,
             sessions,
@@ -143,7 +144,7 @@ impl Replay {
             replayed: LogAmount::default(),
             holds_snapshot_txn: false,
             notes,
-            damaged,
+            corrupt,
             digest_matched: is_exact,
             mismatch_reported: false,
         }
@@ -243,20 +244,20 @@ impl Replay {
         if let Some(gap) = self.gap.take_if(|gap| gap.needs_proof) {
             return Err(gap.error);
         }
-        self.check_damaged_snapshots(None)
+        self.check_corrupt_snapshots(None)
     }
 
     /// Checks that the log replaces the corrupt snapshots before the zxid `until`, or all of them.
     ///
     /// It does if it holds the last txn that the snapshot contained. Otherwise a leader sent the snapshot, and the last
     /// txns before it were never in this log. Apache servers also write snapshots with counter 0, which no txn has.
-    fn check_damaged_snapshots(&mut self, until: Option<Zxid>) -> Result<(), RecoveryError> {
+    fn check_corrupt_snapshots(&mut self, until: Option<Zxid>) -> Result<(), RecoveryError> {
         let last = self.tree.last_zxid();
-        while let Some(damaged) = self.damaged.pop_if(|d| until.is_none_or(|until| d.zxid < until)) {
+        while let Some(corrupt) = self.corrupt.pop_if(|d| until.is_none_or(|until| d.zxid < until)) {
             let is_replaced =
-                mutant!(damaged.zxid <= last || damaged.zxid.counter() == 0, EmptyTreeWithLogs => true);
+                mutant!(corrupt.zxid <= last || corrupt.zxid.counter() == 0, EmptyTreeWithLogs => true);
             if !is_replaced {
-                return Err(RecoveryError::DamagedSnapshot { file: damaged.to_string(), last });
+                return Err(RecoveryError::CorruptSnapshot { file: corrupt.to_string(), last });
             }
         }
         Ok(())
@@ -293,7 +294,7 @@ pub(super) fn read_at_start(disk: &mut dyn Disk, options: &RecoveryOptions) -> R
 }
 
 /// Reads the database back in a running server. Temporary files stay, because the bulk lane may be writing them. A torn
-/// tail was cut off when the server started, so all damage is corruption.
+/// tail was cut off when the server started, so any invalid record is corruption.
 pub(super) fn reload(disk: &mut dyn Disk, options: &RecoveryOptions) -> Result<Recovered, DiskError> {
     if mutants::on(Mutant::ReloadSweepsFiles) {
         remove_temporaries(disk)?;
@@ -331,9 +332,9 @@ fn read_back(disk: &mut dyn Disk, options: &RecoveryOptions, running: bool) -> R
     }
     identity::end_permission(disk)?;
     let newest = snapshots::load_newest(disk, options, !logs.is_empty(), &mut notes)?;
-    let has_damaged_snapshots = !newest.damaged.is_empty();
+    let has_corrupt_snapshots = !newest.corrupt.is_empty();
     let lacks_snapshot =
-        newest.damaged.len() == snapshots.len() && (has_damaged_snapshots || !logs.is_empty());
+        newest.corrupt.len() == snapshots.len() && (has_corrupt_snapshots || !logs.is_empty());
     let mut replay = Replay { is_copy, ..Replay::begin(newest, notes) };
     let from = replay.tree.last_zxid();
     let marks = LogMarks { running, ..LogMarks::read(disk, logs.last().copied(), trust)? };
@@ -374,7 +375,7 @@ fn read_back(disk: &mut dyn Disk, options: &RecoveryOptions, running: bool) -> R
         mark: marks.durable,
         replayed: replay.replayed,
         members: member_file::read(disk)?,
-        has_damaged_snapshots,
+        has_corrupt_snapshots,
         notes: replay.notes,
     })
 }
@@ -395,7 +396,7 @@ pub(super) fn can_recover_to(disk: &mut dyn Disk, to: Zxid, seed: u64) -> Result
         Err(other) => return Err(other),
         Ok(Ok(loaded)) => loaded,
     };
-    let mut replay = Replay::begin(NewestSnapshot { loaded, damaged: Vec::new() }, Vec::new());
+    let mut replay = Replay::begin(NewestSnapshot { loaded, corrupt: Vec::new() }, Vec::new());
     let logs = names::all(&disk.list(Dir::Log)?, "log");
     for first in segments_after(&logs, from).iter().filter(|first| **first <= to) {
         let name = names::log_name(*first);
@@ -532,7 +533,7 @@ fn replay_logs(
         }
         let len = disk.len(&file)?.unwrap_or(0);
         // A segment is continued if it has preallocated space left. One that an Apache server began is not, because
-        // damage after the durable mark is known to be a torn tail only in segments that zkctl began.
+        // an invalid record after the durable mark is known to be a torn tail only in segments that zkctl began.
         let is_usable = is_newest && is_own && end.damage.is_none() && len > end.offset;
         segment =
             is_usable.then_some(Segment { first: *first, offset: end.offset, zeroed: Some(len), checksum });
@@ -598,7 +599,7 @@ struct SegmentPosition {
     is_left_by_apache: bool,
 }
 
-/// Checks that a segment ends without damage or with a torn tail.
+/// Checks that a segment ends with a valid record or with a torn tail.
 ///
 /// Only the newest segment can have a torn tail, and only after the durable mark and where bytes may be missing
 /// (`End::cannot_be_torn`). If an Apache server wrote to it, no valid record may follow. Others can have one
@@ -609,7 +610,7 @@ struct SegmentPosition {
 /// lose their power at once, most of them can have one, and no majority would be left to elect a leader.
 ///
 /// # Errors
-/// `Corrupt` for any other damage.
+/// `Corrupt` for any other end.
 fn check_end(
     name: &str,
     SegmentPosition { first, is_newest, is_own, is_left_by_apache }: SegmentPosition,
@@ -673,7 +674,7 @@ fn replay_one(
     replay.last = Some(zxid);
     replay.holds_snapshot_txn |= zxid == from;
     if zxid > from {
-        replay.check_damaged_snapshots(Some(zxid))?;
+        replay.check_corrupt_snapshots(Some(zxid))?;
         let bad = |why: String| RecoveryError::Txn { file: file.to_owned(), zxid, why };
         let record = TxnRecord::decode(&proposal.bytes).map_err(|e| bad(e.to_string()))?;
         if !(mutants::on(Mutant::ErrorTxnNotReplayed) && matches!(record.txn, Txn::Error { .. })) {
@@ -702,11 +703,11 @@ mod tests {
     }
 
     /// Replays error txns with the zxids `log` after an empty snapshot at `from`.
-    fn replayed(from: Zxid, damaged: &[Zxid], log: &[Zxid]) -> Result<Replay, RecoveryError> {
+    fn replayed(from: Zxid, corrupt: &[Zxid], log: &[Zxid]) -> Result<Replay, RecoveryError> {
         let tree = Tree::new(TreeOptions::default());
         let loaded = LoadedSnapshot { tree, sessions: SessionTable::new(), is_exact: true };
         let mut replay = Replay::begin(
-            NewestSnapshot { loaded, damaged: damaged.iter().copied().map(SnapshotName::plain).collect() },
+            NewestSnapshot { loaded, corrupt: corrupt.iter().copied().map(SnapshotName::plain).collect() },
             Vec::new(),
         );
         replay.segment_after = Some(None);
@@ -774,7 +775,7 @@ mod tests {
     #[test]
     fn the_log_replaces_a_damaged_snapshot_only_if_it_holds_its_last_txn() {
         let log = [z(1, 1), z(1, 2), z(2, 1)];
-        for (damaged, is_replaced) in [
+        for (corrupt, is_replaced) in [
             (vec![z(1, 2)], true),
             (vec![z(2, 1), z(1, 1)], true),
             (vec![z(2, 0)], true),
@@ -782,8 +783,8 @@ mod tests {
             (vec![z(2, 2)], false),
             (vec![z(2, 1), z(1, 9)], false),
         ] {
-            let result = replayed(Zxid::ZERO, &damaged, &log);
-            assert_eq!(result.is_ok(), is_replaced, "{damaged:?}");
+            let result = replayed(Zxid::ZERO, &corrupt, &log);
+            assert_eq!(result.is_ok(), is_replaced, "{corrupt:?}");
         }
     }
 }

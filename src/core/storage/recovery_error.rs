@@ -45,7 +45,7 @@ pub enum RecoveryError {
          {last}; restore the file, or move the whole data directory away and let the server synchronize \
          from the others"
     )]
-    DamagedSnapshot {
+    CorruptSnapshot {
         file: String,
         /// The last zxid that can be recovered without it.
         last: Zxid,
@@ -100,7 +100,7 @@ impl RecoveryError {
                 "{file}, the newest log file, is missing (either it was deleted, or older files were put back)"
             ),
             RecoveryError::LogDirectory(what) => what.to_string(),
-            RecoveryError::DamagedSnapshot { file, last } => {
+            RecoveryError::CorruptSnapshot { file, last } => {
                 format!(
                     "{file} cannot be read, and its data cannot be rebuilt from the log, which reaches only zxid {last}"
                 )

@@ -62,7 +62,7 @@ pub fn recover_repairable(disk: &mut dyn Disk, options: &RecoveryOptions) -> Res
             {
                 continue;
             }
-            Ok(mut recovered) => match epochs::find_damage(disk, recovered.zab.trust)? {
+            Ok(mut recovered) => match epochs::find_corruption(disk, recovered.zab.trust)? {
                 None => {
                     recovery::write_missing_files(disk, &recovered.zab, options.seed)?;
                     give_up_lost_epoch(disk, &mut recovered)?;
@@ -126,7 +126,7 @@ fn plan(disk: &mut dyn Disk, error: &RecoveryError) -> Result<Quarantine, DiskEr
         }
         // The log of another database must not be changed.
         RecoveryError::LogDirectory(LogDirectory::Another) => Ok(Quarantine::default()),
-        RecoveryError::DamagedSnapshot { last, .. } => everything_after(disk, *last),
+        RecoveryError::CorruptSnapshot { last, .. } => everything_after(disk, *last),
         // The disk is intact, as with a txn that only a newer version knows, or an Apache snapshot that lacks an ACL.
         // All servers have the same files: if all set them aside, no trusted server would remain.
         RecoveryError::Txn { .. } | RecoveryError::Acl { .. } => Ok(Quarantine::default()),
@@ -215,7 +215,7 @@ fn set_aside(
     };
     rename_all(disk, &quarantine.files, names::DAMAGED)?;
     if quarantine.files.iter().any(|f| f.dir == Dir::Log) {
-        // These marks refer to the renamed segments. Until now they were needed to tell damage from a torn tail.
+        // These marks refer to the renamed segments. Until now they were needed to tell corruption from a torn tail.
         disk.remove(&FileRef::log(names::DURABLE))?;
         disk.remove(&FileRef::log(names::BEGUN))?;
         disk.sync_dir(Dir::Log)?;

@@ -201,8 +201,8 @@ impl LogEnd {
             }
             return;
         }
-        // Written before the segment gets its name. It tells recovery that zkctl wrote this segment, so that damage
-        // after the durable mark is a torn tail. In other segments, damage in front of valid records is corruption.
+        // Written before the segment gets its name. It tells recovery that zkctl wrote this segment, so that an invalid record
+        // after the durable mark is a torn tail. In other segments, one in front of valid records is corruption.
         ops.push(DiskOp::Replace {
             file: FileRef::log(names::BEGUN),
             bytes: name.clone().into_bytes().into(),

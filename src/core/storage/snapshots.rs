@@ -26,7 +26,7 @@ pub(super) struct NewestSnapshot {
     /// The newest usable snapshot, or an empty tree.
     pub(super) loaded: LoadedSnapshot,
     /// The newer snapshots, which cannot be used. The oldest is last.
-    pub(super) damaged: Vec<SnapshotName>,
+    pub(super) corrupt: Vec<SnapshotName>,
 }
 
 /// Loads the newest snapshot that can be used; adds to `notes` what is wrong with newer ones.
@@ -41,13 +41,13 @@ pub(super) fn load_newest(
 ) -> Result<NewestSnapshot, DiskError> {
     let tree_options = TreeOptions { seed: options.seed, extended_types: options.extended_types };
     let mut why = "there is none".to_owned();
-    let mut damaged = Vec::new();
+    let mut corrupt = Vec::new();
     let received = received::read(disk)?;
     let bound = received.unwrap_or(Zxid::ZERO);
     let files = disk.list(Dir::Data)?;
     for name in SnapshotName::all(&files).into_iter().rev() {
         if name.zxid < bound {
-            damaged.push(name);
+            corrupt.push(name);
             why = format!(
                 "{name} is older than the database that a leader sent at {bound}, and no txn log connects \
                  the two; if you restored this snapshot from a backup on purpose, remove {}",
@@ -61,23 +61,23 @@ pub(super) fn load_newest(
             other => other?,
         };
         match loaded {
-            Ok(loaded) => return Ok(NewestSnapshot { loaded, damaged }),
+            Ok(loaded) => return Ok(NewestSnapshot { loaded, corrupt }),
             Err(reason) => {
-                damaged.push(name);
+                corrupt.push(name);
                 why = format!("{name}: {reason}");
                 notes.push(format!("{why}; trying an older snapshot"));
             }
         }
     }
     // After a SNAP there is a snapshot and no log. So corrupt snapshots alone prove that there was a database.
-    let had_database = has_logs || !damaged.is_empty();
+    let had_database = has_logs || !corrupt.is_empty();
     let is_refused = mutant!(had_database && !options.trust_empty, EmptyTreeWithLogs => false);
     if is_refused {
         return Err(RecoveryError::NoSnapshot { why }.into());
     }
     let loaded =
         LoadedSnapshot { tree: Tree::new(tree_options), sessions: SessionTable::new(), is_exact: true };
-    Ok(NewestSnapshot { loaded, damaged })
+    Ok(NewestSnapshot { loaded, corrupt })
 }
 
 /// Why the body of a snapshot was not loaded.

@@ -19,7 +19,7 @@ fn storage(snap_count: Option<u64>) -> Storage {
         log_bytes: None,
         prealloc_bytes: 0,
         preallocate_from: Millis(0),
-        disk_space: DiskSpaceMarks::default(),
+        disk_space: DiskSpaceThresholds::default(),
         compression: None,
         force_sync: true,
         purge: (3, 0),
@@ -154,7 +154,7 @@ fn only_a_snapshot_that_is_demanded_leaves_a_preallocated_segment() {
         (Some(10), false, Some(MB), true),
     ];
     for (snap_count, is_ordered, zeroed, rolls) in cases {
-        let mut storage = Storage { is_snapshot_ordered: is_ordered, ..storage(snap_count) };
+        let mut storage = Storage { is_snapshot_requested: is_ordered, ..storage(snap_count) };
         storage.log.segment = Some(Segment { first: Zxid(1), offset: 100, zeroed, checksum: 0 });
         storage.since_snapshot = LogAmount { txns: 100, bytes: 64 * MB };
         storage.begin_snapshot(Zxid(1));
@@ -239,7 +239,7 @@ fn accepted_records_always_fit_on_the_disk() {
     for seed in 0..100 {
         let mut prng = Prng::new(seed);
         let mut storage = begin(StorageOptions { prealloc_bytes: 2 * ZERO_SLICE, ..storage(None).options });
-        storage.gauge = DiskSpaceGauge::new(DiskSpaceMarks { soft: Some(2 * MB), hard: Some(MB) });
+        storage.gauge = DiskSpaceGauge::new(DiskSpaceThresholds { soft: Some(2 * MB), hard: Some(MB) });
         let total = prng.between(8, 30) * MB;
         let spaces = |free| Spaces { data: Space { total, free }, log: Space { total, free }, shared: true };
         storage.judge_disk_space(&spaces(total), 0);

@@ -20,7 +20,7 @@ pub(super) fn mark(disk: &mut dyn Disk, why: &[u8]) -> Result<(), DiskError> {
 }
 
 /// Marks the database as untrusted if `result` says that the log is corrupt; returns `result` unchanged. Called in a
-/// running server, because the next start could mistake the damage for a torn tail.
+/// running server, because the next start could mistake the corruption for a torn tail.
 pub(super) fn record_corruption<T>(
     disk: &mut dyn Disk,
     result: Result<T, DiskError>,

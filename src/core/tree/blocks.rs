@@ -9,7 +9,7 @@ use zkctl_proto::memory::SHARED_ALLOCATION_MAX;
 
 /// The usual bytes of a segment: the next multiple of mimalloc's unit.
 const SEGMENT: usize = SHARED_ALLOCATION_MAX + (64 << 10);
-/// mimalloc adds a unit to each segment. So a size that has so many segments gets further ones that are so many times as large.
+/// mimalloc adds a unit to each segment. So a size that has this many segments gets further ones that are this many times as large.
 const MANY_SEGMENTS: usize = 32;
 const LARGER_BY: usize = 4;
 /// Each block of this size, which most of a tree has, is a segment. mimalloc packs such allocations without an added unit, and

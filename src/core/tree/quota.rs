@@ -11,7 +11,7 @@ use std::fmt;
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::wire::quota::{LIMITS, Limit, Quota, USAGE};
 
-/// The usage of at least so many znodes stays counted after its quota is deleted. Otherwise each of thousands of creates in
+/// The usage of at least this many znodes stays counted after its quota is deleted. Otherwise each of thousands of creates in
 /// a multi could have them counted again.
 const KEPT_FROM_ZNODES: i64 = 256;
 

@@ -9,7 +9,7 @@ const BLOCK_BYTES: usize = 64 << 10;
 /// A longer txn gets its own allocation, so that little of a block stays unused.
 const PACKED_BYTES_MAX: usize = BLOCK_BYTES / 16;
 
-/// A value of at least so many bytes is passed on by reference. Copying a shorter one costs less than keeping it apart.
+/// A value of at least this many bytes is passed on by reference. Copying a shorter one costs less than keeping it apart.
 pub(crate) const SHARED_BYTES_MIN: usize = 32 << 10;
 
 /// A reference to `part`, if that is long and lies in `buffer`.

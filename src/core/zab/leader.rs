@@ -79,7 +79,7 @@ pub(super) struct Leader {
     /// Too few voters have disk space for more writes, or leadership is being transferred.
     refuses_writes: bool,
     /// Our disk has little space, and another voter has more: we step down as soon as everything proposed is committed.
-    handing_over: bool,
+    is_transferring: bool,
     /// No leadership transfer for disk space begins before this time.
     transfer_from: Millis,
     better_candidate_since: Option<Millis>,
@@ -102,7 +102,7 @@ impl Leader {
             next_check_id: 1,
             pinged_this_turn: false,
             refuses_writes: false,
-            handing_over: false,
+            is_transferring: false,
             transfer_from: Millis(0),
             better_candidate_since: None,
             successor: None,

@@ -22,7 +22,12 @@ impl Zab {
     ///
     /// # Errors
     /// Why the transfer cannot begin.
-    pub fn hand_over(&mut self, now: Millis, to: Option<Sid>, out: &mut Vec<Action>) -> Result<(), String> {
+    pub fn transfer_leadership(
+        &mut self,
+        now: Millis,
+        to: Option<Sid>,
+        out: &mut Vec<Action>,
+    ) -> Result<(), String> {
         self.begin_transfer(now, to, false, out)
     }
 
@@ -30,7 +35,7 @@ impl Zab {
     ///
     /// # Errors
     /// Why the transfer cannot begin. The others may have no majority without this server.
-    pub fn hand_over_to_stop(&mut self, now: Millis, out: &mut Vec<Action>) -> Result<(), String> {
+    pub fn transfer_to_stop(&mut self, now: Millis, out: &mut Vec<Action>) -> Result<(), String> {
         self.begin_transfer(now, None, true, out)
     }
 
@@ -53,7 +58,7 @@ impl Zab {
         Ok(())
     }
 
-    pub fn is_handing_over(&self) -> bool {
+    pub fn is_transferring_leadership(&self) -> bool {
         matches!(&self.role, Role::Leading(leader) if leader.has_successor())
     }
 

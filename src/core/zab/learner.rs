@@ -33,7 +33,7 @@ use zkctl_proto::zxid::{Epoch, Zxid};
 const DIAL_RETRY_MS: [u64; 5] = [5, 10, 20, 50, 100];
 
 /// The same after a leadership transfer: the next leader is opening its port, and clients wait.
-const HANDED_OVER_RETRY_MS: [u64; 8] = [1, 1, 1, 1, 2, 5, 10, 20];
+const TRANSFER_RETRY_MS: [u64; 8] = [1, 1, 1, 1, 2, 5, 10, 20];
 
 /// How long an observer looks for an observer master before it joins the leader, in ticks.
 const MASTER_SEARCH_TICKS: u64 = 2;
@@ -280,7 +280,7 @@ impl Learner {
 
     /// The leader was appointed just now, and may not have opened its port yet.
     pub(super) fn dial_often(&mut self) {
-        self.dial_retry_ms = &HANDED_OVER_RETRY_MS;
+        self.dial_retry_ms = &TRANSFER_RETRY_MS;
     }
 
     pub(super) fn on_dial_failed(&mut self, now: Millis) {
@@ -348,7 +348,7 @@ impl Learner {
         let (message, next_leader) = match message {
             Message::CommitAndActivate { zxid, leader } => (Message::Commit(zxid), leader),
             Message::InformAndActivate { reconfig, leader } => (Message::Inform(reconfig), leader),
-            Message::HandOver(appointment) if self.is_active() => {
+            Message::LeadershipTransfer(appointment) if self.is_active() => {
                 self.pass_on_transfer(ctx, appointment);
                 return NextRole::Appointed(appointment);
             }

@@ -86,7 +86,7 @@ pub enum Message {
     /// SYNC: the reply to a sync. The txns up to this one were proposed before the sync; zero from an Apache leader.
     Sync(Zxid),
     /// Leadership transfer, between zkctl servers: the old leader's last message.
-    HandOver(Appointment),
+    LeadershipTransfer(Appointment),
 }
 
 fn bytes_of(packet: &QuorumPacket<'_>) -> Bytes {
@@ -145,7 +145,7 @@ fn transfer_of(packet: &QuorumPacket<'_>) -> Result<Message, Error> {
     let mut reader = Reader::new(packet.data.unwrap_or_default());
     let leader = Sid(reader.i64()?);
     let (round, epoch) = (reader.i64()?, reader.i64()?);
-    Ok(Message::HandOver(Appointment { leader, round, last: zxid_of(packet)?, epoch }))
+    Ok(Message::LeadershipTransfer(Appointment { leader, round, last: zxid_of(packet)?, epoch }))
 }
 
 /// In a packet from an observer master, the observer's id takes the place of a zxid.
@@ -271,7 +271,7 @@ impl Message {
             Message::Request { .. } => "REQUEST",
             Message::Revalidate { .. } => "REVALIDATE",
             Message::Sync(_) => "SYNC",
-            Message::HandOver(_) => "HANDOVER",
+            Message::LeadershipTransfer(_) => "HANDOVER",
         }
     }
 
@@ -334,7 +334,7 @@ impl Message {
                 put(kind::REVALIDATE, observer.map_or(-1, |sid| sid.0), Some(body));
             }
             Message::Sync(after) => put(kind::SYNC, after.wire(), Some(&[])),
-            Message::HandOver(Appointment { leader, round, last, epoch }) => {
+            Message::LeadershipTransfer(Appointment { leader, round, last, epoch }) => {
                 let data = [leader.0, *round, *epoch].map(i64::to_be_bytes).concat();
                 put(kind::HAND_OVER, last.wire(), Some(&data));
             }
@@ -382,7 +382,7 @@ mod tests {
             Message::Revalidate { body: Bytes::from_static(b"r"), observer: None },
             Message::Revalidate { body: Bytes::from_static(b"r"), observer: Some(Sid(0)) },
             Message::Sync(Zxid(7)),
-            Message::HandOver(Appointment { leader: Sid(2), round: 7, last: Zxid(9), epoch: 4 }),
+            Message::LeadershipTransfer(Appointment { leader: Sid(2), round: 7, last: Zxid(9), epoch: 4 }),
             Message::Request {
                 observer: None,
                 session: SessionId(5),

@@ -154,7 +154,7 @@ fn zkctl_key(z: &mut ZkctlSettings, s: &mut Setting<'_>) -> bool {
         "zkctl.treeLimitMb" => z.tree_limit_mb = s.number(FROM_0, "megabytes, or 0 for no limit"),
         "zkctl.clientOutputMb" => z.client_output_mb = s.number(1..=MB_MAX, "megabytes, at least 1"),
         "zkctl.fronts" => {
-            let most = limits::FRONTS_MAX;
+            let most = limits::IO_THREADS_MAX;
             let expected = format!("a number from 0 to {most}, or remove the line to let zkctl choose");
             z.fronts = s.number(0..=most as i64, &expected);
         }

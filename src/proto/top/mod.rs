@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::ops::AddAssign;
 
-/// A server reports so many clients and sessions for each number by which they can be sorted.
+/// A server reports this many clients and sessions for each number by which they can be sorted.
 pub const ROWS_MAX: usize = 100;
 
 /// A line on the control socket. Each viewer chooses a random id, and has counts of its own.
@@ -102,7 +102,7 @@ pub struct Holdings {
 pub struct Report {
     /// For how many milliseconds it was counted; 0 in a viewer's first report.
     pub ms: u64,
-    /// At the busiest moment one in so many requests was sampled. The counts are scaled up accordingly.
+    /// At the busiest moment one in this many requests was sampled. The counts are scaled up accordingly.
     pub one_in: u32,
     /// False in the report of an earlier release.
     #[serde(default)]

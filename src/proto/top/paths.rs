@@ -7,7 +7,7 @@ use hashbrown::HashMap;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// A path keeps its own row with one part in so many of all requests, bytes or events.
+/// A path keeps its own row with one part in this many of all requests, bytes or events.
 const PARTS: u64 = 200;
 /// Of more siblings, only those keep their rows that have `ABOVE_MEDIAN` times their median.
 const SIBLINGS_MAX: usize = 20;

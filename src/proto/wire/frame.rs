@@ -7,7 +7,7 @@ use crate::jute::{self, Error, Reader};
 
 /// Reads the first frame of `bytes`. Returns the payload, and the length of the frame with its prefix. `max` is
 /// `jute.maxbuffer`: a larger length is refused before the payload has arrived, and so is a negative one. An empty
-/// payload is not refused here, as in the original; no record can be read from it.
+/// payload is not refused here, as in Apache ZooKeeper; no record can be read from it.
 pub fn next(bytes: &[u8], max: usize) -> Result<(&[u8], usize), Error> {
     let mut reader = Reader::new(bytes);
     let len = reader.i32()?;

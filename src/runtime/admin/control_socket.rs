@@ -21,7 +21,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
-use zkctl_core::server::{Listing, OrderId};
+use zkctl_core::server::{CommandId, Listing};
 use zkctl_proto::top::TopCommand;
 use zkctl_proto::wire::order::{LINE_MAX, Order, Outcome, SOCKET, answer, socket_in};
 use zkctl_proto::wire::words::{NOT_SERVING, Word};
@@ -64,14 +64,14 @@ impl ControlSocket {
         ControlSocket { orders, unanswered: HashMap::new(), next: 0, exemptions }
     }
 
-    pub(crate) fn take(&mut self) -> Option<(OrderId, Order)> {
+    pub(crate) fn take(&mut self) -> Option<(CommandId, Order)> {
         let (order, sender) = self.orders.try_recv().ok()?;
         self.next += 1;
         self.unanswered.insert(self.next, sender);
-        Some((OrderId(self.next), order))
+        Some((CommandId(self.next), order))
     }
 
-    pub(crate) fn answer(&mut self, id: OrderId, outcome: Outcome) {
+    pub(crate) fn answer(&mut self, id: CommandId, outcome: Outcome) {
         if let Some(sender) = self.unanswered.remove(&id.0) {
             // Fails if the caller has disconnected.
             let _ = sender.send(outcome);

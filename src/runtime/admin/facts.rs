@@ -38,19 +38,19 @@ pub(crate) fn open_files() -> usize {
     fs::read_dir("/proc/self/fd").map_or(0, Iterator::count)
 }
 
-/// The number of fronts, and the CPU milliseconds of the threads that run the main loop.
+/// The number of I/O threads, and the CPU milliseconds of the threads that run the main loop.
 fn threads() -> (u64, u64) {
-    let (mut fronts, mut main_loop_ns) = (0, 0);
+    let (mut io_threads, mut main_loop_ns) = (0, 0);
     for thread in fs::read_dir("/proc/self/task").into_iter().flatten().flatten() {
         let read = |name| fs::read_to_string(thread.path().join(name)).unwrap_or_default();
         let name = read("comm");
-        fronts += u64::from(name.starts_with("front-"));
+        io_threads += u64::from(name.starts_with("front-"));
         if name.starts_with("serve-") {
             let ran = read("schedstat");
             main_loop_ns += ran.split(' ').next().and_then(|ns| ns.parse::<u64>().ok()).unwrap_or(0);
         }
     }
-    (fronts, main_loop_ns / 1_000_000)
+    (io_threads, main_loop_ns / 1_000_000)
 }
 
 pub(crate) fn gather(dirs: &Directories) -> ProcessFacts {
@@ -60,7 +60,7 @@ pub(crate) fn gather(dirs: &Directories) -> ProcessFacts {
         let kb = line.and_then(|line| line.trim().strip_suffix(" kB")?.trim().parse::<u64>().ok());
         kb.unwrap_or(0) << 10
     };
-    let (fronts, main_loop_ms) = threads();
+    let (io_threads, main_loop_ms) = threads();
     ProcessFacts {
         open_files: open_files() as u64,
         max_files: getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX),
@@ -69,7 +69,7 @@ pub(crate) fn gather(dirs: &Directories) -> ProcessFacts {
         resident_bytes: resident_bytes().unwrap_or(0),
         free_memory: memory("MemAvailable:"),
         memory: memory("MemTotal:"),
-        fronts,
+        io_threads,
         main_loop_ms,
         tls_handshakes: tls::pending(),
         certificate_left_s: tls::certificate_left_s(),

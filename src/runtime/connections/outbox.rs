@@ -11,7 +11,7 @@ use zkctl_core::server::SharedEvents;
 use zkctl_proto::limits;
 use zkctl_proto::memory::SHARED_ALLOCATION_MAX;
 
-/// So many bytes are prepared for the socket at a time.
+/// The most bytes that are prepared for the socket at a time.
 const PIECE: usize = 256 << 10;
 /// A backlog of more than `LONG_BACKLOG` bytes, or of short outputs, grows in full blocks of this size. Buffers as they come
 /// would take up to twice their length, and the allocator reserves 4 MB at a time for each of their sizes.
@@ -179,7 +179,7 @@ impl Outbox {
         }
     }
 
-    /// Writes the parts at the front of the queue from where they are.
+    /// Writes the parts in the I/O thread of the queue from where they are.
     fn write_parts(&mut self, tcp: &mut impl Write) -> io::Result<usize> {
         let parts = self.queue.iter().map_while(|chunk| match chunk {
             Chunk::Part(part) => Some(IoSlice::new(part)),
@@ -190,7 +190,7 @@ impl Outbox {
         Ok(written)
     }
 
-    /// Removes `len` bytes from the parts at the front of the queue.
+    /// Removes `len` bytes from the parts in the I/O thread of the queue.
     fn drop_from_parts(&mut self, mut len: usize) {
         self.bytes -= len;
         self.memory -= len;

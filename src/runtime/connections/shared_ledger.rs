@@ -8,7 +8,7 @@ use std::thread;
 use std::time::Duration;
 use zkctl_core::server::{AccountId, Cause, OutputLedger, Usage, client_share};
 
-/// After so many bytes are freed, they are returned to the system.
+/// After this many bytes are freed, they are returned to the system.
 const RETURN_BYTES: usize = 4 << 20;
 /// mimalloc returns only memory that has been free for a second.
 const RETURN_AFTER: Duration = Duration::from_millis(1200);

@@ -63,7 +63,7 @@ pub(crate) struct Stream {
     /// The connection is in the main loop's queue of readable connections.
     pub(crate) queued: bool,
     /// Notify the server when all bytes are sent.
-    pub(crate) tell: bool,
+    pub(crate) reports_drained: bool,
     /// Its watch events wait for one of the next turns.
     pub(crate) waits_to_write: bool,
     /// Its input is handled before that of other connections.
@@ -90,7 +90,7 @@ impl Stream {
             ended: false,
             held: false,
             queued: false,
-            tell: false,
+            reports_drained: false,
             waits_to_write: false,
             comes_first: false,
             asks_for_much: false,
@@ -100,7 +100,7 @@ impl Stream {
         }
     }
 
-    /// Makes the socket refuse output while it has so many `bytes` that the peer's window does not take. Bytes in flight do not
+    /// Makes the socket refuse output while it has this many `bytes` that the peer's window does not take. Bytes in flight do not
     /// count, so a distant reader is not slowed down.
     pub(crate) fn limit_unsent(&mut self, bytes: u32) {
         #[cfg(target_os = "linux")]
@@ -120,12 +120,12 @@ impl Stream {
 
     /// Whether it is not read until the peer has read its answers.
     pub(crate) fn waits_for_reader(&self) -> bool {
-        self.held || self.tell || self.has_too_much_unread()
+        self.held || self.reports_drained || self.has_too_much_unread()
     }
 
     /// Whether nothing is under way on it, so that another thread can take it over.
     pub(crate) fn is_quiet(&self) -> bool {
-        self.backlog() == 0 && !self.closing && !self.tell && !self.held
+        self.backlog() == 0 && !self.closing && !self.reports_drained && !self.held
     }
 
     /// Adds `bytes`, of which `events` belong to watch events, to those that are unsent. False if the connection is broken.

@@ -1,6 +1,6 @@
 //! The connections of one poller: which can be read, what is unsent, and how they end.
 //!
-//! The main loop has them for peers and clients, and each front for clients. `W` says whose connection it is. Deliberately absent: what
+//! The main loop has them for peers and clients, and each I/O thread for clients. `W` says whose connection it is. Deliberately absent: what
 //! the bytes mean.
 
 use crate::connections::outbox::WriteResult;
@@ -26,7 +26,7 @@ pub(crate) const READ_BYTES: usize = 64 << 10;
 const READ_SLICE: usize = 256 << 10;
 /// Clients that get their watch events in one turn, at least. A change that thousands watch would hold up all others.
 const EVENTS_PER_TURN: usize = 64;
-/// So many bytes of watch events are worth a write of their own, however many other clients wait.
+/// A client with this many bytes of watch events gets a write of its own, however many other clients wait.
 const EVENT_BYTES_WAITING_MAX: usize = 16 << 10;
 /// A turn serves this part of the connections that wait for events or long answers. So none waits for more than a few turns.
 const PARTS: usize = 8;
@@ -40,9 +40,9 @@ const FLUSH_WAIT: Duration = Duration::from_secs(10);
 const WRITE_SLICE: usize = 1 << 20;
 const WRITTEN_PER_TURN: usize = 4 << 20;
 /// How often full sockets are tried. The poller reports one only when a third of its buffer is free, which takes a slow
-/// reader seconds. With many of them the interval grows by `PROBE_SHARE` each, so that trying takes little of the time.
+/// reader seconds. With many of them the interval grows by `PROBE_TIME_PER_STREAM` each, so that trying takes little of the time.
 const PROBE_EVERY: Duration = Duration::from_millis(50);
-const PROBE_SHARE: Duration = Duration::from_micros(50);
+const PROBE_TIME_PER_STREAM: Duration = Duration::from_micros(50);
 /// The shortest interval between two signs of life of one client.
 const SIGN_OF_LIFE_EVERY: Duration = Duration::from_millis(100);
 
@@ -302,16 +302,16 @@ impl<W: Copy> Streams<W> {
         }
     }
 
-    /// Sends `bytes`, of which `events` are watch events. `tell`: it has to be told when everything is sent.
+    /// Sends `bytes`, of which `events` are watch events. `reports_drained`: it has to be told when everything is sent.
     pub(crate) fn send(
         &mut self,
         token: usize,
         bytes: Vec<u8>,
         events: usize,
-        tell: bool,
+        reports_drained: bool,
     ) -> Option<StreamChange<W>> {
         let (_, stream) = self.all.get_mut(&token).filter(|(_, stream)| !stream.closing)?;
-        stream.tell |= tell;
+        stream.reports_drained |= reports_drained;
         let is_event = events > 0 && events == bytes.len();
         if !is_event {
             stream.asks_for_much = bytes.len() > LONG_ANSWER && !stream.comes_first;
@@ -336,10 +336,10 @@ impl<W: Copy> Streams<W> {
         &mut self,
         token: usize,
         parts: Vec<Bytes>,
-        tell: bool,
+        reports_drained: bool,
     ) -> Option<StreamChange<W>> {
         let (_, stream) = self.all.get_mut(&token).filter(|(_, stream)| !stream.closing)?;
-        stream.tell |= tell;
+        stream.reports_drained |= reports_drained;
         stream.unused = false;
         stream.outbox.add_parts(parts);
         self.write(token, None)
@@ -350,10 +350,10 @@ impl<W: Copy> Streams<W> {
         &mut self,
         token: usize,
         events: SharedEvents,
-        tell: bool,
+        reports_drained: bool,
     ) -> Option<StreamChange<W>> {
         let (_, stream) = self.all.get_mut(&token).filter(|(_, stream)| !stream.closing)?;
-        stream.tell |= tell;
+        stream.reports_drained |= reports_drained;
         let shared = events.shared();
         stream.outbox.add_shared(events);
         self.write(token, Some(shared))
@@ -391,7 +391,7 @@ impl<W: Copy> Streams<W> {
             return;
         }
         if probes {
-            self.next_probe = now + PROBE_EVERY.max(PROBE_SHARE * self.behind.len() as u32);
+            self.next_probe = now + PROBE_EVERY.max(PROBE_TIME_PER_STREAM * self.behind.len() as u32);
         }
         for token in self.behind.keys().copied().collect::<Vec<_>>() {
             changes.extend(if probes { self.on_writable(token) } else { self.account(token, None, false) });
@@ -426,14 +426,14 @@ impl<W: Copy> Streams<W> {
             WriteResult::All => {
                 self.behind.remove(&token);
                 let (owner, closing) = (*owner, stream.closing);
-                let tell = std::mem::take(&mut stream.tell) && !closing;
+                let reports_drained = std::mem::take(&mut stream.reports_drained) && !closing;
                 let held = std::mem::take(&mut stream.held);
                 if closing {
                     self.finish(token);
                 } else if held {
                     self.mark_readable(token, false);
                 }
-                tell.then_some(StreamChange::Drained(owner))
+                reports_drained.then_some(StreamChange::Drained(owner))
             }
         }
     }
@@ -667,7 +667,7 @@ mod tests {
         assert!(streams.get(token).is_none());
     }
 
-    /// Otherwise a front with many orders at once would keep all their events in memory.
+    /// Otherwise an I/O thread with many orders at once would keep all their events in memory.
     #[test]
     fn events_that_pile_up_within_a_turn_are_written() {
         const EVENT: usize = 1000;

@@ -16,7 +16,7 @@ const SYSTEM: [&str; 9] =
 const STICKY: u32 = 0o1000;
 
 /// With `reconfigEnabled`, gives the server's user root's zoo.cfg, its directory and its dynamic file. The error is a warning.
-pub(super) fn hand_over(zoo_cfg: &Path, owner: Owner, mounts: &Mounts) -> Result<(), String> {
+pub(super) fn transfer_leadership(zoo_cfg: &Path, owner: Owner, mounts: &Mounts) -> Result<(), String> {
     // The server writes beside the file to which a link leads.
     let (Some((uid, _)), Ok(zoo_cfg)) = (owner.0, fs::canonicalize(zoo_cfg)) else { return Ok(()) };
     let text = OnDisk.text(&zoo_cfg).and_then(Result::ok).unwrap_or_default();

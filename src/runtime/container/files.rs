@@ -13,16 +13,17 @@ use zkctl_proto::text::Kind;
 use crate::file_system::{self, Access};
 
 /// The modification time of a `myid` that was written for a custom command. Writing to the file changes it.
-const PROVISIONAL: Duration = Duration::from_secs(1_000_002_888);
+const PROVISIONAL_MTIME: Duration = Duration::from_secs(1_000_002_888);
 
 pub(super) fn mark_provisional(my_id: &Path) -> io::Result<()> {
-    File::open(my_id)?.set_modified(UNIX_EPOCH + PROVISIONAL)
+    File::open(my_id)?.set_modified(UNIX_EPOCH + PROVISIONAL_MTIME)
 }
 
 /// Whether a `myid` was written for a custom command, and neither that nor a server has used it.
 pub(super) fn is_provisional(my_id: &Path) -> bool {
     let modified = my_id.metadata().and_then(|file| file.modified());
-    modified.is_ok_and(|time| time == UNIX_EPOCH + PROVISIONAL) && !my_id.parent().is_some_and(has_database)
+    modified.is_ok_and(|time| time == UNIX_EPOCH + PROVISIONAL_MTIME)
+        && !my_id.parent().is_some_and(has_database)
 }
 
 /// The container's files, as this process sees them.

@@ -140,7 +140,7 @@ pub fn prepare(run_dir: &Path, given: Option<&Path>) -> Result<Start, String> {
         let _ = create_dir(&log);
         [&data, &log].iter().for_each(|dir| owner.take_directory(dir));
     }
-    if let Err(why) = config_dir::hand_over(&start.zoo_cfg, owner, &mounts) {
+    if let Err(why) = config_dir::transfer_leadership(&start.zoo_cfg, owner, &mounts) {
         warn(&why);
     }
     owner.take_directory(run_dir);

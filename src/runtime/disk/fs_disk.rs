@@ -44,7 +44,7 @@ pub(crate) struct FsDisk {
     force_sync: bool,
 }
 
-/// `write` syncs after so many bytes. A large snapshot that is synced only at its end keeps the disk busy for seconds, and the syncs of
+/// `write` syncs after this many bytes. A large snapshot that is synced only at its end keeps the disk busy for seconds, and the syncs of
 /// the log wait behind it.
 const UNSYNCED_MAX: usize = 4 << 20;
 

@@ -11,7 +11,7 @@ use zkctl_proto::memory::{cgroup_headroom, cgroup_limit};
 /// This part of the container's memory stays free for the server, and at least these bytes.
 const MARGIN_PART: u64 = 8;
 const MARGIN_BYTES: u64 = 16 << 20;
-/// A byte of a file can take so many bytes of memory, and one of a compressed file far more.
+/// A byte of a file can take this many bytes of memory, and one of a compressed file far more.
 const GROWTH: u64 = 8;
 const COMPRESSED_GROWTH: u64 = 4096;
 

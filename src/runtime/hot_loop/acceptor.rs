@@ -26,7 +26,7 @@ const FILES_RESERVED: usize = 48;
 /// File descriptors that peers leave to the log and to snapshots.
 const FILES_RESERVED_FOR_DISK: usize = 24;
 /// How long to wait before accepting again after it has failed.
-const ACCEPT_RETRY: Duration = Duration::from_millis(250);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(250);
 
 #[derive(Default)]
 pub(super) struct Acceptor {
@@ -167,7 +167,7 @@ impl Acceptor {
     fn accept_later(&mut self, port: Token, why: &str) {
         if !self.retries.iter().any(|(_, waiting)| *waiting == port) {
             logging::warn(&format!("cannot accept a connection: {why}; trying again"));
-            self.retries.push_back((Instant::now() + ACCEPT_RETRY, port));
+            self.retries.push_back((Instant::now() + ACCEPT_RETRY_DELAY, port));
         }
     }
 

@@ -5,7 +5,7 @@ use super::load::Load;
 use crate::connections::shared_ledger::SharedLedger;
 use crate::connections::streams::READ_BYTES;
 use crate::failure::exit_code;
-use crate::io_threads::{Arrival, ClientEvent, IoThreads, MovedClient, Order, Report};
+use crate::io_threads::{Arrival, ClientEvent, Instruction, IoThreads, MovedClient, Report};
 use crate::startup::memory::socket_unsent_max;
 use crate::tls::ReadyConnection;
 use foldhash::fast::FixedState;
@@ -25,10 +25,10 @@ pub(super) const STREAMS_PER_TURN: usize = 256;
 enum Socket {
     /// In the main loop, with this token.
     Here(usize),
-    AtFront(usize),
+    InIoThread(usize),
 }
 
-/// What a front has read from a client, and the server cannot take yet.
+/// What an I/O thread has read from a client, and the server cannot take yet.
 #[derive(Debug, Default)]
 struct HeldRequests {
     bytes: Vec<u8>,
@@ -74,13 +74,13 @@ impl Clients {
     ) -> io::Result<Clients> {
         let load = Load::new(count);
         tracing::info!("{load}");
-        let fronts = (0..load.threads()).map(|_| server.add_front()).collect();
+        let io_threads = (0..load.threads()).map(|_| server.add_reader()).collect();
         Ok(Clients {
             sockets: HashMap::default(),
             waiting: Vec::new(),
             load,
             unsent_max: socket_unsent_max(),
-            io_threads: IoThreads::start(fronts, began, waker, ledger)?,
+            io_threads: IoThreads::start(io_threads, began, waker, ledger)?,
             reports: VecDeque::new(),
             held: HashMap::default(),
             held_turns: VecDeque::new(),
@@ -162,9 +162,9 @@ impl Clients {
         false
     }
 
-    /// Gives a client that has sent something to a front, if fronts are needed. False if it stays.
+    /// Gives a client that has sent something to an I/O thread, if I/O threads are needed. False if it stays.
     pub(super) fn moves_to_io_thread(&mut self, ctx: &mut Ctx, token: usize) -> bool {
-        if !self.load.wants_fronts() {
+        if !self.load.wants_io_threads() {
             return false;
         }
         let Some((StreamOwner::Client(conn), stream)) = ctx.streams.get(token) else { return false };
@@ -173,18 +173,20 @@ impl Clients {
             return false;
         }
         let Some((_, stream)) = ctx.streams.remove(token) else { return false };
-        let front = self.io_threads.take(conn, stream);
-        self.sockets.insert(conn, Socket::AtFront(front));
-        ctx.handle(Event::ClientMoved { conn, to_front: true });
+        let io_thread = self.io_threads.take(conn, stream);
+        self.sockets.insert(conn, Socket::InIoThread(io_thread));
+        ctx.handle(Event::ClientMoved { conn, to_io_thread: true });
         true
     }
 
-    /// A front has answered the order to give a connection back.
+    /// An I/O thread has answered the instruction to give a connection back.
     fn on_returned(&mut self, ctx: &mut Ctx, from: usize, conn: ConnId, moved: Option<Box<MovedClient>>) {
         let may_move = moved.is_some() && self.sockets.contains_key(&conn) && !self.held.contains_key(&conn);
         match self.io_threads.end_move(from, conn, moved, may_move) {
-            Arrival::AtFront(front) if may_move => drop(self.sockets.insert(conn, Socket::AtFront(front))),
-            Arrival::AtFront(_) => {}
+            Arrival::InIoThread(io_thread) if may_move => {
+                self.sockets.insert(conn, Socket::InIoThread(io_thread));
+            }
+            Arrival::InIoThread(_) => {}
             Arrival::Here(stream) => {
                 let Some(token) = ctx.streams.add(StreamOwner::Client(conn), *stream) else {
                     return self.on_ended(ctx, conn);
@@ -192,12 +194,12 @@ impl Clients {
                 self.sockets.insert(conn, Socket::Here(token));
                 // TLS may hold bytes that bring no event.
                 ctx.streams.mark_readable(token, false);
-                ctx.handle(Event::ClientMoved { conn, to_front: false });
+                ctx.handle(Event::ClientMoved { conn, to_io_thread: false });
             }
         }
     }
 
-    /// Passes to the server what the fronts have read, and what else happened there.
+    /// Passes to the server what the I/O threads have read, and what else happened there.
     pub(super) fn take_reports(&mut self, ctx: &mut Ctx) {
         if self.io_threads.is_empty() {
             return;
@@ -217,12 +219,13 @@ impl Clients {
             self.io_threads.handled(&report);
             taken += report.events.len();
             for (conn, moved) in report.returned {
-                self.on_returned(ctx, report.front, conn, moved);
+                self.on_returned(ctx, report.io_thread, conn, moved);
             }
             if let Some(mut workload) = report.workload {
-                let is_there = |conn: &ConnId| self.sockets.get(conn) == Some(&Socket::AtFront(report.front));
+                let is_there =
+                    |conn: &ConnId| self.sockets.get(conn) == Some(&Socket::InIoThread(report.io_thread));
                 workload.busiest.retain(|(conn, _)| is_there(conn));
-                self.io_threads.balance(report.front, &workload, !self.load.wants_fronts());
+                self.io_threads.balance(report.io_thread, &workload, !self.load.wants_io_threads());
             }
         }
     }
@@ -263,20 +266,20 @@ impl Clients {
 
     fn on_read(&mut self, ctx: &mut Ctx, conn: ConnId, bytes: &[u8]) {
         // The server may have closed the connection meanwhile.
-        let Some(Socket::AtFront(front)) = self.sockets.get(&conn).copied() else { return };
+        let Some(Socket::InIoThread(io_thread)) = self.sockets.get(&conn).copied() else { return };
         if let Some(held) = self.held.get_mut(&conn) {
             held.bytes.extend_from_slice(bytes);
         } else if ctx.server.intake(conn) == Intake::Open {
             ctx.handle(Event::ClientBytes { conn, bytes });
         } else {
             self.hold(conn).bytes.extend_from_slice(bytes);
-            self.io_threads.order(front, conn, Order::Wait);
+            self.io_threads.instruct(io_thread, conn, Instruction::Wait);
         }
     }
 
     fn on_lost(&mut self, ctx: &mut Ctx, conn: ConnId) {
-        if let Some(Socket::AtFront(front)) = self.sockets.remove(&conn) {
-            self.io_threads.close(front, conn);
+        if let Some(Socket::InIoThread(io_thread)) = self.sockets.remove(&conn) {
+            self.io_threads.close(io_thread, conn);
             ctx.handle(Event::ClientClosed(conn));
         }
     }
@@ -322,8 +325,8 @@ impl Clients {
         }
         if self.held.remove(&conn).is_some_and(|held| held.is_all) {
             self.on_lost(ctx, conn);
-        } else if let Some(Socket::AtFront(front)) = self.sockets.get(&conn).copied() {
-            self.io_threads.order(front, conn, Order::GoOn);
+        } else if let Some(Socket::InIoThread(io_thread)) = self.sockets.get(&conn).copied() {
+            self.io_threads.instruct(io_thread, conn, Instruction::GoOn);
         }
         false
     }
@@ -334,11 +337,15 @@ impl Clients {
         conn: ConnId,
         bytes: Vec<u8>,
         events: usize,
-        tell: bool,
+        reports_drained: bool,
     ) -> Option<Change> {
         match self.sockets.get(&conn).copied()? {
-            Socket::Here(token) => return ctx.streams.send(token, bytes, events, tell),
-            Socket::AtFront(front) => self.io_threads.order(front, conn, Order::Send { bytes, events, tell }),
+            Socket::Here(token) => return ctx.streams.send(token, bytes, events, reports_drained),
+            Socket::InIoThread(io_thread) => self.io_threads.instruct(
+                io_thread,
+                conn,
+                Instruction::Send { bytes, events, reports_drained },
+            ),
         }
         None
     }
@@ -348,18 +355,20 @@ impl Clients {
         ctx: &mut Ctx,
         conn: ConnId,
         events: Box<SharedEvents>,
-        tell: bool,
+        reports_drained: bool,
     ) -> Option<Change> {
         match self.sockets.get(&conn).copied()? {
-            Socket::Here(token) => return ctx.streams.send_shared(token, *events, tell),
-            Socket::AtFront(front) => self.io_threads.order(front, conn, Order::Share { events, tell }),
+            Socket::Here(token) => return ctx.streams.send_shared(token, *events, reports_drained),
+            Socket::InIoThread(io_thread) => {
+                self.io_threads.instruct(io_thread, conn, Instruction::Share { events, reports_drained })
+            }
         }
         None
     }
 
     pub(super) fn pass_permit(&mut self, conn: ConnId, permit: Permit) {
-        if let Some(Socket::AtFront(front)) = self.sockets.get(&conn).copied() {
-            self.io_threads.order(front, conn, Order::Permit(permit));
+        if let Some(Socket::InIoThread(io_thread)) = self.sockets.get(&conn).copied() {
+            self.io_threads.instruct(io_thread, conn, Instruction::Permit(permit));
         }
     }
 
@@ -367,16 +376,16 @@ impl Clients {
     pub(super) fn close(&mut self, ctx: &mut Ctx, conn: ConnId) -> bool {
         match self.sockets.remove(&conn) {
             Some(Socket::Here(token)) => ctx.streams.close(token),
-            Some(Socket::AtFront(front)) => {
+            Some(Socket::InIoThread(io_thread)) => {
                 self.held.remove(&conn);
-                self.io_threads.close(front, conn);
+                self.io_threads.close(io_thread, conn);
             }
             None => return false,
         }
         true
     }
 
-    /// Passes the orders of this turn to the I/O threads.
+    /// Passes the instructions of this turn to the I/O threads.
     pub(super) fn flush(&mut self) {
         self.io_threads.flush();
     }

@@ -5,15 +5,15 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 /// How long the main loop is watched before it counts as busy or not.
-const SPAN: Duration = Duration::from_millis(100);
-/// With fewer cores, fronts would only take turns with the main loop.
+const LOAD_PERIOD: Duration = Duration::from_millis(100);
+/// With fewer cores, I/O threads would only take turns with the main loop.
 const CORES_MIN: usize = 4;
 
-/// How much the main loop has to do, and whether fronts help.
+/// How much the main loop has to do, and whether I/O threads help.
 #[derive(Debug)]
 pub(super) struct Load {
-    fronts: usize,
-    /// Fronts have all clients, however little there is to do.
+    io_threads: usize,
+    /// I/O threads have all clients, however little there is to do.
     is_fixed: bool,
     is_busy: bool,
     began: Instant,
@@ -22,12 +22,12 @@ pub(super) struct Load {
 }
 
 impl Load {
-    pub(super) fn new(fronts: Option<usize>) -> Load {
+    pub(super) fn new(io_threads: Option<usize>) -> Load {
         let cores = usable_cores();
         let suggested = if cores < CORES_MIN { 0 } else { cores / 2 };
         Load {
-            fronts: fronts.unwrap_or(suggested),
-            is_fixed: fronts.is_some(),
+            io_threads: io_threads.unwrap_or(suggested),
+            is_fixed: io_threads.is_some(),
             is_busy: false,
             began: Instant::now(),
             slept: Duration::ZERO,
@@ -36,12 +36,12 @@ impl Load {
     }
 
     pub(super) fn threads(&self) -> usize {
-        self.fronts
+        self.io_threads
     }
 
     /// The main loop has nothing to do, or waits for the disk.
     pub(super) fn sleeps(&mut self) {
-        if self.fronts > 0 && !self.is_fixed {
+        if self.io_threads > 0 && !self.is_fixed {
             self.asleep_since.get_or_insert_with(Instant::now);
         }
     }
@@ -55,27 +55,27 @@ impl Load {
     fn woke(&mut self, since: Instant, now: Instant) {
         self.slept += now - since;
         let span = now - self.began;
-        if span >= SPAN {
+        if span >= LOAD_PERIOD {
             self.is_busy = self.slept < span / 4;
             (self.began, self.slept) = (now, Duration::ZERO);
         }
     }
 
-    /// Whether fronts are to have the clients that send something now.
-    pub(super) fn wants_fronts(&self) -> bool {
-        self.fronts > 0 && (self.is_fixed || self.is_busy)
+    /// Whether I/O threads are to have the clients that send something now.
+    pub(super) fn wants_io_threads(&self) -> bool {
+        self.io_threads > 0 && (self.is_fixed || self.is_busy)
     }
 }
 
 impl fmt::Display for Load {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let source = if self.is_fixed { "as configured" } else { "the default for this number of cores" };
-        let effect = match (self.fronts, self.is_fixed) {
+        let effect = match (self.io_threads, self.is_fixed) {
             (0, _) => "the main loop serves all clients",
             (_, true) => "these threads serve all clients",
             (_, false) => "these threads serve clients while the main loop is busy",
         };
-        write!(f, "zkctl.fronts={}, {source}: {effect}", self.fronts)
+        write!(f, "zkctl.fronts={}, {source}: {effect}", self.io_threads)
     }
 }
 
@@ -84,18 +84,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fronts_help_once_the_main_loop_hardly_sleeps() {
-        let mut load = Load { fronts: 2, is_fixed: false, ..Load::new(Some(0)) };
+    fn io_threads_help_once_the_main_loop_hardly_sleeps() {
+        let mut load = Load { io_threads: 2, is_fixed: false, ..Load::new(Some(0)) };
         let ms = Duration::from_millis;
         let mut now = load.began;
-        // What the main loop sleeps of every 10 ms, and whether fronts help after a while.
+        // What the main loop sleeps of every 10 ms, and whether I/O threads help after a while.
         for (sleeps, helps) in [(9, false), (1, true), (4, false), (2, true)] {
             for _ in 0..30 {
                 now += ms(10);
                 load.woke(now - ms(sleeps), now);
             }
-            assert_eq!(load.wants_fronts(), helps, "{sleeps} of 10 ms");
+            assert_eq!(load.wants_io_threads(), helps, "{sleeps} of 10 ms");
         }
-        assert!(Load::new(Some(1)).wants_fronts() && !Load::new(Some(0)).wants_fronts());
+        assert!(Load::new(Some(1)).wants_io_threads() && !Load::new(Some(0)).wants_io_threads());
     }
 }

@@ -47,7 +47,7 @@ use zkctl_proto::time::Now;
 const WAKER: Token = Token(0);
 /// Connections accepted in one turn at each kind of port.
 const ACCEPTED_PER_TURN: usize = 128;
-/// For so many microseconds the end of a turn may go on making output that sockets take at once, such as the slices of a SNAP.
+/// For this many microseconds the end of a turn may go on making output that sockets take at once, such as the slices of a SNAP.
 /// The rest is made after the next poll.
 const TURN_END_MICROS_MAX: u64 = 5000;
 
@@ -445,22 +445,24 @@ impl HotLoop {
         for action in actions.drain(..) {
             let ctx = &mut self.ctx;
             match action {
-                Action::ClientSend { conn, bytes, events, tell } => {
-                    let change = self.clients.send(ctx, conn, bytes, events, tell);
+                Action::ClientSend { conn, bytes, events, reports_drained } => {
+                    let change = self.clients.send(ctx, conn, bytes, events, reports_drained);
                     self.report(change);
                 }
-                Action::ClientSendEvents { conn, events, tell } => {
-                    let change = self.clients.send_events(ctx, conn, events, tell);
+                Action::ClientSendEvents { conn, events, reports_drained } => {
+                    let change = self.clients.send_events(ctx, conn, events, reports_drained);
                     self.report(change);
                 }
-                Action::PeerSend { link, bytes, tell } => {
-                    let change =
-                        self.peers.send(ctx, link, |streams, token| streams.send(token, bytes, 0, tell));
+                Action::PeerSend { link, bytes, reports_drained } => {
+                    let change = self
+                        .peers
+                        .send(ctx, link, |streams, token| streams.send(token, bytes, 0, reports_drained));
                     self.report(change);
                 }
-                Action::PeerSendParts { link, parts, tell } => {
-                    let change =
-                        self.peers.send(ctx, link, |streams, token| streams.send_parts(token, parts, tell));
+                Action::PeerSendParts { link, parts, reports_drained } => {
+                    let change = self
+                        .peers
+                        .send(ctx, link, |streams, token| streams.send_parts(token, parts, reports_drained));
                     self.report(change);
                 }
                 Action::ClientPermit { conn, permit } => self.clients.pass_permit(conn, permit),

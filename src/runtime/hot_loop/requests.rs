@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::mpsc::Receiver;
 use std::time::Instant;
-use zkctl_core::server::{Event, OrderId};
+use zkctl_core::server::{CommandId, Event};
 use zkctl_proto::wire::order::{Order, Outcome};
 
 pub(crate) struct AdminRequests {
@@ -44,12 +44,12 @@ impl AdminRequests {
                 encryption.expect(hosts);
                 self.answer(id, Ok("expected".into()));
             } else {
-                ctx.handle(Event::Ordered { id, order: &order });
+                ctx.handle(Event::Command { id, order: &order });
             }
         }
     }
 
-    pub(super) fn answer(&mut self, id: OrderId, outcome: Outcome) {
+    pub(super) fn answer(&mut self, id: CommandId, outcome: Outcome) {
         self.commands.answer(id, outcome);
     }
 

@@ -27,7 +27,7 @@ use zkctl_core::storage::{Batch, BatchDone, execute};
 /// How long clients and peers may wait for a log batch before the standby serves them.
 const TAKEOVER_AFTER: Duration = Duration::from_millis(2);
 /// When even the quickest of the last log batches took longer than this, the standby takes over at once.
-const SLOW: Duration = Duration::from_micros(700);
+const SLOW_BATCH_TIME: Duration = Duration::from_micros(700);
 /// How many batches are compared for that.
 const COMPARED: u32 = 16;
 /// How often free memory is returned to the system.
@@ -68,7 +68,7 @@ impl RecentSyncs {
     }
 
     fn are_slow(&self) -> bool {
-        self.quickest.min(self.before) > SLOW
+        self.quickest.min(self.before) > SLOW_BATCH_TIME
     }
 }
 
@@ -213,16 +213,16 @@ mod tests {
     #[test]
     fn a_disk_is_slow_when_no_batch_was_quick() {
         let mut recent = RecentSyncs::default();
-        let slow = SLOW * 2;
+        let slow = SLOW_BATCH_TIME * 2;
         assert!(!recent.are_slow(), "nothing is known yet");
         (0..=COMPARED).for_each(|_| recent.add(slow));
         assert!(recent.are_slow());
-        recent.add(SLOW / 2);
+        recent.add(SLOW_BATCH_TIME / 2);
         assert!(!recent.are_slow());
         // One quick batch in each group, as on busy cores.
         for _ in 0..10 {
             (1..COMPARED).for_each(|_| recent.add(slow));
-            recent.add(SLOW / 2);
+            recent.add(SLOW_BATCH_TIME / 2);
             assert!(!recent.are_slow());
         }
         (0..2 * COMPARED).for_each(|_| recent.add(slow));

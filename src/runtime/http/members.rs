@@ -17,7 +17,7 @@ use zkctl_reports::ensemble::{Health, NodeState, Row, Status};
 use zkctl_reports::hex;
 
 /// How long another server may take to connect, and to answer.
-const ANSWER: Duration = Duration::from_millis(500);
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 /// More is no answer to `srvr`, in bytes.
 const ANSWER_MAX: u64 = 64 << 10;
 
@@ -114,8 +114,8 @@ fn put(row: &mut Row, report: &ServerReport) {
 /// Asks another server; with `keys`, by TLS.
 fn srvr(place: &HostPort, keys: Option<&Keys>) -> io::Result<ServerReport> {
     let address = addresses::of(&place.host, place.port)?[0];
-    let stream = TcpStream::connect_timeout(&address, ANSWER)?;
-    stream.set_read_timeout(Some(ANSWER))?;
+    let stream = TcpStream::connect_timeout(&address, ANSWER_TIMEOUT)?;
+    stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
     let text = match keys {
         Some(keys) => ask(StreamOwned::new(keys.dial(&place.host)?, stream)),
         None => ask(stream),

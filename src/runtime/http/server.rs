@@ -25,7 +25,7 @@ const CROWDED_WAIT: Duration = Duration::from_millis(100);
 const ACCEPT_EVERY: Duration = Duration::from_millis(10);
 const BACKLOG: i32 = 16;
 /// How long to wait before a port that cannot be opened is tried again.
-const LISTEN_RETRY: Duration = Duration::from_secs(5);
+const LISTEN_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// The stack of a connection's thread, in bytes. TLS needs most of it.
 const STACK: usize = 512 << 10;
 
@@ -58,10 +58,13 @@ pub(super) fn start(
     };
     // The first attempt is not left to the thread, so that a server that answers clients has this port open, too.
     let first = open().inspect_err(|e| {
-        logging::warn(&format!("cannot bind {named}: {e}; trying again every {} s", LISTEN_RETRY.as_secs()));
+        logging::warn(&format!(
+            "cannot bind {named}: {e}; trying again every {} s",
+            LISTEN_RETRY_DELAY.as_secs()
+        ));
     });
     let retry = move |_| loop {
-        thread::sleep(LISTEN_RETRY);
+        thread::sleep(LISTEN_RETRY_DELAY);
         if let Ok(listener) = open() {
             return listener;
         }

@@ -42,24 +42,24 @@ const SEARCHED: usize = 2000;
 /// Paths whose permissions one look checks.
 const PATHS: usize = 1000;
 /// How long an answer is cached.
-const FRESH: Duration = Duration::from_secs(1);
+const CACHE_TIME: Duration = Duration::from_secs(1);
 /// The same for the long lists of sessions.
-const SESSIONS_FRESH: Duration = Duration::from_secs(4);
+const SESSIONS_CACHE_TIME: Duration = Duration::from_secs(4);
 
-pub(super) enum Refusal {
+pub(super) enum RequestError {
     /// The server gave no answer in time.
     Busy(io::Error),
     /// An HTTP status, and the reason for people.
     For(&'static str, String),
 }
 
-impl From<io::Error> for Refusal {
-    fn from(error: io::Error) -> Refusal {
-        Refusal::Busy(error)
+impl From<io::Error> for RequestError {
+    fn from(error: io::Error) -> RequestError {
+        RequestError::Busy(error)
     }
 }
 
-type Reply<T = Value> = Result<T, Refusal>;
+type Reply<T = Value> = Result<T, RequestError>;
 
 /// A cached value that expires.
 struct Cached<T>(Mutex<Option<(Instant, T)>>);
@@ -100,7 +100,7 @@ fn may_know(server: &Server, rules: &AuthRules, of: &str) -> bool {
 }
 
 fn wanted<T: DeserializeOwned>(query: &str) -> Reply<T> {
-    serde_urlencoded::from_str(query).map_err(|e| Refusal::For("400 Bad Request", e.to_string()))
+    serde_urlencoded::from_str(query).map_err(|e| RequestError::For("400 Bad Request", e.to_string()))
 }
 
 #[derive(Deserialize)]
@@ -143,8 +143,8 @@ impl WebUi {
         answer.kind = "application/json";
         let value = match self.ask(path.trim_start_matches("/api/"), query) {
             Ok(value) => value,
-            Err(Refusal::Busy(error)) => return Err(error),
-            Err(Refusal::For(status, why)) => {
+            Err(RequestError::Busy(error)) => return Err(error),
+            Err(RequestError::For(status, why)) => {
                 answer.status = status;
                 json!({ "error": why })
             }
@@ -168,7 +168,7 @@ impl WebUi {
                     "inventory": null,
                 }))
             }
-            "ensemble" => self.status.with(FRESH, || Ok(self.status()?), |status| json!(status)),
+            "ensemble" => self.status.with(CACHE_TIME, || Ok(self.status()?), |status| json!(status)),
             "history" => self.history(&wanted(query)?),
             "changes" => self.changes(),
             "sessions" => self.sessions(&wanted(query)?),
@@ -176,7 +176,7 @@ impl WebUi {
             "find" => self.find(wanted(query)?),
             "mode" => self.read(&wanted::<ZnodeWanted>(query)?.path, |_, _, node| modes::mode(node)),
             "znode" => self.znode(wanted(query)?),
-            _ => Err(Refusal::For("404 Not Found", format!("the web UI has no `{what}`"))),
+            _ => Err(RequestError::For("404 Not Found", format!("the web UI has no `{what}`"))),
         }
     }
 
@@ -213,7 +213,7 @@ impl WebUi {
     fn changes(&self) -> Reply {
         self.admit()?;
         let unread =
-            |e| Refusal::For("500 Internal Server Error", format!("The txn log cannot be read: {e}"));
+            |e| RequestError::For("500 Internal Server Error", format!("The txn log cannot be read: {e}"));
         let entries = fs::read_dir(&self.log).map_err(unread)?.flatten();
         let names: Vec<String> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
         let open = |name: &str| File::open(self.log.join(name));
@@ -235,7 +235,7 @@ impl WebUi {
             sessions.keep_paths(&known);
             Ok(sessions)
         };
-        self.sessions.with(SESSIONS_FRESH, make, |sessions| sessions.answer(wanted, None))
+        self.sessions.with(SESSIONS_CACHE_TIME, make, |sessions| sessions.answer(wanted, None))
     }
 
     /// Refuses to read znodes if clients must authenticate.
@@ -245,7 +245,7 @@ impl WebUi {
         }
         let why = "These servers show znodes only to clients that have authenticated or have a certificate. \
              `zkctl ui` can connect as such a client.";
-        Err(Refusal::For("403 Forbidden", why.into()))
+        Err(RequestError::For("403 Forbidden", why.into()))
     }
 
     /// Looks at a znode that anyone may read.
@@ -263,12 +263,12 @@ impl WebUi {
             Some((node.is_some(), node.filter(|_| is_open).map(|node| look(server, &rules, node))))
         })?;
         match found {
-            None => Err(Refusal::For(
+            None => Err(RequestError::For(
                 "503 Service Unavailable",
                 "This server is not currently serving requests".into(),
             )),
-            Some((false, _)) => Err(Refusal::For("404 Not Found", format!("{path} does not exist"))),
-            Some((true, None)) => Err(Refusal::For(
+            Some((false, _)) => Err(RequestError::For("404 Not Found", format!("{path} does not exist"))),
+            Some((true, None)) => Err(RequestError::For(
                 "403 Forbidden",
                 format!(
                     "The ACL of {path} does not permit anonymous reads. In `zkctl ui` you can \

@@ -1,7 +1,7 @@
-//! One I/O thread: reads and writes the sockets of its clients, and lets `server::Front` answer their reads.
+//! One I/O thread: reads and writes the sockets of its clients, and lets `server::IoThreadReader` answer their reads.
 
 use super::balance::Meter;
-use super::{ClientEvent, Message, MovedClient, Order, Report};
+use super::{ClientEvent, Instruction, Message, MovedClient, Report};
 use crate::connections::shared_ledger::SharedLedger;
 use crate::connections::streams::{READ_BYTES, ReadResult, StreamChange, Streams};
 use crate::io_threads::mailbox::{Mailbox, Unhandled};
@@ -12,7 +12,7 @@ use std::io;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
-use zkctl_core::server::{Front, FrontClient};
+use zkctl_core::server::{IoThreadClient, IoThreadReader};
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::limits;
 use zkctl_proto::time::Millis;
@@ -26,21 +26,21 @@ struct Client {
     token: usize,
     /// Reading is paused, or has stopped permanently.
     waits: bool,
-    state: FrontClient,
+    state: IoThreadClient,
 }
 
 pub(super) struct Worker {
-    front: Front,
+    io_thread: IoThreadReader,
     began: Instant,
     streams: Streams<ConnId>,
     clients: HashMap<ConnId, Client, FixedState>,
-    pub(super) orders: Arc<Mailbox<Message>>,
+    pub(super) instructions: Arc<Mailbox<Message>>,
     reports: Arc<Mailbox<Report>>,
     pub(super) unhandled: Arc<Unhandled>,
     /// Counts reports with clients that ask for much. The main loop gets the next one when it has handled the last one.
     pub(super) unhandled_long: Arc<Unhandled>,
     report: Report,
-    /// Bytes of the answers that this front has made in this `read_some`.
+    /// Bytes of the answers that this I/O thread has made in this `read_some`.
     answered: usize,
     meter: Meter,
     buffer: Vec<u8>,
@@ -49,7 +49,7 @@ pub(super) struct Worker {
 impl Worker {
     pub(super) fn new(
         index: usize,
-        front: Front,
+        io_thread: IoThreadReader,
         began: Instant,
         reports: &Arc<Mailbox<Report>>,
         ledger: &Arc<SharedLedger>,
@@ -57,15 +57,15 @@ impl Worker {
         let poll = Poll::new()?;
         let waker = Arc::new(Waker::new(poll.registry(), WAKER)?);
         Ok(Worker {
-            front,
+            io_thread,
             began,
             streams: Streams::new(poll, Arc::clone(ledger)),
             clients: HashMap::default(),
-            orders: Arc::new(Mailbox::new(waker)),
+            instructions: Arc::new(Mailbox::new(waker)),
             reports: Arc::clone(reports),
-            unhandled: Arc::new(Unhandled::new(limits::FRONT_BYTES_MAX)),
+            unhandled: Arc::new(Unhandled::new(limits::IO_THREAD_BYTES_MAX)),
             unhandled_long: Arc::new(Unhandled::new(0)),
-            report: Report { front: index, ..Report::default() },
+            report: Report { io_thread: index, ..Report::default() },
             answered: 0,
             meter: Meter::default(),
             buffer: vec![0; READ_BYTES],
@@ -73,7 +73,7 @@ impl Worker {
     }
 
     pub(super) fn run(&mut self) -> io::Result<()> {
-        let (mut events, mut orders) = (Events::with_capacity(1024), Vec::new());
+        let (mut events, mut instructions) = (Events::with_capacity(1024), Vec::new());
         loop {
             let timeout = self.sleep();
             self.streams.poll(&mut events, timeout)?;
@@ -84,10 +84,10 @@ impl Worker {
                 }
                 self.streams.on_readable(event);
             }
-            self.orders.take(&mut orders);
-            for message in orders.drain(..) {
+            self.instructions.take(&mut instructions);
+            for message in instructions.drain(..) {
                 match message {
-                    Message::Order(conn, order) => self.carry_out(conn, order),
+                    Message::Instruction(conn, instruction) => self.carry_out(conn, instruction),
                     Message::End => return Ok(()),
                 }
             }
@@ -106,7 +106,7 @@ impl Worker {
 
     fn sleep(&self) -> Option<Duration> {
         let long = self.streams.ready_for_long();
-        let may_sleep = self.unhandled.may_sleep(&self.orders, self.streams.ready() > long);
+        let may_sleep = self.unhandled.may_sleep(&self.instructions, self.streams.ready() > long);
         if !may_sleep || long > 0 && !self.unhandled_long.is_full() {
             return Some(Duration::ZERO);
         }
@@ -114,30 +114,30 @@ impl Worker {
         next.map(|at| at.saturating_duration_since(Instant::now()))
     }
 
-    fn carry_out(&mut self, conn: ConnId, order: Order) {
-        match (order, self.clients.get_mut(&conn)) {
-            (Order::Take(moved), _) => self.take(conn, *moved),
-            (Order::GiveBack, _) => {
+    fn carry_out(&mut self, conn: ConnId, instruction: Instruction) {
+        match (instruction, self.clients.get_mut(&conn)) {
+            (Instruction::Take(moved), _) => self.take(conn, *moved),
+            (Instruction::GiveBack, _) => {
                 let moved = self.give_back(conn);
                 self.report.returned.push((conn, moved));
             }
             (_, None) => {}
-            (Order::Send { bytes, events, tell }, Some(client)) => {
+            (Instruction::Send { bytes, events, reports_drained }, Some(client)) => {
                 self.meter.add(conn, bytes.len());
-                let change = self.streams.send(client.token, bytes, events, tell);
+                let change = self.streams.send(client.token, bytes, events, reports_drained);
                 self.tell(change);
             }
-            (Order::Share { events, tell }, Some(client)) => {
-                let change = self.streams.send_shared(client.token, *events, tell);
+            (Instruction::Share { events, reports_drained }, Some(client)) => {
+                let change = self.streams.send_shared(client.token, *events, reports_drained);
                 self.tell(change);
             }
-            (Order::Permit(permit), Some(client)) => client.state.on_permit(permit),
-            (Order::Close, Some(client)) => {
+            (Instruction::Permit(permit), Some(client)) => client.state.on_permit(permit),
+            (Instruction::Close, Some(client)) => {
                 self.streams.close(client.token);
                 self.clients.remove(&conn);
             }
-            (Order::Wait, Some(client)) => client.waits = true,
-            (Order::GoOn, Some(client)) => {
+            (Instruction::Wait, Some(client)) => client.waits = true,
+            (Instruction::GoOn, Some(client)) => {
                 client.waits = false;
                 self.streams.mark_readable(client.token, false);
             }
@@ -181,19 +181,19 @@ impl Worker {
     }
 
     fn read_all(&mut self) {
-        self.read_some(self.streams.ready().min(STREAMS_PER_TURN), |front| {
-            if front.unhandled.is_full() { None } else { front.streams.next_ready() }
+        self.read_some(self.streams.ready().min(STREAMS_PER_TURN), |io_thread| {
+            if io_thread.unhandled.is_full() { None } else { io_thread.streams.next_ready() }
         });
         if self.streams.ready_for_long() > 0 && !self.unhandled_long.is_full() {
             let before = self.report.events.len();
-            self.read_some(self.streams.long_per_turn(), |front| front.streams.next_for_long());
+            self.read_some(self.streams.long_per_turn(), |io_thread| io_thread.streams.next_for_long());
             self.report.has_long = self.report.events.len() > before;
         }
     }
 
     /// Reads up to `count` streams, until their requests and answers are enough for a turn.
     fn read_some(&mut self, count: usize, next: impl Fn(&mut Worker) -> Option<usize>) {
-        let enough = self.report.bytes.len() + limits::FRONT_BYTES_MAX;
+        let enough = self.report.bytes.len() + limits::IO_THREAD_BYTES_MAX;
         self.answered = 0;
         for _ in 0..count {
             if self.report.bytes.len() + self.answered > enough {
@@ -232,7 +232,7 @@ impl Worker {
                     if is_last && !has_more {
                         return;
                     }
-                    if self.answered > limits::FRONT_BYTES_MAX {
+                    if self.answered > limits::IO_THREAD_BYTES_MAX {
                         return self.streams.mark_readable(token, false);
                     }
                 }
@@ -252,8 +252,9 @@ impl Worker {
     fn on_bytes(&mut self, conn: ConnId, len: usize) -> bool {
         let Some(client) = self.clients.get_mut(&conn) else { return false };
         let (now, before) = (Millis(self.began.elapsed().as_millis() as u64), self.report.bytes.len());
-        self.front.limit_answers(self.streams.ledger().client_share());
-        let output = self.front.on_bytes(now, &mut client.state, &self.buffer[..len], &mut self.report.bytes);
+        self.io_thread.limit_answers(self.streams.ledger().client_share());
+        let output =
+            self.io_thread.on_bytes(now, &mut client.state, &self.buffer[..len], &mut self.report.bytes);
         let has_more = client.state.has_more();
         self.meter.add(conn, len);
         self.report.has_many_notes |= output.has_many_notes;
@@ -267,14 +268,21 @@ impl Worker {
         }
         if !output.answers.is_empty() {
             self.answered += output.answers.len();
-            self.carry_out(conn, Order::Send { bytes: output.answers, events: 0, tell: false });
+            self.carry_out(
+                conn,
+                Instruction::Send { bytes: output.answers, events: 0, reports_drained: false },
+            );
         }
         has_more
     }
 
     pub(super) fn fail(&mut self, why: String) {
         let failure = Some(why);
-        self.reports.put(&mut vec![Report { front: self.report.front, failure, ..Report::default() }]);
+        self.reports.put(&mut vec![Report {
+            io_thread: self.report.io_thread,
+            failure,
+            ..Report::default()
+        }]);
     }
 
     /// Sends this turn's report to the main loop.
@@ -283,7 +291,7 @@ impl Worker {
         if events.is_empty() && returned.is_empty() && !has_many_notes && workload.is_none() {
             return;
         }
-        let next = Report { front: self.report.front, ..Report::default() };
+        let next = Report { io_thread: self.report.io_thread, ..Report::default() };
         let report = std::mem::replace(&mut self.report, next);
         self.unhandled.add(report.bytes.len());
         if report.has_long {
@@ -307,45 +315,53 @@ mod tests {
     use super::*;
     use crate::connections::sockets::Stream;
 
-    /// A front that read all of them during a long turn of the main loop would make the next turn even longer.
+    /// An I/O thread that read all of them during a long turn of the main loop would make the next turn even longer.
     #[test]
     fn clients_with_long_answers_come_one_at_a_time() {
         let waker = Poll::new().and_then(|poll| Waker::new(poll.registry(), WAKER)).unwrap();
         let reports = Arc::new(Mailbox::new(Arc::new(waker)));
-        let mut front =
-            Worker::new(0, Front::without_core(), Instant::now(), &reports, &SharedLedger::new(usize::MAX))
-                .unwrap();
+        let mut io_thread = Worker::new(
+            0,
+            IoThreadReader::without_core(),
+            Instant::now(),
+            &reports,
+            &SharedLedger::new(usize::MAX),
+        )
+        .unwrap();
         let mut others = Vec::new();
         for conn in [ConnId(1), ConnId(2)] {
             let (own, other) = crate::fixtures::connection();
             others.push(other);
             let stream = Stream::new(own, None);
-            front.carry_out(
+            io_thread.carry_out(
                 conn,
-                Order::Take(Box::new(MovedClient { stream, state: FrontClient::default() })),
+                Instruction::Take(Box::new(MovedClient { stream, state: IoThreadClient::default() })),
             );
-            front.read_all();
-            front.carry_out(conn, Order::Send { bytes: vec![0; 1 << 20], events: 0, tell: false });
+            io_thread.read_all();
+            io_thread.carry_out(
+                conn,
+                Instruction::Send { bytes: vec![0; 1 << 20], events: 0, reports_drained: false },
+            );
         }
         others.iter_mut().for_each(|mut other| io::Write::write_all(&mut other, b"request").unwrap());
         let mut events = Events::with_capacity(8);
-        while front.streams.ready_for_long() < 2 {
-            front.streams.poll(&mut events, Some(Duration::from_secs(10))).unwrap();
+        while io_thread.streams.ready_for_long() < 2 {
+            io_thread.streams.poll(&mut events, Some(Duration::from_secs(10))).unwrap();
             assert!(!events.is_empty(), "nothing has arrived");
-            events.iter().for_each(|event| front.streams.on_readable(event));
+            events.iter().for_each(|event| io_thread.streams.on_readable(event));
         }
-        let read = |front: &mut Worker| {
+        let read = |io_thread: &mut Worker| {
             for _ in 0..2 {
-                front.read_all();
-                front.pass_on();
+                io_thread.read_all();
+                io_thread.pass_on();
             }
             let mut new = Vec::new();
             reports.take(&mut new);
             new.iter().map(|report| report.events.len()).sum::<usize>()
         };
-        assert_eq!([read(&mut front), read(&mut front)], [1, 0]);
-        front.unhandled_long.handled(1, &front.orders);
-        assert_eq!(read(&mut front), 1);
+        assert_eq!([read(&mut io_thread), read(&mut io_thread)], [1, 0]);
+        io_thread.unhandled_long.handled(1, &io_thread.instructions);
+        assert_eq!(read(&mut io_thread), 1);
     }
 
     /// Two threads answer each other, and each sleeps in between. Without a wake-up that was due, it takes forever.

@@ -22,7 +22,7 @@ const WAIT_MAX: Duration = Duration::from_millis(250);
 /// The longest time between two lookups in advance. Java keeps an answer for as long.
 const REFRESH_EVERY: Duration = Duration::from_secs(30);
 /// The shortest time between them, so that a flood of connections causes no flood of queries.
-const REFRESH_REST: Duration = Duration::from_millis(500);
+const REFRESH_INTERVAL_MIN: Duration = Duration::from_millis(500);
 
 type Names = Mutex<BTreeMap<String, Arc<Name>>>;
 
@@ -42,7 +42,7 @@ impl PeerNames {
             while requests.recv_timeout(REFRESH_EVERY) != Err(RecvTimeoutError::Disconnected) {
                 let all: Vec<_> = lock(&names).values().cloned().collect();
                 all.iter().for_each(Name::look_up);
-                thread::sleep(REFRESH_REST);
+                thread::sleep(REFRESH_INTERVAL_MIN);
             }
         })?;
         peers.follow(members);

@@ -20,7 +20,7 @@ use zkctl_proto::config::{MemberList, ServerConfig};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::limits;
 
-const RETRY: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Follows the addresses that member lists give to this server.
 #[derive(Debug)]
@@ -109,7 +109,7 @@ impl Opener {
         loop {
             let (wanted, is_new) = match &unfinished {
                 None => (moves.recv().ok(), true),
-                Some(wanted) => match moves.recv_timeout(RETRY) {
+                Some(wanted) => match moves.recv_timeout(RETRY_DELAY) {
                     Err(RecvTimeoutError::Timeout) => (Some(wanted.clone()), false),
                     next => (next.ok(), true),
                 },
@@ -211,7 +211,7 @@ fn warn_unusable(what: &str, place: &ListenAddress, error: &io::Error, is_new: b
              {error}. This server keeps listening on its old port, which the other servers no longer use. \
              Free the new port (the server retries every {} s), or correct the address with another \
              reconfig",
-            RETRY.as_secs()
+            RETRY_DELAY.as_secs()
         ));
     }
 }

@@ -1,6 +1,6 @@
 //! Opens a connection to a quorum port, with TLS and SASL if the shadow has credentials for them.
 
-use super::watchdog::{GuardedLink, HEARTBEAT};
+use super::watchdog::{GuardedLink, HEARTBEAT_INTERVAL};
 use crate::tls::Keys;
 use rustls::ClientConnection;
 use std::io::{self, ErrorKind, Read as _, Write as _};
@@ -15,7 +15,7 @@ use zkctl_proto::jute::Error;
 use zkctl_proto::wire::peer_login::{PeerLoginPacket, Progress};
 use zkctl_security::{check_names, explain_io};
 
-const CONNECT: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) const CLOSED: &str = "it has closed the connection";
 
 enum Sasl {
@@ -91,7 +91,7 @@ fn connect(place: &HostPort) -> Result<GuardedLink, String> {
     let addresses = (place.host.as_str(), place.port).to_socket_addrs();
     let mut why = "the host name cannot be resolved on this machine";
     for address in addresses.into_iter().flatten() {
-        why = match TcpStream::connect_timeout(&address, CONNECT) {
+        why = match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
             Ok(tcp) => {
                 return GuardedLink::new(tcp)
                     .map_err(|e| format!("the watchdog process cannot be started: {e}"));
@@ -126,7 +126,7 @@ impl Link {
             }
             Some(Sasl::Kerberos(kerberos)) => Link::with_kerberos(place, credentials, kerberos)?,
         };
-        link.guard.stream.0.set_read_timeout(Some(HEARTBEAT)).map_err(explain)?;
+        link.guard.stream.0.set_read_timeout(Some(HEARTBEAT_INTERVAL)).map_err(explain)?;
         Ok(link)
     }
 

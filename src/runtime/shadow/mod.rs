@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
-use watchdog::{HEARTBEAT, STALL};
+use watchdog::{HEARTBEAT_INTERVAL, STALL_TIMEOUT};
 use zkctl_core::shadow::{Counts, Limits, LinkEnd, Shadow};
 use zkctl_core::storage::SnapshotName;
 use zkctl_proto::config::{HostPort, Member, is_loopback};
@@ -33,7 +33,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// How often each voter is tried if no leader has admitted the shadow yet.
 const FIRST_ROUNDS: u32 = 4;
 /// How long the shadow looks for the next leader.
-const REJOIN: Duration = Duration::from_secs(120);
+const REJOIN_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Clone, Debug, Default)]
 pub struct Status {
@@ -104,7 +104,8 @@ impl<'a> Runner<'a> {
     pub fn run(&mut self) -> Result<(), String> {
         // If memory runs out on a server's host, the kernel is to kill the shadow and not the server.
         let _ = fs::write("/proc/self/oom_score_adj", "1000");
-        let (mut pause, mut deadline, mut last_leader) = (HEARTBEAT, Instant::now() + REJOIN, None);
+        let (mut pause, mut deadline, mut last_leader) =
+            (HEARTBEAT_INTERVAL, Instant::now() + REJOIN_TIMEOUT, None);
         for round in (1..).take_while(|_| self.monitor.goes_on()) {
             let mut refusals = String::new();
             for place in self.places() {
@@ -117,15 +118,15 @@ impl<'a> Runner<'a> {
                     continue;
                 }
                 // A leader that keeps dropping the shadow is asked ever more rarely.
-                if last_leader.replace(place.clone()) != Some(place) || begun.elapsed() > REJOIN {
-                    pause = HEARTBEAT;
+                if last_leader.replace(place.clone()) != Some(place) || begun.elapsed() > REJOIN_TIMEOUT {
+                    pause = HEARTBEAT_INTERVAL;
                 }
-                deadline = Instant::now() + REJOIN;
+                deadline = Instant::now() + REJOIN_TIMEOUT;
                 break;
             }
             let next_round = Instant::now() + pause;
             while self.monitor.goes_on() && Instant::now() < next_round {
-                std::thread::sleep(HEARTBEAT);
+                std::thread::sleep(HEARTBEAT_INTERVAL);
             }
             let is_refused = last_leader.is_none() && (round == FIRST_ROUNDS || !self.monitor.goes_on());
             if is_refused || next_round > deadline {
@@ -182,7 +183,7 @@ impl<'a> Runner<'a> {
             if link.guard.was_stalled() {
                 let why = format!(
                     "the shadow made no progress for {} s, so the watchdog has reset its connection to the leader",
-                    STALL.as_secs()
+                    STALL_TIMEOUT.as_secs()
                 );
                 return Err(LinkEnd::Retry(why));
             }

@@ -17,8 +17,8 @@ use zkctl_core::shadow::STALL_MAX_MS;
 
 /// The hidden command that calls `watch`.
 pub const WATCHDOG: &str = "shadow-watchdog";
-pub(super) const STALL: Duration = Duration::from_millis(STALL_MAX_MS);
-pub(super) const HEARTBEAT: Duration = Duration::from_millis(100);
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_millis(STALL_MAX_MS);
+pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The shadow's end of a connection. Dropping it resets the connection.
 pub(super) struct GuardedLink {
@@ -34,7 +34,7 @@ impl GuardedLink {
         rustix::net::sockopt::set_socket_linger(&tcp, Some(Duration::ZERO))?;
         tcp.set_nodelay(true)?;
         let (own, other) = UnixStream::pair()?;
-        own.set_read_timeout(Some(STALL - HEARTBEAT))?;
+        own.set_read_timeout(Some(STALL_TIMEOUT - HEARTBEAT_INTERVAL))?;
         let watchdog = Command::new(own_binary()?)
             .arg0("zkctl")
             .arg(WATCHDOG)
@@ -49,11 +49,11 @@ impl GuardedLink {
 
     /// Whether the watchdog has had to reset the connection.
     pub(super) fn was_stalled(&self) -> bool {
-        self.last_beat.elapsed() >= STALL
+        self.last_beat.elapsed() >= STALL_TIMEOUT
     }
 
     pub(super) fn beat(&mut self) {
-        if self.last_beat.elapsed() >= HEARTBEAT {
+        if self.last_beat.elapsed() >= HEARTBEAT_INTERVAL {
             self.last_beat = Instant::now();
             self.stream.send_frame(&[]);
         }
@@ -96,8 +96,8 @@ pub fn watch() -> io::Result<()> {
     let mut postpone_kill = kill_timer()?;
     let mut leader = TcpStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let mut shadow = UnixStream::from(io::stdout().as_fd().try_clone_to_owned()?);
-    leader.set_write_timeout(Some(STALL))?;
-    shadow.set_read_timeout(Some(STALL))?;
+    leader.set_write_timeout(Some(STALL_TIMEOUT))?;
+    shadow.set_read_timeout(Some(STALL_TIMEOUT))?;
     let (mut from, mut to) = (leader.try_clone()?, shadow.try_clone()?);
     spawn("relay", move || {
         let _ = io::copy(&mut from, &mut to);
@@ -120,7 +120,7 @@ fn kill_timer() -> io::Result<impl FnMut() -> io::Result<()>> {
     use nix::sys::timer::{Expiration, Timer, TimerSetTimeFlags};
     let kill = SigEvent::new(SigevNotify::SigevSignal { signal: Signal::SIGKILL, si_value: 0 });
     let mut timer = Timer::new(nix::time::ClockId::CLOCK_MONOTONIC, kill)?;
-    Ok(move || Ok(timer.set(Expiration::OneShot(STALL.into()), TimerSetTimeFlags::empty())?))
+    Ok(move || Ok(timer.set(Expiration::OneShot(STALL_TIMEOUT.into()), TimerSetTimeFlags::empty())?))
 }
 
 #[cfg(not(target_os = "linux"))]

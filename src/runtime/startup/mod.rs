@@ -299,7 +299,7 @@ pub(super) fn passwords(config: &ServerConfig) -> Result<Passwords> {
         KeyedSessions::Never => None,
     };
     let passwords = key.map(|key| Passwords::keyed(&key, from_ms)).unwrap_or_default();
-    Ok(if zkctl.session_key_optional { passwords.or_of_original() } else { passwords })
+    Ok(if zkctl.session_key_optional { passwords.or_of_apache() } else { passwords })
 }
 
 /// A key in UTF-8 counts byte for byte, with any byte order mark and line ends: the passwords of open sessions depend on it.

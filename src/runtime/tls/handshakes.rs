@@ -206,7 +206,7 @@ struct Handshake<T> {
     until: Instant,
 }
 
-enum Step {
+enum HandshakeProgress {
     Waits,
     /// With plaintext there is no `Handshake::connection`.
     Done,
@@ -284,8 +284,8 @@ impl<T> Thread<T> {
     fn go_on(&mut self, token: usize) {
         let Some(handshake) = self.pending.get_mut(&token) else { return };
         match handshake.step() {
-            Ok(Step::Waits) => {}
-            Ok(Step::Done) => self.end(token, Ok(())),
+            Ok(HandshakeProgress::Waits) => {}
+            Ok(HandshakeProgress::Done) => self.end(token, Ok(())),
             Err(why) => self.end(token, Err(why)),
         }
     }
@@ -308,25 +308,25 @@ fn certificate(connection: &Connection) -> Option<&CertificateDer<'static>> {
 }
 
 impl<T> Handshake<T> {
-    fn step(&mut self) -> Result<Step, HandshakeFailure> {
+    fn step(&mut self) -> Result<HandshakeProgress, HandshakeFailure> {
         if self.connection.is_none() {
             let connection = match &self.task.ask {
                 HandshakeRole::Dial { hosts } => self.dial(hosts)?,
                 HandshakeRole::Accept { or_plain, .. } => match first_byte(&self.task.tcp)? {
-                    None => return Ok(Step::Waits),
+                    None => return Ok(HandshakeProgress::Waits),
                     Some(HANDSHAKE) => self.task.keys.accept()?.into(),
-                    Some(_) if *or_plain => return Ok(Step::Done),
+                    Some(_) if *or_plain => return Ok(HandshakeProgress::Done),
                     Some(_) => return Err("the other side does not speak TLS".into()),
                 },
             };
             self.connection = Some(connection);
             self.until = Instant::now() + Duration::from_millis(limits::TLS_HANDSHAKE_MS);
         }
-        let Some(connection) = &mut self.connection else { return Ok(Step::Waits) };
+        let Some(connection) = &mut self.connection else { return Ok(HandshakeProgress::Waits) };
         if !exchange(connection, &mut self.task.tcp)? {
-            return Ok(Step::Waits);
+            return Ok(HandshakeProgress::Waits);
         }
-        self.check_name().map(|()| Step::Done).map_err(|why| HandshakeFailure {
+        self.check_name().map(|()| HandshakeProgress::Done).map_err(|why| HandshakeFailure {
             why,
             is_refusal: true,
             is_reset: false,

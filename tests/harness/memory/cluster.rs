@@ -12,8 +12,8 @@ use disturbances::Disturbances;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
 use zkctl_core::server::{
-    Action, Event, Front, FrontClient, GssAction, MemoryLimit, PeerPort, ProcessFacts, Server, ServerParts,
-    Settings, SharedEvents, StoredState,
+    Action, Event, GssAction, IoThreadClient, IoThreadReader, MemoryLimit, PeerPort, ProcessFacts, Server,
+    ServerParts, Settings, SharedEvents, StoredState,
 };
 use zkctl_core::storage::{self, Batch, BatchDone, Lane, RecoveryOptions};
 use zkctl_core::tree::ExtendedTypes;
@@ -33,8 +33,8 @@ pub fn recovery_options() -> RecoveryOptions {
 pub struct Received {
     pub bytes: Vec<u8>,
     pub closed: bool,
-    /// Gets the permits of a client that was moved to a front.
-    pub at_front: FrontClient,
+    /// Gets the permits of a client that was moved to an I/O thread.
+    pub in_io_thread: IoThreadClient,
 }
 
 /// What waits to be handed to a server.
@@ -227,8 +227,8 @@ impl MemoryCluster {
         &mut self.servers.get_mut(&sid).unwrap().0
     }
 
-    pub fn add_front(&mut self, sid: i64) -> Front {
-        self.servers.get_mut(&sid).unwrap().0.add_front()
+    pub fn add_reader(&mut self, sid: i64) -> IoThreadReader {
+        self.servers.get_mut(&sid).unwrap().0.add_reader()
     }
 
     pub fn disk(&mut self, sid: i64) -> &mut SimDisk {
@@ -286,19 +286,23 @@ impl MemoryCluster {
     fn carry_out(&mut self, sid: i64, actions: Vec<Action>) {
         for action in actions {
             match action {
-                Action::ClientSend { conn, bytes, tell, .. } => self.send_to_client(sid, conn, bytes, tell),
-                Action::ClientSendEvents { conn, events, tell } => {
+                Action::ClientSend { conn, bytes, reports_drained, .. } => {
+                    self.send_to_client(sid, conn, bytes, reports_drained)
+                }
+                Action::ClientSendEvents { conn, events, reports_drained } => {
                     self.shared_sends += 1;
-                    self.send_to_client(sid, conn, all_bytes(*events), tell);
+                    self.send_to_client(sid, conn, all_bytes(*events), reports_drained);
                 }
                 Action::ClientPermit { conn, permit } => {
-                    self.clients.entry((sid, conn.0)).or_default().at_front.on_permit(permit);
+                    self.clients.entry((sid, conn.0)).or_default().in_io_thread.on_permit(permit);
                 }
                 Action::ClientClose(conn) => self.clients.entry((sid, conn.0)).or_default().closed = true,
                 Action::PeerDial { link, places } => self.dial(sid, link, &places[0].host, places[0].port),
-                Action::PeerSend { link, bytes, tell } => self.send_to_peer(sid, link, bytes, tell),
-                Action::PeerSendParts { link, parts, tell } => {
-                    self.send_to_peer(sid, link, parts.concat(), tell)
+                Action::PeerSend { link, bytes, reports_drained } => {
+                    self.send_to_peer(sid, link, bytes, reports_drained)
+                }
+                Action::PeerSendParts { link, parts, reports_drained } => {
+                    self.send_to_peer(sid, link, parts.concat(), reports_drained)
                 }
                 Action::Gss(action) => self.gss_actions.push(action),
                 Action::PeerClose(link) => match self.wires.remove(&(sid, link)) {
@@ -322,14 +326,14 @@ impl MemoryCluster {
         }
     }
 
-    fn send_to_client(&mut self, sid: i64, conn: ConnId, bytes: Vec<u8>, tell: bool) {
+    fn send_to_client(&mut self, sid: i64, conn: ConnId, bytes: Vec<u8>, reports_drained: bool) {
         self.clients.entry((sid, conn.0)).or_default().bytes.extend(bytes);
-        if tell && !self.not_reading.contains(&(sid, conn.0)) {
+        if reports_drained && !self.not_reading.contains(&(sid, conn.0)) {
             self.due.push_back((sid, Pending::ClientDrained(conn)));
         }
     }
 
-    fn send_to_peer(&mut self, sid: i64, link: LinkId, mut bytes: Vec<u8>, tell: bool) {
+    fn send_to_peer(&mut self, sid: i64, link: LinkId, mut bytes: Vec<u8>, reports_drained: bool) {
         match self.wires.get(&(sid, link)).copied() {
             Some(end) => {
                 for missing in [sid, end.0].iter().filter_map(|sid| self.earlier_releases.get(sid)) {
@@ -344,7 +348,7 @@ impl MemoryCluster {
             }
             None => self.outside.entry((sid, link)).or_default().bytes.extend(bytes),
         }
-        if tell {
+        if reports_drained {
             self.due.push_back((sid, Pending::Drained(link)));
         }
     }

@@ -253,7 +253,7 @@ fn a_snapshot_and_the_log_behind_it_give_what_the_whole_log_gives() {
     }
 }
 
-/// Whole files against their ends: every cut and a damaged byte are told apart.
+/// Whole files against their ends: every cut and a corrupt byte are told apart.
 #[test]
 fn damaged_logs_stop_where_the_damage_is() {
     let file = golden(LOGS[0]);
@@ -266,10 +266,10 @@ fn damaged_logs_stop_where_the_damage_is() {
         assert!(whole == expected || whole + 1 == expected);
         assert_eq!(records.end().unwrap().offset, offsets.get(whole).copied().unwrap_or(16));
     }
-    let mut damaged = body.to_vec();
+    let mut corrupt = body.to_vec();
     let middle = offsets[20] as usize;
-    damaged[middle] ^= 1;
-    let mut records = txn_log::Records::new(&damaged, 16);
+    corrupt[middle] ^= 1;
+    let mut records = txn_log::Records::new(&corrupt, 16);
     assert_eq!(records.by_ref().count(), 20);
     let follows = records.end().unwrap().follows;
     assert_eq!(follows, txn_log::Follows::ValidRecord { offset: offsets[21] });

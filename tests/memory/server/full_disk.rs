@@ -3,7 +3,7 @@
 use crate::scripted_leader::{LEARNER, Leader};
 use harness::memory::cluster::MemoryCluster;
 use zkctl_core::server::{Server, ServerParts};
-use zkctl_core::storage::DiskSpaceMarks;
+use zkctl_core::storage::DiskSpaceThresholds;
 use zkctl_core::zab::Service;
 use zkctl_proto::ids::SessionId;
 use zkctl_proto::wire::acl::AclList;
@@ -14,7 +14,7 @@ use zkctl_proto::wire::txn::{CreateKind, CreateTxn, Txn};
 const RESERVE: u64 = 100_000;
 
 fn with_a_reserve(mut parts: ServerParts) -> Server {
-    parts.settings.storage.disk_space = DiskSpaceMarks { soft: Some(0), hard: Some(RESERVE) };
+    parts.settings.storage.disk_space = DiskSpaceThresholds { soft: Some(0), hard: Some(RESERVE) };
     crate::snapshots::with_small_snapshots(parts)
 }
 

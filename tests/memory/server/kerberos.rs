@@ -157,13 +157,17 @@ fn with_users_the_first_token_chooses_the_mechanism() {
 #[test]
 fn a_connection_gets_no_permit_during_a_step() {
     let mut stage = MemoryCluster::standalone_made(for_clients);
-    let front = stage.add_front(1);
+    let io_thread = stage.add_reader(1);
     connect(&mut stage, 1, 1);
-    stage.give(1, Event::ClientMoved { conn: ConnId(1), to_front: true });
+    stage.give(1, Event::ClientMoved { conn: ConnId(1), to_io_thread: true });
     let is_answered_there = |stage: &mut MemoryCluster, bytes: &[u8]| {
         let (now, mut forward) = (stage.clock().mono, Vec::new());
-        let output =
-            front.on_bytes(now, &mut stage.clients.get_mut(&(1, 1)).unwrap().at_front, bytes, &mut forward);
+        let output = io_thread.on_bytes(
+            now,
+            &mut stage.clients.get_mut(&(1, 1)).unwrap().in_io_thread,
+            bytes,
+            &mut forward,
+        );
         stage.client_says(1, 1, &forward);
         !output.answers.is_empty()
     };

@@ -143,12 +143,12 @@ fn flip(disk: &mut SimDisk, file: &FileRef, at: usize) {
     put(disk, file, &bytes);
 }
 
-/// One kind of damage: what the disk holds then, and the last txn that a repaired server may still hold.
+/// One kind of corruption: what the disk holds then, and the last txn that a repaired server may still hold.
 struct Case {
     name: &'static str,
     make: fn() -> SimDisk,
-    /// The file that is damaged, or the first that cannot be used.
-    damaged: FileRef,
+    /// The file that is corrupt, or the first that cannot be used.
+    corrupt: FileRef,
     last: Zxid,
 }
 
@@ -179,31 +179,31 @@ fn cases() -> Vec<Case> {
                 put(&mut disk, &FileRef::log("log.100000015"), &older);
                 disk
             },
-            damaged: log(z(1, 21)),
+            corrupt: log(z(1, 21)),
             last: z(1, 20),
         },
         Case {
             name: "a record",
             make: || flipped_record(z(1, 11), 4),
-            damaged: log(z(1, 11)),
+            corrupt: log(z(1, 11)),
             last: z(1, 14),
         },
         Case {
             name: "a segment's last record",
             make: || flipped_record(z(1, 11), 9),
-            damaged: log(z(1, 11)),
+            corrupt: log(z(1, 11)),
             last: z(1, 19),
         },
         Case {
             name: "the log's last record",
             make: || flipped_record(z(1, 21), 9),
-            damaged: log(z(1, 21)),
+            corrupt: log(z(1, 21)),
             last: z(1, 29),
         },
         Case {
             name: "the log's first record",
             make: || flipped_record(z(1, 1), 0),
-            damaged: log(z(1, 1)),
+            corrupt: log(z(1, 1)),
             last: Zxid::ZERO,
         },
         Case {
@@ -213,7 +213,7 @@ fn cases() -> Vec<Case> {
                 flip(&mut disk, &FileRef::log(storage::log_name(z(1, 11))), 1);
                 disk
             },
-            damaged: log(z(1, 11)),
+            corrupt: log(z(1, 11)),
             last: z(1, 10),
         },
         Case {
@@ -224,7 +224,7 @@ fn cases() -> Vec<Case> {
                 disk.sync_dir(Dir::Log).unwrap();
                 disk
             },
-            damaged: log(z(1, 21)),
+            corrupt: log(z(1, 21)),
             last: z(1, 10),
         },
         Case {
@@ -235,7 +235,7 @@ fn cases() -> Vec<Case> {
                 disk.sync_dir(Dir::Log).unwrap();
                 disk
             },
-            damaged: FileRef::log("zkctl.durable"),
+            corrupt: FileRef::log("zkctl.durable"),
             last: z(1, 20),
         },
         Case {
@@ -245,13 +245,13 @@ fn cases() -> Vec<Case> {
                 flip(&mut disk, &FileRef::data(snapshot_name(Zxid::ZERO)), 40);
                 disk
             },
-            damaged: data("snapshot.0"),
+            corrupt: data("snapshot.0"),
             last: Zxid::ZERO,
         },
         Case {
             name: "a received snapshot",
             make: unbridged,
-            damaged: data("snapshot.200000005"),
+            corrupt: data("snapshot.200000005"),
             last: z(1, 2),
         },
         Case {
@@ -261,7 +261,7 @@ fn cases() -> Vec<Case> {
                 put(&mut disk, &FileRef::data("currentEpoch"), b"q");
                 disk
             },
-            damaged: data("currentEpoch"),
+            corrupt: data("currentEpoch"),
             last: z(1, 30),
         },
         Case {
@@ -271,7 +271,7 @@ fn cases() -> Vec<Case> {
                 put(&mut disk, &FileRef::data("currentEpoch"), b"9");
                 disk
             },
-            damaged: data("currentEpoch"),
+            corrupt: data("currentEpoch"),
             last: z(1, 30),
         },
     ]
@@ -292,7 +292,7 @@ fn contents(disk: &mut SimDisk) -> Vec<(FileRef, Vec<u8>)> {
     all
 }
 
-/// Untrusted, at or before the damage, with every byte of the files that were there still somewhere.
+/// Untrusted, at or before the corruption, with every byte of the files that were there still somewhere.
 fn assert_repaired(
     case: &Case,
     when: &str,
@@ -325,10 +325,10 @@ fn damage_is_set_aside_and_named() {
         assert_repaired(&case, "undisturbed", &before, &mut disk, &found);
         assert_eq!(found.zab.last, case.last, "{}: everything in front of the damage stays", case.name);
         let notes = found.notes.join("\n");
-        assert!(notes.contains(&case.damaged.name), "{}: {notes}", case.name);
+        assert!(notes.contains(&case.corrupt.name), "{}: {notes}", case.name);
         assert!(notes.contains("remove zkctl.untrusted"), "{}: {notes}", case.name);
-        let kept = disk.list(case.damaged.dir).unwrap();
-        assert!(kept.contains(&format!("zkctl.damaged.{}", case.damaged.name)), "{}: {kept:?}", case.name);
+        let kept = disk.list(case.corrupt.dir).unwrap();
+        assert!(kept.contains(&format!("zkctl.damaged.{}", case.corrupt.name)), "{}: {kept:?}", case.name);
     }
 }
 
@@ -392,7 +392,7 @@ fn the_log_of_another_database_is_refused_and_left_as_it_is() {
     assert!(recover(&mut disk, &OPTIONS).is_err());
     assert_eq!(read_all(&mut disk, &spare).unwrap(), Some(b"0".to_vec()));
     put(&mut disk, &id, &own);
-    // A damaged number is written again from the other copy.
+    // A corrupt number is written again from the other copy.
     flip(&mut disk, &id, 20);
     disk.remove(&spare).unwrap();
     assert_eq!(recover(&mut disk, &OPTIONS).unwrap().zab.trust, DatabaseState::Trusted);
@@ -480,7 +480,7 @@ fn damage_behind_damage_is_set_aside_too() {
 }
 
 /// In the last second before a crash the log is longer than the durable mark says. What the disk has written there and then changes
-/// is damage all the same. Only where bytes are missing may they never have been written.
+/// is corruption all the same. Only where bytes are missing may they never have been written.
 #[test]
 fn a_changed_byte_after_the_durable_mark_is_no_torn_tail() {
     let file = FileRef::log(storage::log_name(z(1, 21)));
@@ -920,7 +920,7 @@ fn a_cut_does_not_shorten_the_log_where_it_cannot_be_read() {
         storage::execute(&mut make(), cut(z(1, 20), Rest::Replaced)).result.is_ok(),
         "a snapshot replaces it"
     );
-    // What stays can be read: in front of the damage, and up to it.
+    // What stays can be read: in front of the corruption, and up to it.
     for (at, after) in [(256, z(1, 11)), (512, z(1, 20))] {
         for rest in [READ_BACK, Rest::History] {
             let mut disk = bad(at);
@@ -990,7 +990,7 @@ fn a_cut_deletes_later_snapshots_however_they_are_compressed() {
     }
 }
 
-/// In front of a snapshot that a leader sent lies a hole. What ends before it may be less than what was
+/// In I/O thread of a snapshot that a leader sent lies a hole. What ends before it may be less than what was
 /// acknowledged: a cut that leads there changes nothing, one that ends where the log does is made.
 #[test]
 fn a_cut_into_the_hole_before_a_received_snapshot_is_not_made() {
@@ -1016,7 +1016,7 @@ fn a_cut_into_the_hole_before_a_received_snapshot_is_not_made() {
     let before = contents(&mut rotten);
     cut(&mut rotten, z(1, 30));
     assert_eq!(contents(&mut rotten), before);
-    // Nor damage between the snapshot and the point, though what follows it may begin an epoch.
+    // Nor corruption between the snapshot and the point, though what follows it may begin an epoch.
     let mut rotten = stopped(&[vec![z(1, 1), z(1, 2), z(1, 3)], vec![z(2, 1), z(2, 2)], vec![z(3, 1)]]);
     let (_, begins) = segment(&[z(1, 1), z(1, 2), z(1, 3)]);
     flip(&mut rotten, &FileRef::log("log.100000001"), begins[2] + 30);
@@ -1127,7 +1127,7 @@ fn damage_in_a_running_server_is_no_torn_tail() {
 }
 
 /// An Apache server that was killed while it wrote leaves half a record in its log, and begins the next segment. That was taken
-/// for damage: a standalone server did not start, and others lost their votes.
+/// for corruption: a standalone server did not start, and others lost their votes.
 #[test]
 fn half_a_record_that_an_apache_server_left_is_no_damage() {
     let zxids = |from, to| (from..=to).map(|n| z(1, n)).collect::<Vec<_>>();
@@ -1198,9 +1198,9 @@ fn an_epoch_that_is_missing_is_told() {
     disk.remove(&FileRef::log("log.100000001")).unwrap();
     assert_eq!(notes(&mut disk).len(), 1);
     for (digest, received, told) in [(None, false, 1), (Some(1), false, 0), (None, true, 0)] {
-        let mut front = three_epochs(None);
-        cut(&mut front, z(1, 2));
-        let tree = recover(&mut front, &OPTIONS).unwrap().tree;
+        let mut io_thread = three_epochs(None);
+        cut(&mut io_thread, z(1, 2));
+        let tree = recover(&mut io_thread, &OPTIONS).unwrap().tree;
         let mut disk = three_epochs(None);
         put(&mut disk, &FileRef::data(snapshot_name(z(1, 2))), &image_of(tree, z(1, 2), digest));
         if received {

@@ -71,7 +71,7 @@ fn a_snapshot_leaves_half_of_a_slow_disk_to_the_log() {
     assert_eq!(share_of_disk(2, true), 100, "the disk is fast");
 }
 
-/// A SNAP that a stranger sent to the quorum port once ended the snapshot that the leader was writing, and made room for
+/// A SNAP that an unauthenticated peer sent to the quorum port once ended the snapshot that the leader was writing, and made room for
 /// another one on disk.
 #[test]
 fn a_strangers_snap_does_not_touch_the_disk() {

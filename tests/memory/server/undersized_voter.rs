@@ -5,7 +5,7 @@ use harness::client::delete_body;
 use harness::memory::cluster::MemoryCluster;
 use harness::memory::settings::TICK_MS;
 use zkctl_core::server::{Event, MemoryLimit, Server, ServerParts};
-use zkctl_core::storage::DiskSpaceMarks;
+use zkctl_core::storage::DiskSpaceThresholds;
 use zkctl_core::zab::Service;
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::opcode::OpCode;
@@ -18,7 +18,7 @@ static VALUE: [u8; 50_000] = [7; 50_000];
 const SETTLE_MS: u64 = 5000;
 
 fn with_capacity<const BYTES: u64>(mut parts: ServerParts) -> Server {
-    parts.settings.storage.disk_space = DiskSpaceMarks { soft: Some(0), hard: Some(0) };
+    parts.settings.storage.disk_space = DiskSpaceThresholds { soft: Some(0), hard: Some(0) };
     parts.memory.capacity = Some(BYTES);
     Server::new(parts)
 }

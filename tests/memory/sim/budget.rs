@@ -9,7 +9,7 @@ use zkctl_proto::config::MemberList;
 /// decided may not be on its disk yet (seed 2201469). A voter that lost power in its first snapshot has no memory, like a
 /// wiped one.
 pub(crate) fn may_lose(world: &World, sid: u64) -> bool {
-    if world.options.voters == 1 || world.nodes.values().any(|n| n.damaged) {
+    if world.options.voters == 1 || world.nodes.values().any(|n| n.corrupt) {
         return false;
     }
     let configured = [false, true].map(|converted| world.members(sid, converted));

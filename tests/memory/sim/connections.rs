@@ -117,7 +117,7 @@ impl World {
             life,
             to_server,
             to_client: VecDeque::new(),
-            at_front: None,
+            in_io_thread: None,
             open: true,
             said_at: self.now,
         };
@@ -190,8 +190,8 @@ impl World {
                 if open && self.nodes[&node].life == life {
                     self.server_reads(id, node, conn, &bytes)?;
                 }
-                // With fronts, each piece arrives at its own time.
-                if self.options.fronts > 0 {
+                // With I/O threads, each piece arrives at its own time.
+                if self.options.io_threads > 0 {
                     break;
                 }
             }

@@ -35,9 +35,9 @@ fn options(seed: u64, options: &mut Options) {
     }
     (options.observers, options.reconfig_every, options.groups, options.converted) = (0, 0, None, None);
     (options.wipes, options.rot, options.rot_small, options.deletes) = (false, false, false, false);
-    (options.stranger_every, options.unreachable) = (0, false);
+    (options.unauthenticated_every, options.unreachable) = (0, false);
     // These options cost time, and have no bearing on files or elections.
-    (options.big, options.deep_session, options.holders, options.fronts) = (false, false, false, 0);
+    (options.big, options.deep_session, options.holders, options.io_threads) = (false, false, false, 0);
     (options.tree_limit, options.slice) = (None, options.slice.max(1000));
     if has_partial_backups(seed) {
         (options.long_segments, options.snap_count) = (true, options.snap_count.min(20));
@@ -77,7 +77,7 @@ fn drive(world: &mut World, seed: u64) -> Check {
         steps(world, 1)?;
     }
     put_back(world, &copies, seed, &mut prng)?;
-    if !world.nodes.values().any(|node| node.damaged) {
+    if !world.nodes.values().any(|node| node.corrupt) {
         return Ok(());
     }
     steps(world, prng.between(300, 1500))?;
@@ -234,7 +234,7 @@ fn replace_files(disk: &mut SimDisk, copy: &Files, is_wanted: impl Fn(&FileRef) 
 }
 
 fn lose_memory(world: &mut World, sid: u64, kind: &'static str) {
-    world.nodes.get_mut(&sid).unwrap().damaged = true;
+    world.nodes.get_mut(&sid).unwrap().corrupt = true;
     world.invariants.forget(sid);
     world.count(kind);
     world.note(format!("{sid}: {kind}"));

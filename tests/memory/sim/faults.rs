@@ -11,7 +11,7 @@ use crate::world::{Conn, Node, SimEvent, World};
 use harness::memory::disk::{DiskFault, Fuse, Kind, SimDisk};
 use harness::memory::settings::{TICK_MS, member_list};
 use std::collections::BTreeSet;
-use zkctl_core::server::{Event, OrderId};
+use zkctl_core::server::{CommandId, Event};
 use zkctl_core::zab::Service;
 use zkctl_proto::ids::Sid;
 use zkctl_proto::prng::Prng;
@@ -70,11 +70,11 @@ impl World {
         if let Some(mut prng) = self.chances.draw(options.reconfig_every) {
             self.reconfigure(&mut prng)?;
         }
-        if let Some(mut prng) = self.chances.draw(options.hand_over_every) {
+        if let Some(mut prng) = self.chances.draw(options.transfer_every) {
             self.change_leader(&mut prng)?;
         }
-        if let Some(mut prng) = self.chances.draw(options.stranger_every) {
-            self.stranger(&mut prng)?;
+        if let Some(mut prng) = self.chances.draw(options.unauthenticated_every) {
+            self.unauthenticated_peer(&mut prng)?;
         }
         if let Some(mut prng) = self.chances.draw(options.disk_fault_every) {
             self.break_disk(&mut prng);
@@ -303,7 +303,7 @@ impl World {
             list = votes::in_groups(&list, prng);
         }
         // He gives a server that has lost its disk no vote that is needed; the leader may not know yet that it is gone.
-        if self.nodes.values().any(|n| n.damaged) && !budget::remember(self, &list, None) {
+        if self.nodes.values().any(|n| n.corrupt) && !budget::remember(self, &list, None) {
             return Ok(());
         }
         self.note(format!("the operator asks {leader} for members {listed:?} with voters {voters:?}"));
@@ -316,7 +316,7 @@ impl World {
     }
 
     fn order(&mut self, sid: u64, order: &Order) -> Check {
-        self.give(sid, Event::Ordered { id: OrderId(self.events), order })
+        self.give(sid, Event::Command { id: CommandId(self.events), order })
     }
 
     /// The operator asks the leader to let another server lead, one that he names or any.
@@ -328,10 +328,10 @@ impl World {
         self.note(format!("the operator asks {leader} to let {to:?} lead"));
         self.order(leader, &Order::Lead(to))?;
         let server = self.nodes[&leader].server.as_ref();
-        if server
-            .is_some_and(|server| server.zab().is_handing_over() || server.zab().leading_epoch().is_none())
-        {
-            self.count("hand-over");
+        if server.is_some_and(|server| {
+            server.zab().is_transferring_leadership() || server.zab().leading_epoch().is_none()
+        }) {
+            self.count("leadership transfer");
         }
         Ok(())
     }
@@ -453,7 +453,7 @@ impl World {
         }
         let node = self.nodes.get_mut(&sid).unwrap();
         let Some(what) = how(&mut node.disk, prng) else { return };
-        node.damaged = true;
+        node.corrupt = true;
         self.invariants.forget(sid);
         self.count(kind);
         self.note(format!("{sid}: {kind}: {what}"));
@@ -468,7 +468,7 @@ impl World {
         }
         if let Some(node) = self.nodes.get_mut(&sid) {
             node.disk.wipe();
-            node.damaged = true;
+            node.corrupt = true;
             self.invariants.forget(sid);
             self.count("wiped directory");
             self.note(format!("{sid} is wiped"));

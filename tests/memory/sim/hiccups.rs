@@ -558,7 +558,7 @@ fn a_handshake_that_its_client_has_given_up_does_not_end_the_session() {
     let (in_use, given_up) = (7, 8);
     for (sid, conn) in [(2, in_use), (1, given_up)] {
         stage.open_client(sid, conn);
-        stage.client_says(sid, conn, &hello_of(session, &password::of_original(session)));
+        stage.client_says(sid, conn, &hello_of(session, &password::of_apache(session)));
         stage.pass(100);
     }
     stage.give(1, Event::ClientClosed(ConnId(given_up)));

@@ -60,9 +60,9 @@ impl World {
             cut.extend(cause.map(|cause| SimEvent::CutOff { conn, cause }));
         }
         earlier.into_values().for_each(|account| ledger.close(account));
-        node.fronts
+        node.io_threads
             .iter_mut()
-            .for_each(|front| front.limit_answers(client_share(room, ledger.total() + others)));
+            .for_each(|io_thread| io_thread.limit_answers(client_share(room, ledger.total() + others)));
         cut.into_iter().for_each(|event| self.after(0, event));
     }
 

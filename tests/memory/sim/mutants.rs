@@ -4,7 +4,7 @@
 //! for the seeds. Its settings, all optional: `MUTANT` (names with commas between, or `survivors`), `MUTANT_FROM`
 //! and `MUTANT_SEEDS` (first seed, how many at most), `MUTANT_TABLE` (the file to write what was found to).
 
-use crate::options::{Newcomer, STEPS_MAX};
+use crate::options::{Newcomer, Options, STEPS_MAX};
 use crate::world::World;
 use crate::{hiccups, resumed_sessions as resumed, run_in, scripts};
 use harness::ledger;
@@ -16,6 +16,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, Once};
 use std::{env, fs, thread};
+use zkctl_core::zab::Failover;
 use zkctl_proto::mutants::{self, Mutant};
 
 /// What the bar asks for.
@@ -25,8 +26,8 @@ const AT_LEAST: usize = 30;
 const OF_RECONFIGS: [Mutant; 3] =
     [Mutant::OldVotersNotAsked, Mutant::NewVotersNotAsked, Mutant::LostReconfigKept];
 
-/// Bugs that only hand-overs show.
-const OF_HAND_OVERS: [Mutant; 2] = [Mutant::WritesSubmittedAgain, Mutant::UnrecordedMovesIgnored];
+/// Bugs that only leadership transfers show.
+const OF_TRANSFERS: [Mutant; 2] = [Mutant::WritesSubmittedAgain, Mutant::UnrecordedMovesIgnored];
 
 /// Bugs that only groups and weights show.
 const OF_GROUPS: [Mutant; 1] = [Mutant::WeightsIgnored];
@@ -40,18 +41,16 @@ const OF_LOG_DIFFS: [Mutant; 2] = [Mutant::LogReadOverSnapHole, Mutant::Diverged
 /// Bugs that only observer masters show.
 const OF_OBSERVER_MASTERS: [Mutant; 2] = [Mutant::ObserversInformedEarly, Mutant::ObserversTouchesLost];
 
-/// Bugs that only fronts show.
-const OF_FRONTS: [Mutant; 10] = [
+/// Bugs that only I/O threads show.
+const OF_IO_THREADS: [Mutant; 8] = [
     Mutant::PermitBeforeAnswer,
     Mutant::PermitOutlivesWrite,
     Mutant::LatePermitAccepted,
     Mutant::ReadOvertakesEvent,
-    Mutant::PermitOutlivesConnection,
     Mutant::NotedWatchMissesChange,
     Mutant::NotedWatchNotRemoved,
-    Mutant::WatchOfClosedClientKept,
-    Mutant::FrontTouchesLost,
-    Mutant::FrontKeepsIdentities,
+    Mutant::IoThreadTouchesLost,
+    Mutant::IoThreadKeepsIdentities,
 ];
 
 /// Bugs that give a lock two holders.
@@ -82,7 +81,9 @@ const OF_FAILOVER: [Mutant; 15] = [
 ];
 
 /// Bugs that a script shows, whatever the seed is.
-const SCRIPTS: [(Mutant, fn()); 21] = [
+const SCRIPTS: [(Mutant, fn()); 23] = [
+    (Mutant::PermitOutlivesConnection, scripts::an_io_thread_does_not_answer_a_closed_connection),
+    (Mutant::WatchOfClosedClientKept, scripts::the_noted_watch_of_a_closed_connection_is_dropped),
     (Mutant::CutOffLeaderKeepsClients, hiccups::old_bytes_from_its_followers_renew_no_leader),
     (Mutant::LateReportCountsAsNew, hiccups::a_late_report_expires_no_session),
     (Mutant::KeptClientsGetNewLease, hiccups::held_clients_get_no_new_lease_until_the_leader_knows_of_them),
@@ -201,13 +202,13 @@ fn seen(mutant: Option<Mutant>, seed: u64) -> Option<String> {
     }
 }
 
-/// There are no strangers: these bugs show among members, and a seed that found one goes on finding it. For the same reason
-/// there are reconfigs and ordered hand-overs only if the mutant is about them.
+/// There are no unauthenticated peers: these bugs show among members, and a seed that found one goes on finding it. For the same reason
+/// there are reconfigs and ordered leadership transfers only if the mutant is about them.
 fn world_for(mutant: Option<Mutant>, seed: u64) -> World {
     let is_among = |these: &[Mutant]| mutant.is_none_or(|mutant| these.contains(&mutant));
-    let (needs_reconfigs, needs_hand_overs) = (is_among(&OF_RECONFIGS), is_among(&OF_HAND_OVERS));
+    let (needs_reconfigs, needs_transfers) = (is_among(&OF_RECONFIGS), is_among(&OF_TRANSFERS));
     World::changed(seed, |options| {
-        options.stranger_every = 0;
+        options.unauthenticated_every = 0;
         options.compression = None;
         options.deep_session &= mutant.is_none();
         options.auth_in_pipelines = is_among(&[Mutant::RequestGetsLaterIdentity]);
@@ -227,7 +228,7 @@ fn world_for(mutant: Option<Mutant>, seed: u64) -> World {
             (options.snapshot_size_factor, options.window) = (Some(0.0), (3, 1 << 20));
         }
         if !is_among(&OF_FAILOVER) {
-            options.without_failover();
+            without_failover(options);
         } else if mutant.is_some() {
             options.unreachable = mutant == Some(Mutant::UnreachableCandidateStays);
             options.holders = is_among(&OF_HOLDERS);
@@ -267,26 +268,72 @@ fn world_for(mutant: Option<Mutant>, seed: u64) -> World {
                 (options.voters, options.observers, options.steps) = (3, 0, STEPS_MAX);
                 (options.slow_disk, options.cut_every, options.crash_every, options.pause_every) =
                     (0, 0, 0, 0);
-                (options.fill_every, options.hand_over_every) = (700, 300);
+                (options.fill_every, options.transfer_every) = (700, 300);
             }
         }
-        if !is_among(&OF_FRONTS) && mutant != Some(Mutant::PermitOutlivesLeader) {
-            options.fronts = 0;
-        }
-        if mutant == Some(Mutant::PermitOutlivesConnection) {
-            // Servers close their clients often, and these only read.
-            (options.fronts, options.one_writer, options.clients, options.reset_every) = (1, true, 4, 100);
+        if !is_among(&OF_IO_THREADS) && mutant != Some(Mutant::PermitOutlivesLeader) {
+            options.io_threads = 0;
         }
         if mutant == Some(Mutant::StaleIncomingEnd) {
             (options.window, options.torn_snaps, options.slow_disk) = ((3, 1 << 20), true, 0);
         }
+        mutant.into_iter().for_each(|mutant| provoke(options, mutant));
         if !needs_reconfigs {
             options.reconfig_every = 0;
         }
-        if !needs_hand_overs {
-            options.hand_over_every = 0;
+        if !needs_transfers {
+            options.transfer_every = 0;
         }
     })
+}
+
+/// Turns off the hold, the early replacement of leaders, and the faults that test them.
+fn without_failover(options: &mut Options) {
+    options.failover = Failover { hold_ms: 0, silence_ms: None };
+    (options.impatient, options.lingering, options.unreachable, options.holders) =
+        (false, false, false, false);
+    (options.throttle_every, options.flap_every, options.backs_off) = (0, 0, false);
+}
+
+/// Makes the situation common that a rarely seen mutant needs.
+fn provoke(options: &mut Options, mutant: Mutant) {
+    match mutant {
+        Mutant::SyncWithoutQuorum => {
+            // A leader that is replaced early still has its lease.
+            options.with_many_failovers();
+            (options.failover.silence_ms, options.limits.1) = (Some(300), 20);
+        }
+        Mutant::LostReconfigKept => {
+            (options.voters, options.reconfig_every, options.slow_disk) = (3, 30, 4);
+            (options.crash_every, options.reset_every, options.reset_bytes) = (300, 100, 3000);
+        }
+        Mutant::PromisesNotAwaited | Mutant::PromiseCountedTwice => {
+            (options.voters, options.slow_disk, options.crash_every, options.cut_every) = (3, 4, 100, 300);
+        }
+        Mutant::ObserversInformedEarly => {
+            (options.voters, options.observers, options.observer_masters) = (5, 2, true);
+            (options.cut_every, options.crash_every, options.slow_disk) = (300, 300, 4);
+        }
+        Mutant::ReloadSweepsFiles | Mutant::FailedCutIgnored => {
+            (options.voters, options.crash_every, options.cut_every, options.slow_disk) = (3, 100, 300, 4);
+            (options.prealloc, options.snap_count, options.slice) = (16 << 10, 20, 100);
+            options.disk_fault_every = if mutant == Mutant::FailedCutIgnored { 100 } else { 0 };
+        }
+        Mutant::ContainerWithChildRemoved => {
+            (options.expiring, options.clients, options.one_writer, options.slow_disk) = (true, 4, false, 4);
+            (options.crash_every, options.cut_every, options.reset_every, options.fill_every) =
+                (0, 0, 2000, 0);
+        }
+        Mutant::MissingBeginningIgnored | Mutant::EmptyTreeWithLogs => {
+            (options.voters, options.deletes, options.crash_every) = (3, true, 100);
+            options.rot = mutant == Mutant::EmptyTreeWithLogs;
+            (options.wipes, options.rot_small) = (false, false);
+        }
+        Mutant::RecoveredNotWrittenAgain => {
+            (options.disk_fault_every, options.crash_every, options.power_cuts) = (100, 300, true);
+        }
+        _ => {}
+    }
 }
 
 fn seen_in(world: World, mutant: Option<Mutant>) -> Option<String> {

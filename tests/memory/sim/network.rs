@@ -100,7 +100,7 @@ impl World {
         life: u64,
         link: LinkId,
         mut bytes: Vec<u8>,
-        tell: bool,
+        reports_drained: bool,
     ) -> Check {
         self.check_proven(sid, link, &bytes)?;
         self.hash(&bytes);
@@ -123,7 +123,7 @@ impl World {
             let delay = self.delay();
             self.after(delay, SimEvent::Bytes(id));
         }
-        if tell { self.give(sid, Event::PeerDrained(link)) } else { Ok(()) }
+        if reports_drained { self.give(sid, Event::PeerDrained(link)) } else { Ok(()) }
     }
 
     pub(crate) fn unsent_to_peers(&self, sid: u64) -> usize {
@@ -239,7 +239,7 @@ impl World {
                     break;
                 }
                 let bytes = self.limit_rate(id, side, bytes);
-                if self.hand_over(id, side, to, bytes)? {
+                if self.transfer_leadership(id, side, to, bytes)? {
                     break;
                 }
             }
@@ -286,7 +286,7 @@ impl World {
     }
 
     /// Bytes arrive in whatever pieces the network makes of them, the second at once or later. True if later.
-    fn hand_over(
+    fn transfer_leadership(
         &mut self,
         id: u64,
         side: usize,

@@ -29,8 +29,8 @@ pub(crate) struct Options {
     pub(crate) crash_every: u64,
     pub(crate) cut_every: u64,
     pub(crate) pause_every: u64,
-    /// Strangers claim to be voters on the quorum and election ports, or say nothing there.
-    pub(crate) stranger_every: u64,
+    /// Unauthenticated peers claim to be voters on the quorum and election ports, or say nothing there.
+    pub(crate) unauthenticated_every: u64,
     pub(crate) disk_fault_every: u64,
     /// Others fill the disks, up to around the marks below which a server has little room or none.
     pub(crate) fill_every: u64,
@@ -93,8 +93,8 @@ pub(crate) struct Options {
     pub(crate) unreachable: bool,
     /// How much clients may cost in one turn of a server: as usual, or two requests.
     pub(crate) turn_work: usize,
-    /// How many fronts each server has.
-    pub(crate) fronts: u64,
+    /// How many I/O threads each server has.
+    pub(crate) io_threads: u64,
     pub(crate) snap_count: u64,
     /// The servers with odd ids ignore `snap_count`, so one of their log segments spans many of the others'.
     pub(crate) long_segments: bool,
@@ -116,7 +116,7 @@ pub(crate) struct Options {
     pub(crate) reconfig_every: u64,
     /// The voters are in groups and have weights, which this seed decides.
     pub(crate) groups: Option<u64>,
-    pub(crate) hand_over_every: u64,
+    pub(crate) transfer_every: u64,
     /// Servers' own lists differ while this one is made an observer, or a voter, by restarts in any order.
     pub(crate) converted: Option<u64>,
     /// A server that only its own member list names.
@@ -177,18 +177,18 @@ impl Options {
         let converted = (voters > 1 && prng.chance(1, 8)).then(|| prng.between(1, voters + observers));
         let one_writer = prng.chance(1, 6);
         // Of their own, so that the seeds without go on as they did before.
-        let mut strangers = Prng::new(prng.clone().next_u64().rotate_left(7));
+        let mut unauthenticated_peers = Prng::new(prng.clone().next_u64().rotate_left(7));
         let mut reconfigs = Prng::new(prng.clone().next_u64().rotate_left(19));
         let mut scopes = Prng::new(prng.clone().next_u64().rotate_left(23));
         let mut log_diffs = Prng::new(prng.clone().next_u64().rotate_left(53));
         let mut compressions = Prng::new(prng.clone().next_u64().rotate_left(43));
         let mut masters = Prng::new(prng.clone().next_u64().rotate_left(13));
-        let mut hand_overs = Prng::new(prng.clone().next_u64().rotate_left(31));
+        let mut transfers = Prng::new(prng.clone().next_u64().rotate_left(31));
         let mut groups = Prng::new(prng.clone().next_u64().rotate_left(29));
         let mut quotas = Prng::new(prng.clone().next_u64().rotate_left(47));
         let mut patience = Prng::new(prng.clone().next_u64().rotate_left(37));
         let mut turns = Prng::new(prng.clone().next_u64().rotate_left(23));
-        let mut fronts = Prng::new(prng.clone().next_u64().rotate_left(59));
+        let mut io_threads = Prng::new(prng.clone().next_u64().rotate_left(59));
         let mut failovers = Prng::new(prng.clone().next_u64().rotate_left(11));
         let mut memory = Prng::new(prng.clone().next_u64().rotate_left(17));
         let mut depths = Prng::new(prng.clone().next_u64().rotate_left(41));
@@ -206,7 +206,7 @@ impl Options {
             crash_every: one_of(prng, &[0, 100, 300, 300, 1000, 1000]),
             cut_every: one_of(prng, &[0, 300, 1000]),
             pause_every: one_of(prng, &[0, 0, 500, 2000]),
-            stranger_every: one_of(&mut strangers, &[0, 0, 0, 30, 200]),
+            unauthenticated_every: one_of(&mut unauthenticated_peers, &[0, 0, 0, 30, 200]),
             disk_fault_every: one_of(prng, &[0, 0, 500, 2000]),
             fill_every: one_of(prng, &[0, 0, 0, 300, 1000]),
             marks: (3 * hard, hard),
@@ -254,7 +254,7 @@ impl Options {
             namespace_metrics: observation.chance(1, 4),
             hides_keeper_writes: false,
             window: [(3, 1 << 20), (20, 1 << 20), (100, 2000), (50_000, 16 << 20)][prng.below(4) as usize],
-            hand_over_every: one_of(&mut hand_overs, &[0, 0, 0, 100, 600]),
+            transfer_every: one_of(&mut transfers, &[0, 0, 0, 100, 600]),
             reconfig_every: one_of(&mut reconfigs, &[0, 0, 0, 100, 600]),
             groups: (voters > 1 && groups.chance(1, 8)).then(|| groups.next_u64()),
             converted,
@@ -275,7 +275,7 @@ impl Options {
             throttle_every: one_of(&mut failovers, &[0, 0, 500, 2000]),
             flap_every: one_of(&mut failovers, &[0, 0, 0, 2000]),
             backs_off: failovers.chance(1, 2),
-            fronts: one_of(&mut fronts, &[0, 1, 4]),
+            io_threads: one_of(&mut io_threads, &[0, 1, 4]),
             turn_work: if turns.chance(1, 4) { 2 << 10 } else { limits::TURN_WORK },
             // Of its own, so that the seeds without go on as they did before.
             expiring: Prng::new(!prng.clone().next_u64()).chance(1, 3),
@@ -299,19 +299,12 @@ impl Options {
         self
     }
 
-    /// Turns off the hold, the early replacement of leaders, and the faults that test them.
-    pub(crate) fn without_failover(&mut self) {
-        self.failover = Failover { hold_ms: 0, silence_ms: None };
-        (self.impatient, self.lingering, self.unreachable, self.holders) = (false, false, false, false);
-        (self.throttle_every, self.flap_every, self.backs_off) = (0, 0, false);
-    }
-
     /// Makes held clients common: leaders are lost often, and the others can elect the next one at once.
     pub(crate) fn with_many_failovers(&mut self) {
         (self.voters, self.clients, self.one_writer) = (self.voters.max(3), 4, false);
         (self.cut_every, self.crash_every, self.reset_every) = (300, 1000, self.reset_every.max(500));
         (self.wipes, self.rot, self.rot_small, self.deletes) = (false, false, false, false);
-        (self.disk_fault_every, self.stranger_every, self.reset_bytes) = (0, 0, 0);
+        (self.disk_fault_every, self.unauthenticated_every, self.reset_bytes) = (0, 0, 0);
         (self.big, self.skew, self.lingering, self.slice) = (false, false, true, self.slice.max(1000));
         (self.snap_count, self.compression) = (100, None);
         if self.holders {

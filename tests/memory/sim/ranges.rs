@@ -21,7 +21,7 @@ struct Totals {
     too_large: u64,
     watch_events: u64,
     expired: u64,
-    front_answers: u64,
+    io_thread_answers: u64,
     holds: u64,
     keeper_answers: u64,
     faults: BTreeMap<String, u64>,
@@ -44,7 +44,7 @@ fn one(seed: u64, totals: &Mutex<Totals>) {
             totals.too_large += world.too_large;
             totals.watch_events += world.judged.1;
             totals.expired += world.expired;
-            totals.front_answers += world.front_answers;
+            totals.io_thread_answers += world.io_thread_answers;
             totals.keeper_answers += world.clients.values().map(|c| c.keeper_answers).sum::<u64>();
             totals.holds += world.observed.holds;
             for (kind, n) in world.faults {
@@ -91,7 +91,7 @@ pub(crate) fn range(from: u64, to: u64) {
         ("client operations", totals.operations),
         ("answers as the model's", totals.answers),
         ("watch events as the model's", totals.watch_events),
-        ("batches of reads that fronts answered", totals.front_answers),
+        ("batches of reads that fronts answered", totals.io_thread_answers),
         ("elections through which a server kept clients", totals.holds),
         ("answers to ClickHouse Keeper's requests", totals.keeper_answers),
         ("znodes that expired", totals.expired),
@@ -112,7 +112,7 @@ pub(crate) fn range(from: u64, to: u64) {
         "Keeper's requests were hardly drawn: the run is void"
     );
     assert!(totals.expired > 0 || seeds < 20, "no container or TTL znode was removed: the run is void");
-    assert!(totals.front_answers > seeds || seeds < 20, "fronts hardly answered: the run is void");
+    assert!(totals.io_thread_answers > seeds || seeds < 20, "fronts hardly answered: the run is void");
     assert!(totals.too_large > 0 || seeds < 100, "no tree reached its limit: the run is void");
     assert!(totals.holds > seeds / 2 || seeds < 20, "clients were hardly held: the run is void");
     assert!(totals.faults.values().sum::<u64>() > seeds * 5, "hardly anything went wrong: the run is void");

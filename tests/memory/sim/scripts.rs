@@ -7,7 +7,7 @@ use harness::memory::cluster::{MemoryCluster, hello};
 use harness::memory::earlier_release::MissingFeatures;
 use harness::memory::scripted_leader::{LEARNER, Leader};
 use harness::memory::settings::TICK_MS;
-use zkctl_core::server::{Event, Intake, Server, ServerParts};
+use zkctl_core::server::{Event, Intake, IoThreadReader, Server, ServerParts};
 use zkctl_core::zab::Failover;
 use zkctl_core::zab::{Message, Proposal};
 use zkctl_proto::ids::{ConnId, SessionId, Sid};
@@ -236,4 +236,40 @@ fn a_list_of_ephemerals_may_be_longer_than_a_multi_read() {
     // The answer is sent in pieces.
     stage.pass(0);
     assert_eq!(take(&mut stage, 1, 1).len(), 24 + 1200 * 60_010);
+}
+
+/// A server whose one client is in an I/O thread, and has a permit.
+fn client_in_io_thread() -> (MemoryCluster, IoThreadReader) {
+    let mut stage = MemoryCluster::standalone();
+    let reader = stage.add_reader(1);
+    connect(&mut stage, 1, 1);
+    stage.give(1, Event::ClientMoved { conn: ConnId(1), to_io_thread: true });
+    (stage, reader)
+}
+
+/// Whether the I/O thread itself answers a read that sets a watch.
+fn is_answered_in_io_thread(stage: &mut MemoryCluster, reader: &IoThreadReader) -> bool {
+    let now = stage.clock().mono;
+    let client = &mut stage.clients.get_mut(&(1, 1)).unwrap().in_io_thread;
+    !reader.on_bytes(now, client, &exists(2, "/a", true), &mut Vec::new()).answers.is_empty()
+}
+
+/// Its watches no longer fire, so it could see a change without its event.
+#[test]
+pub(crate) fn an_io_thread_does_not_answer_a_closed_connection() {
+    let (mut stage, reader) = client_in_io_thread();
+    connect(&mut stage, 1, 2);
+    stage.give(1, Event::ClientMoved { conn: ConnId(2), to_io_thread: true });
+    assert!(is_answered_in_io_thread(&mut stage, &reader));
+    stage.give(1, Event::ClientClosed(ConnId(1)));
+    assert!(!is_answered_in_io_thread(&mut stage, &reader));
+}
+
+#[test]
+pub(crate) fn the_noted_watch_of_a_closed_connection_is_dropped() {
+    let (mut stage, reader) = client_in_io_thread();
+    assert!(is_answered_in_io_thread(&mut stage, &reader));
+    stage.give(1, Event::ClientClosed(ConnId(1)));
+    stage.give(1, Event::CollectNotes);
+    assert!(stage.server(1).client_resource_counts().contains(&("watches", 0)));
 }

@@ -7,7 +7,7 @@ use harness::history::model::NEVER_USED_MS;
 use harness::memory::settings::{self, OBSERVERS, TICK_MS};
 use std::collections::VecDeque;
 use zkctl_core::server::{Environment, Server, ServerParts, Settings, StartError, StoredState};
-use zkctl_core::storage::{Dir, Disk, DiskSpaceMarks, Lane};
+use zkctl_core::storage::{Dir, Disk, DiskSpaceThresholds, Lane};
 use zkctl_proto::config::{Autopurge, ServerConfig};
 
 impl World {
@@ -55,7 +55,7 @@ impl World {
                 settings.zab.failover.silence_ms.and(options.failover.silence_ms);
         }
         let (soft, hard) = options.marks;
-        settings.storage.disk_space = DiskSpaceMarks { soft: Some(soft), hard: Some(hard) };
+        settings.storage.disk_space = DiskSpaceThresholds { soft: Some(soft), hard: Some(hard) };
         (settings.storage.log_bytes, settings.storage.seed) = (options.log_bytes, sid + self.now);
         settings.namespaces_max = usize::from(options.namespace_metrics);
         settings
@@ -77,7 +77,7 @@ impl World {
             Err(error) => return self.on_start_failed(sid, &error),
         };
         let database = &stored.database;
-        no_false_alarm::check(sid, node.damaged, &mut node.disk, &database.notes)?;
+        no_false_alarm::check(sid, node.corrupt, &mut node.disk, &database.notes)?;
         node.life += 1;
         (node.began, node.gss) = (self.now, Gss::default());
         node.lanes = [(Lane::Log, VecDeque::new()), (Lane::Bulk, VecDeque::new())].into();
@@ -93,7 +93,7 @@ impl World {
             self.invariants.forget(sid);
         }
         let mut server = Server::new(ServerParts { settings, stored, load_ms: 0, memory });
-        node.fronts = (0..self.options.fronts).map(|_| server.add_front()).collect();
+        node.io_threads = (0..self.options.io_threads).map(|_| server.add_reader()).collect();
         let mut actions = Vec::new();
         server.start(self.clock(sid), &mut actions);
         self.nodes.get_mut(&sid).unwrap().server = Some(server);

@@ -15,7 +15,7 @@ use zkctl_proto::zxid::Epoch;
 
 impl World {
     /// Somebody connects to a server that runs and is awake, says something or nothing, and stays or goes away.
-    pub(crate) fn stranger(&mut self, prng: &mut Prng) -> Check {
+    pub(crate) fn unauthenticated_peer(&mut self, prng: &mut Prng) -> Check {
         let sid = self.any_server(prng);
         let node = &self.nodes[&sid];
         if node.server.is_none() || node.paused_until > self.now {
@@ -27,7 +27,7 @@ impl World {
             PeerPort::Election
         };
         let link = LinkId(self.new_id() << 1);
-        self.count("stranger");
+        self.count("unauthenticated peer");
         self.give(sid, Event::PeerAccepted { link, port, from: [127, 0, 0, 1].into() })?;
         let mut bytes = self.claim(port, prng);
         match prng.below(4) {

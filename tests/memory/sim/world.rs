@@ -5,7 +5,7 @@ use crate::faults::Faults;
 use crate::invariants::dead_clients::SessionUse;
 use crate::invariants::failover::Observed;
 use crate::invariants::{Check, Contact, Invariants, Seen};
-use crate::io_threads::AtFront;
+use crate::io_threads::InIoThread;
 use crate::kerberos::Gss;
 use crate::memory::Output;
 use crate::network::{Throttle, Wire};
@@ -19,7 +19,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::hash::BuildHasher;
 use std::ops::Range;
-use zkctl_core::server::{Action, Cause, Event, Front, Level, Party, ProcessFacts, Server};
+use zkctl_core::server::{Action, Cause, Event, IoThreadReader, Level, Party, ProcessFacts, Server};
 use zkctl_core::storage::{self, Batch, BatchDone, DiskOp, Found, Lane, RecoveryOptions};
 use zkctl_core::tree::ExtendedTypes;
 use zkctl_core::zab;
@@ -59,8 +59,8 @@ pub(crate) enum SimEvent {
     },
     /// The end of a connection that its client has abandoned arrives at the server.
     Abandoned(u64),
-    /// A message between a connection's front and the core arrives.
-    Front {
+    /// A message between a connection's I/O thread and the core arrives.
+    IoThreadReader {
         conn: u64,
         to_core: bool,
     },
@@ -81,7 +81,7 @@ pub(crate) enum SimEvent {
 pub(crate) struct Node {
     pub(crate) sid: u64,
     pub(crate) server: Option<Server>,
-    pub(crate) fronts: Vec<Front>,
+    pub(crate) io_threads: Vec<IoThreadReader>,
     pub(crate) output: Output,
     pub(crate) gss: Gss,
     pub(crate) disk: SimDisk,
@@ -110,7 +110,7 @@ pub(crate) struct Node {
     /// In this life it appears to its peers as an earlier release.
     pub(crate) is_earlier_release: bool,
     /// It lost memory that was durable, once.
-    pub(crate) damaged: bool,
+    pub(crate) corrupt: bool,
 }
 
 fn lists_of(members: &zab::Members) -> Vec<MemberList> {
@@ -132,16 +132,16 @@ impl Node {
         members.as_ref().map(lists_of).unwrap_or_default()
     }
 
-    /// Whether it has its memory, and none of it is damaged.
+    /// Whether it has its memory, and none of it is corrupt.
     pub(crate) fn remembers(&self) -> bool {
         let is_whole =
             || self.server.as_ref().is_some_and(|s| s.zab().trust() == zab::DatabaseState::Trusted);
-        self.disk.keeps_a_trusted_database() && (!self.damaged || is_whole())
+        self.disk.keeps_a_trusted_database() && (!self.corrupt || is_whole())
     }
 
     /// The end of what a power cut would leave for certain, read back from its bytes.
     fn surviving(&self, options: &RecoveryOptions) -> Option<Zxid> {
-        if self.damaged || self.disk.dead || self.disk.erred.is_some() || self.cut_under_way().is_some() {
+        if self.corrupt || self.disk.dead || self.disk.erred.is_some() || self.cut_under_way().is_some() {
             return None;
         }
         let recovered = storage::recover(&mut self.disk.surviving(), options);
@@ -165,7 +165,7 @@ pub(crate) struct Conn {
     pub(crate) life: u64,
     pub(crate) to_server: VecDeque<Vec<u8>>,
     pub(crate) to_client: VecDeque<Vec<u8>>,
-    pub(crate) at_front: Option<AtFront>,
+    pub(crate) in_io_thread: Option<InIoThread>,
     pub(crate) open: bool,
     /// When the client last said something.
     pub(crate) said_at: u64,
@@ -224,8 +224,8 @@ pub(crate) struct World {
     pub(crate) expired: u64,
     /// Sessions whose clients were told that they have expired, but for clients that no server would serve.
     pub(crate) lost_sessions: u64,
-    /// How often a front has answered.
-    pub(crate) front_answers: u64,
+    /// How often an I/O thread has answered.
+    pub(crate) io_thread_answers: u64,
     pub(crate) events: u64,
     /// The options' steps are not the drawn ones.
     pub(crate) cut_short: bool,
@@ -318,7 +318,7 @@ impl World {
             judged: (0, 0),
             expired: 0,
             lost_sessions: 0,
-            front_answers: 0,
+            io_thread_answers: 0,
             events: 0,
             cut_short: false,
             trace: 0,
@@ -341,7 +341,7 @@ impl World {
             let node = Node {
                 sid,
                 server: None,
-                fronts: Vec::new(),
+                io_threads: Vec::new(),
                 output: Output::default(),
                 gss: Gss::default(),
                 disk,
@@ -359,7 +359,7 @@ impl World {
                 configured: world.members(sid, false),
                 went_by: Vec::new(),
                 is_earlier_release: false,
-                damaged: false,
+                corrupt: false,
             };
             world.nodes.insert(sid, node);
             let at = if options.scheduled { scheduled_start(sid, &options) } else { world.prng.below(300) };
@@ -465,7 +465,7 @@ impl World {
             }
             SimEvent::ClientGone { node, life, conn } => self.client_gone(node, life, conn)?,
             SimEvent::Abandoned(conn) => self.drop_conn(conn, true)?,
-            SimEvent::Front { conn, to_core } => self.front_step(conn, to_core)?,
+            SimEvent::IoThreadReader { conn, to_core } => self.io_thread_step(conn, to_core)?,
             SimEvent::Drained { conn } => self.drained(conn)?,
             SimEvent::CutOff { conn, cause } => self.cut_off(conn, cause)?,
             SimEvent::HealCuts => self.heal_cuts(),
@@ -484,7 +484,7 @@ impl World {
                 return [node, to].into_iter().find_map(|sid| self.paused(*sid));
             }
             SimEvent::ClientBytes { conn, to_server: true, .. }
-            | SimEvent::Front { conn, .. }
+            | SimEvent::IoThreadReader { conn, .. }
             | SimEvent::Drained { conn }
             | SimEvent::CutOff { conn, .. } => self.conns.get(conn)?.node,
             _ => return None,
@@ -610,10 +610,12 @@ impl World {
                     let delay = self.delay();
                     self.after(delay, SimEvent::Dialled { node: sid, life, link, to, port });
                 }
-                Action::PeerSend { link, bytes, tell } => self.peer_send(sid, life, link, bytes, tell)?,
-                Action::PeerSendParts { link, parts, tell } => {
+                Action::PeerSend { link, bytes, reports_drained } => {
+                    self.peer_send(sid, life, link, bytes, reports_drained)?
+                }
+                Action::PeerSendParts { link, parts, reports_drained } => {
                     self.count("output for a peer in parts");
-                    self.peer_send(sid, life, link, parts.concat(), tell)?;
+                    self.peer_send(sid, life, link, parts.concat(), reports_drained)?;
                 }
                 Action::Gss(action) => self.call_gss(sid, action)?,
                 Action::PeerClose(link) => self.close_wire(sid, life, link),

@@ -7,7 +7,7 @@ use zkctl_proto::ids::Sid;
 use zkctl_proto::prng::Prng;
 
 const ALL: [Sid; 3] = [ZK1, ZK2, ZK3];
-/// Longer than any of these things takes: a term, a hand-over, an election.
+/// Longer than any of these things takes: a term, a leadership transfer, an election.
 const A_WHILE: u64 = 8000;
 
 /// Three voters, zk3 leads.

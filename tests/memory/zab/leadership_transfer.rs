@@ -15,7 +15,7 @@ fn led_by_3() -> Script {
 #[test]
 fn the_named_server_leads_without_an_election() {
     let mut z = led_by_3();
-    z.hands_over(ZK3, ZK1).unwrap();
+    z.transfers_leadership(ZK3, ZK1).unwrap();
     // No votes are exchanged.
     for _ in 0..20 {
         z.messages();
@@ -35,7 +35,7 @@ fn the_named_server_leads_without_an_election() {
 fn the_successor_gets_everything_first() {
     let mut z = led_by_3();
     z.proposes(ZK3, "1:2");
-    z.hands_over(ZK3, ZK1).unwrap();
+    z.transfers_leadership(ZK3, ZK1).unwrap();
     z.messages();
     z.disk(ZK2);
     z.disk(ZK3);
@@ -52,7 +52,7 @@ fn the_successor_gets_everything_first() {
 fn a_leader_stays_if_its_successor_is_too_slow() {
     let mut z = led_by_3();
     z.proposes(ZK3, "1:2");
-    z.hands_over(ZK3, ZK1).unwrap();
+    z.transfers_leadership(ZK3, ZK1).unwrap();
     for _ in 0..21 {
         z.messages();
         z.disk(ZK2);
@@ -69,7 +69,7 @@ fn a_leader_stays_if_its_successor_is_too_slow() {
 #[test]
 fn the_others_elect_if_the_successor_dies() {
     let mut z = led_by_3();
-    z.hands_over(ZK3, ZK1).unwrap();
+    z.transfers_leadership(ZK3, ZK1).unwrap();
     z.crash(ZK1);
     z.live(INIT_MS);
     z.leads(ZK3, 2);
@@ -82,7 +82,7 @@ fn a_server_without_weight_gets_no_leadership_and_keeps_none() {
     let without = |sid| Members::voters(&[ZK1, ZK2, ZK3]).without_weight(sid);
     let mut z = Script::established(&without(ZK1), ZK3);
     z.live(INIT_MS);
-    assert_eq!(z.hands_over(ZK3, ZK1).unwrap_err(), "server 1 cannot lead: its vote has no weight");
+    assert_eq!(z.transfers_leadership(ZK3, ZK1).unwrap_err(), "server 1 cannot lead: its vote has no weight");
     z.changes_members(ZK3, "1:1", &without(ZK3));
     z.live(INIT_MS);
     z.leads(ZK2, 2);
@@ -92,9 +92,9 @@ fn a_server_without_weight_gets_no_leadership_and_keeps_none() {
 #[test]
 fn who_cannot_lead_is_refused() {
     let mut z = led_by_3();
-    assert_eq!(z.hands_over(ZK3, ZK4).unwrap_err(), "server 4 cannot lead: it has no vote");
-    assert_eq!(z.hands_over(ZK1, ZK2).unwrap_err(), "this server does not lead");
+    assert_eq!(z.transfers_leadership(ZK3, ZK4).unwrap_err(), "server 4 cannot lead: it has no vote");
+    assert_eq!(z.transfers_leadership(ZK1, ZK2).unwrap_err(), "this server does not lead");
     z.crash(ZK2);
-    assert_eq!(z.hands_over(ZK3, ZK2).unwrap_err(), "server 2 is not connected to the leader");
+    assert_eq!(z.transfers_leadership(ZK3, ZK2).unwrap_err(), "server 2 is not connected to the leader");
     z.leads(ZK3, 1);
 }

@@ -92,7 +92,7 @@ pub(crate) struct Script {
     ends: BTreeMap<LinkId, End>,
     next_link: u64,
     /// Links that no server of the script has made, and what each was told.
-    strangers: BTreeMap<LinkId, Vec<String>>,
+    unauthenticated_peers: BTreeMap<LinkId, Vec<String>>,
     /// The logs on disk reach back as far as any learner needs, and are shorter than the tree.
     pub(crate) has_long_logs: bool,
     /// Everything that any server has shown to its clients.
@@ -132,7 +132,7 @@ impl Script {
             mesh: BTreeSet::new(),
             ends: BTreeMap::new(),
             next_link: 0,
-            strangers: BTreeMap::new(),
+            unauthenticated_peers: BTreeMap::new(),
             has_long_logs: false,
             shown: BTreeMap::new(),
             passed: BTreeSet::new(),
@@ -197,7 +197,7 @@ impl Script {
         self.host(sid).members = members.clone();
     }
 
-    /// The file with the member lists of `sid` is damaged.
+    /// The file with the member lists of `sid` is corrupt.
     pub(crate) fn loses_lists(&mut self, sid: Sid) {
         self.host(sid).disk.members = Some(String::new());
     }
@@ -453,10 +453,10 @@ impl Script {
     }
 
     /// The leader `sid` is asked to let `to` lead.
-    pub(crate) fn hands_over(&mut self, sid: Sid, to: Sid) -> Result<(), String> {
+    pub(crate) fn transfers_leadership(&mut self, sid: Sid, to: Sid) -> Result<(), String> {
         let now = self.now;
         let mut out = Vec::new();
-        let answer = self.host(sid).zab.as_mut().unwrap().hand_over(now, Some(to), &mut out);
+        let answer = self.host(sid).zab.as_mut().unwrap().transfer_leadership(now, Some(to), &mut out);
         self.carry_out(sid, out);
         self.follow_up();
         answer
@@ -572,7 +572,8 @@ impl Script {
     }
 
     fn deliver_one(&mut self, from: Sid, to: Sid) {
-        let end = self.ends.values_mut().find(|e| e.owner == from && e.peer == to && !e.sent.is_empty()).unwrap();
+        let end =
+            self.ends.values_mut().find(|e| e.owner == from && e.peer == to && !e.sent.is_empty()).unwrap();
         let link = end.other;
         match end.sent.pop_front().unwrap() {
             Item::Message(message) => {
@@ -755,26 +756,26 @@ impl Script {
     }
 
     /// Somebody who is no server of the script connects to `leader`'s quorum port.
-    pub(crate) fn stranger(&mut self, leader: Sid) -> LinkId {
+    pub(crate) fn unauthenticated_peer(&mut self, leader: Sid) -> LinkId {
         self.next_link += 1;
         let link = LinkId(self.next_link);
-        self.strangers.insert(link, Vec::new());
+        self.unauthenticated_peers.insert(link, Vec::new());
         self.give(leader, Input::Accepted(link));
         link
     }
 
-    /// The stranger on `link` says this to `leader`.
+    /// The unauthenticated peer on `link` says this to `leader`.
     pub(crate) fn hears(&mut self, leader: Sid, link: LinkId, message: Message) {
         self.give(leader, Input::Received { link, message });
     }
 
-    /// What a stranger was told; `None` once its link was closed.
+    /// What an unauthenticated peer was told; `None` once its link was closed.
     pub(crate) fn told(&self, link: LinkId) -> Option<&[String]> {
-        self.strangers.get(&link).map(Vec::as_slice)
+        self.unauthenticated_peers.get(&link).map(Vec::as_slice)
     }
 
     fn put(&mut self, link: LinkId, item: Item) {
-        if let Some(told) = self.strangers.get_mut(&link) {
+        if let Some(told) = self.unauthenticated_peers.get_mut(&link) {
             told.push(notation::of_item(&item));
         }
         if let Some(end) = self.ends.get_mut(&link) {
@@ -793,11 +794,11 @@ impl Script {
     }
 
     fn hang_up(&mut self, link: LinkId) {
-        self.strangers.remove(&link);
+        self.unauthenticated_peers.remove(&link);
         let Some(end) = self.ends.remove(&link) else { return };
         if let Some(other) = self.ends.remove(&end.other) {
-            // A link is closed after everything sent on it has arrived. Only a hand-over depends on that.
-            if let Some(Item::Message(message @ Message::HandOver(_))) = end.sent.back() {
+            // A link is closed after everything sent on it has arrived. Only a leadership transfer depends on that.
+            if let Some(Item::Message(message @ Message::LeadershipTransfer(_))) = end.sent.back() {
                 self.next
                     .push_back((other.owner, Input::Received { link: end.other, message: message.clone() }));
             }

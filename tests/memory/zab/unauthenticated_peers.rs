@@ -23,7 +23,7 @@ fn claims(sid: Sid, accepted_epoch: u32) -> Message {
 
 /// A learner that only the test plays comes to zk3 as zk1, with a promise of `epoch` and a log that ends at `last`.
 fn comes_by_hand(z: &mut Script, epoch: u32, last: Zxid) -> LinkId {
-    let link = z.stranger(ZK3);
+    let link = z.unauthenticated_peer(ZK3);
     z.hears(ZK3, link, claims(ZK1, epoch));
     z.hears(ZK3, link, Message::AckEpoch { last: Some(last), current_epoch: Some(Epoch(epoch)) });
     link
@@ -41,7 +41,7 @@ fn claims_in_the_names_of_followers_that_answer_change_nothing() {
     let mut z = Script::established(&three(), ZK3);
     for _ in 0..100 {
         for voter in [ZK1, ZK2] {
-            let link = z.stranger(ZK3);
+            let link = z.unauthenticated_peer(ZK3);
             z.hears(ZK3, link, claims(voter, LATE));
             z.run();
             assert_eq!(z.told(link), None, "the follower answers, so the stranger's link is closed");
@@ -62,7 +62,7 @@ fn claims_in_the_name_of_a_voter_that_is_down_change_nothing() {
     let mut z = Script::established(&three(), ZK3);
     z.crash(ZK1);
     for _ in 0..100 {
-        let link = z.stranger(ZK3);
+        let link = z.unauthenticated_peer(ZK3);
         z.hears(ZK3, link, claims(ZK1, LATE));
         z.run();
     }
@@ -85,7 +85,7 @@ fn claims_during_an_election_move_the_epoch_by_a_few() {
     z.wait(200);
     z.votes();
     let links = [ZK1, ZK2].map(|voter| {
-        let link = z.stranger(ZK3);
+        let link = z.unauthenticated_peer(ZK3);
         z.hears(ZK3, link, claims(voter, LATE));
         link
     });
@@ -109,7 +109,7 @@ fn a_server_whose_id_was_taken_over_does_not_get_in() {
     };
     // `None` is said by servers that do not know of this, among them Apache's.
     for (joined, gets_in) in [(Some(0), false), (Some(20_261_218_165_959), false), (None, true)] {
-        let link = z.stranger(ZK3);
+        let link = z.unauthenticated_peer(ZK3);
         z.hears(ZK3, link, with(joined));
         z.run();
         assert_eq!(z.told(link).is_some(), gets_in, "{joined:?}");
@@ -200,7 +200,7 @@ fn a_needed_voter_with_a_very_late_promise_gets_a_leader() {
 #[test]
 fn of_too_many_links_without_a_learner_the_oldest_is_closed() {
     let mut z = Script::established(&three(), ZK3);
-    let links: Vec<_> = (0..=limits::LEARNERS_JOINING_MAX).map(|_| z.stranger(ZK3)).collect();
+    let links: Vec<_> = (0..=limits::LEARNERS_JOINING_MAX).map(|_| z.unauthenticated_peer(ZK3)).collect();
     assert_eq!(z.told(links[0]), None);
     assert!(links[1..].iter().all(|link| z.told(*link).is_some()));
     z.live(limits::QUORUM_HELLO_MS);
@@ -268,7 +268,7 @@ fn an_apache_voter_that_is_needed_gets_the_tree_before_the_leader_is_established
     z.wait(200);
     z.votes();
     // What zk1 itself says stays on the way: the test speaks in its place.
-    let apache = z.stranger(ZK2);
+    let apache = z.unauthenticated_peer(ZK2);
     z.hears(ZK2, apache, claims(ZK1, 1));
     z.disk(ZK2);
     let last = Some(Zxid::new(Epoch(0), 5));

@@ -1,7 +1,7 @@
 //! Admin commands from the control socket, and when they are answered.
 
 use super::Admin;
-use crate::server::common::{Action, OrderId};
+use crate::server::common::{Action, CommandId};
 use crate::server::writes::{Ctx, WritePath};
 use crate::zab::Service;
 use zkctl_proto::config::MemberList;
@@ -14,7 +14,7 @@ impl Admin {
         &mut self,
         ctx: &mut Ctx<'_>,
         writes: &mut WritePath,
-        id: OrderId,
+        id: CommandId,
         command: &Order,
     ) {
         let done =
@@ -24,7 +24,7 @@ impl Admin {
                 return done(ctx.out, "this server leads already");
             }
             Order::Lead(to) => {
-                let begun = ctx.replica.drive(|zab, out| zab.hand_over(ctx.now.mono, *to, out));
+                let begun = ctx.replica.drive(|zab, out| zab.transfer_leadership(ctx.now.mono, *to, out));
                 begun.map(|()| self.transfer = Some(id))
             }
             Order::Members(list) => {

@@ -55,7 +55,7 @@ pub enum Listing {
 #[derive(Debug)]
 pub enum DumpLine {
     Title(String),
-    /// This many sessions or connections expire at this time.
+    /// The number of sessions or connections that expire at one time.
     Set(usize, Millis),
     Session(SessionId),
     /// A session on a learner, which knows the timeout in milliseconds but not the deadline.

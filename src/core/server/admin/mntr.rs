@@ -101,9 +101,9 @@ impl View<'_> {
             size("min_client_response_size", stats.reply.min),
             size("max_client_response_size", stats.reply.max),
             gauge("resident_bytes", facts.resident_bytes),
-            gauge("fronts", facts.fronts),
-            gauge("front_connections", counts.at_fronts as u64),
-            counter("front_reads_total", stats.front_reads),
+            gauge("fronts", facts.io_threads),
+            gauge("front_connections", counts.in_io_threads as u64),
+            counter("front_reads_total", stats.io_thread_reads),
             Measure::new("main_loop_cpu_seconds_total", Value::Seconds(facts.main_loop_ms as f64 / 1000.0)),
         ]);
         if let Some(limit) = self.db.tree_limit() {

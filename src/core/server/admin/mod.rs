@@ -13,7 +13,7 @@ pub use listings::Listing;
 pub(crate) use reports::View;
 pub use reports::{Load, VERSION};
 
-use crate::server::common::{Action, Level, OrderId, ProcessFacts};
+use crate::server::common::{Action, CommandId, Level, ProcessFacts};
 use crate::server::connections::{Connections, WordRequest};
 use crate::server::writes::{Ctx, WritePath};
 use std::collections::BTreeMap;
@@ -36,9 +36,9 @@ pub(crate) struct Admin {
     /// Set by `stmk` and shown by `gtmk`; it has no effect.
     trace_mask: Option<i64>,
     /// The command that waits for the end of a leadership transfer.
-    transfer: Option<OrderId>,
+    transfer: Option<CommandId>,
     /// The command that waits until the reconfig with this zxid is committed.
-    reconfig: Option<(OrderId, Zxid)>,
+    reconfig: Option<(CommandId, Zxid)>,
 }
 
 impl Admin {

@@ -1,6 +1,6 @@
 //! The actions that a server asks its caller to execute.
 
-use super::event::OrderId;
+use super::event::CommandId;
 use super::kerberos::GssAction;
 use super::permit::Permit;
 use super::shared_events::SharedEvents;
@@ -41,11 +41,11 @@ pub enum Action {
         /// disconnected.
         events: usize,
         /// Report by `Event::ClientDrained` when everything is written to the socket.
-        tell: bool,
+        reports_drained: bool,
     },
     /// Like `ClientSend`, for watch events that many clients share. The caller copies them only as the client reads.
-    ClientSendEvents { conn: ConnId, events: Box<SharedEvents>, tell: bool },
-    /// Pass this to the connection's `FrontClient`, after everything that was sent to the client before.
+    ClientSendEvents { conn: ConnId, events: Box<SharedEvents>, reports_drained: bool },
+    /// Pass this to the connection's `IoThreadClient`, after everything that was sent to the client before.
     ClientPermit { conn: ConnId, permit: Permit },
     /// Close a client connection after everything sent to it is written.
     ClientClose(ConnId),
@@ -60,10 +60,10 @@ pub enum Action {
         link: LinkId,
         bytes: Vec<u8>,
         /// Report by `Event::PeerDrained` when everything is written to the socket.
-        tell: bool,
+        reports_drained: bool,
     },
     /// Like `PeerSend`, for output with long txns or requests, which are not copied for each link.
-    PeerSendParts { link: LinkId, parts: Vec<Bytes>, tell: bool },
+    PeerSendParts { link: LinkId, parts: Vec<Bytes>, reports_drained: bool },
     /// Close a link after everything sent on it is written.
     PeerClose(LinkId),
     /// Open this port for learners.
@@ -77,7 +77,7 @@ pub enum Action {
     /// Measure the `ProcessFacts`; `Event::Facts` brings them.
     GatherFacts,
     /// Answer an admin command.
-    Answer { id: OrderId, outcome: Outcome },
+    Answer { id: CommandId, outcome: Outcome },
     /// Record the members that a reconfig has made.
     SaveMembers {
         list: MemberList,

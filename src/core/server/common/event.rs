@@ -11,7 +11,7 @@ use zkctl_proto::wire::order::Order;
 
 /// Identifies an admin command until it is answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct OrderId(pub u64);
+pub struct CommandId(pub u64);
 
 /// One of this server's two ports for peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub struct ProcessFacts {
     /// Total memory of the machine, in bytes.
     pub memory: u64,
     /// Threads for the connections and reads of clients (`zkctl.fronts`).
-    pub fronts: u64,
+    pub io_threads: u64,
     /// CPU time of the threads that take turns at the main loop, in milliseconds.
     pub main_loop_ms: u64,
     /// Connections whose TLS handshake is not done.
@@ -74,10 +74,10 @@ pub enum Event<'a> {
     ClientCertificate { conn: ConnId, subject: &'a str },
     /// A client sent bytes.
     ClientBytes { conn: ConnId, bytes: &'a [u8] },
-    /// From now on a front reads this connection, with a new `FrontClient`; or no front does any more. The server has all
+    /// From now on an I/O thread reads this connection, with a new `IoThreadClient`; or no I/O thread does any more. The server has all
     /// bytes that were read before.
-    ClientMoved { conn: ConnId, to_front: bool },
-    /// Bring watches and counters up to date with the reads that fronts have answered.
+    ClientMoved { conn: ConnId, to_io_thread: bool },
+    /// Bring watches and counters up to date with the reads that I/O threads have answered.
     CollectNotes,
     /// A client whose connection is not read at present has sent more bytes, or has read some of its answers. That renews its session.
     ClientAlive(ConnId),
@@ -97,11 +97,11 @@ pub enum Event<'a> {
     },
     /// A peer sent bytes.
     PeerBytes { link: LinkId, bytes: &'a [u8] },
-    /// Everything sent on this link is written to the socket. Follows a `PeerSend` with `tell`.
+    /// Everything sent on this link is written to the socket. Follows a `PeerSend` with `reports_drained`.
     PeerDrained(LinkId),
     /// A peer's link ended, other than by `Action::PeerClose`.
     PeerClosed(LinkId),
-    /// Everything sent on this connection is written to the socket. Follows a `ClientSend` with `tell`.
+    /// Everything sent on this connection is written to the socket. Follows a `ClientSend` with `reports_drained`.
     ClientDrained(ConnId),
     /// A batch of disk operations was executed.
     Disk(BatchDone),
@@ -124,7 +124,7 @@ pub enum Event<'a> {
     /// The oracle of two voters was asked: whether this server may decide while the other one is gone.
     Oracle(bool),
     /// An admin command from the control socket.
-    Ordered { id: OrderId, order: &'a Order },
+    Command { id: CommandId, order: &'a Order },
     /// Stop in order, as after SIGTERM.
     Stop,
 }

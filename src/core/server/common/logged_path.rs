@@ -3,9 +3,9 @@
 use crate::pipeline::ReadRequest;
 use zkctl_proto::wire::request::path_of;
 
-/// A log line shows so many characters of a path.
+/// A log line shows this many characters of a path.
 const SHOWN_CHARS: usize = 200;
-/// The path of an answer with at least so many bytes is kept. That costs little beside copying them.
+/// The path of an answer with at least this many bytes is kept. That costs little beside copying them.
 const LONG_ANSWER: usize = 4 << 10;
 
 fn beginning(path: &str, chars: usize) -> &str {

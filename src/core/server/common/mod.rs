@@ -10,7 +10,7 @@ mod settings;
 mod shared_events;
 
 pub use action::{Action, AuditLine, Level};
-pub use event::{Event, Intake, OrderId, PeerPort, ProcessFacts, Unsent};
+pub use event::{CommandId, Event, Intake, PeerPort, ProcessFacts, Unsent};
 pub(crate) use kerberos::GssBacklog;
 pub use kerberos::{GssAction, GssEvent, GssOutcome, KerberosRoles, Party, PeerPrincipals};
 pub(crate) use logged_path::{LongRead, shown_path};

@@ -1,8 +1,8 @@
-//! When a front may answer the reads of a connection. Three rules keep ZooKeeper's order for each client:
+//! When an I/O thread may answer the reads of a connection. Three rules keep ZooKeeper's order for each client:
 //!
 //! 1. The core sends a permit after its output, when it has answered every request of the connection.
-//! 2. A permit counts only if the front has forwarded nothing since. So no read overtakes a write.
-//! 3. The core revokes the permit when it has a watch event for the connection, or closes it. The fronts get the changed tree only
+//! 2. A permit counts only if the I/O thread has forwarded nothing since. So no read overtakes a write.
+//! 3. The core revokes the permit when it has a watch event for the connection, or closes it. The I/O threads get the changed tree only
 //!    after that. So no answer shows a change before its event.
 
 use crate::tree::shared::Generation;
@@ -21,7 +21,7 @@ pub(crate) enum SessionScope {
     Upgrading,
 }
 
-/// What a front must know of a connection. All its permits share this, until one of these facts changes.
+/// What an I/O thread must know of a connection. All its permits share this, until one of these facts changes.
 #[derive(Debug)]
 pub(crate) struct Holder {
     pub(crate) conn: ConnId,
@@ -35,7 +35,7 @@ pub(crate) struct Holder {
     pub(crate) generation: Generation,
 }
 
-/// Allows a front to answer the reads of one connection.
+/// Allows an I/O thread to answer the reads of one connection.
 #[derive(Debug)]
 pub struct Permit {
     pub(crate) holder: Arc<Holder>,

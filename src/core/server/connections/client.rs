@@ -8,7 +8,7 @@ use crate::auth::digest_md5::Login;
 use crate::keeper::Extension;
 use crate::pipeline::After;
 use crate::server::common::{LongRead, Permit, SessionScope};
-use crate::server::front::AtFront;
+use crate::server::io_thread::InIoThread;
 use crate::server::metrics::{Failures, Metrics, Operation, SampleSequence, Stats, Traffic};
 use crate::server::writes::Ctx;
 use bytes::Bytes;
@@ -31,7 +31,7 @@ use zkctl_proto::wire::request::{RequestHeader, path_of};
 use zkctl_proto::wire::words::{ClientLine, SessionPart};
 use zkctl_proto::zxid::Zxid;
 
-/// `zkctl top` shows so many identities of a client, and so many characters of each.
+/// `zkctl top` shows this many identities of a client, and this many characters of each.
 const SHOWN_IDENTITIES: usize = 4;
 const SHOWN_CHARS: usize = 128;
 
@@ -95,7 +95,7 @@ pub(crate) struct Client {
     pub(super) port: u16,
     pub(super) is_secure: bool,
     /// `None` while the core reads the connection itself.
-    pub(super) at_front: Option<AtFront>,
+    pub(super) in_io_thread: Option<InIoThread>,
     pub(super) stage: ClientStage,
     /// When the client connected; from its ConnectRequest on, when that arrived.
     pub(super) opened: Millis,
@@ -168,7 +168,7 @@ impl Client {
             ip,
             port,
             is_secure,
-            at_front: None,
+            in_io_thread: None,
             stage: ClientStage::AwaitingHandshake,
             opened,
             handshake_at: 0,
@@ -319,8 +319,8 @@ impl Client {
 
     pub(super) fn on_bytes(&mut self, now: Now, len: usize) {
         self.last_active = now.mono;
-        if let Some(at_front) = &mut self.at_front {
-            at_front.on_received(len);
+        if let Some(in_io_thread) = &mut self.in_io_thread {
+            in_io_thread.on_received(len);
         }
     }
 
@@ -336,15 +336,15 @@ impl Client {
         (!self.out.is_empty()).then(|| std::mem::take(&mut self.out))
     }
 
-    /// A permit, if the connection is at a front and everything that it has sent is answered.
+    /// A permit, if the connection is in an I/O thread and everything that it has sent is answered.
     pub(super) fn next_permit(&mut self, conn: ConnId, rules: &AuthRules) -> Option<Permit> {
         let has_read_flags = self.has_read_flags();
-        let at_front = self.at_front.as_mut()?;
+        let in_io_thread = self.in_io_thread.as_mut()?;
         let is_answered = mutant!(self.pending.is_empty(), PermitBeforeAnswer => true);
         let is_ready =
             self.stage == ClientStage::Open && !self.paused && !self.awaits_gss && self.inbound.is_empty();
         (is_answered && is_ready && rules.admits(self.identities.all())).then(|| {
-            at_front.issue(
+            in_io_thread.issue(
                 conn,
                 (self.session, self.scope, self.timeout_ms),
                 self.identities.all(),
@@ -354,7 +354,7 @@ impl Client {
     }
 
     pub(super) fn revoke_permit(&self) {
-        self.at_front.iter().for_each(AtFront::revoke);
+        self.in_io_thread.iter().for_each(InIoThread::revoke);
     }
 
     /// The cxid of a closeSession that is not decided yet, and whether it was submitted.

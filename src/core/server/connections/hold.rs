@@ -17,7 +17,7 @@ use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::time::Millis;
 use zkctl_proto::wire::txn::TxnHeader;
 
-/// When clients have sent so many bytes during a hold, they are not read any more. The rest waits in their sockets.
+/// When clients have sent this many bytes during a hold, they are not read any more. The rest waits in their sockets.
 const HELD_BYTES_MAX: usize = 16 << 20;
 
 pub(super) struct Hold {
@@ -53,8 +53,8 @@ impl Client {
             && !self.has_moved
             && ctx.db.sessions().contains(self.session)
         {
-            // A front may have answered the client since `last_active`, and not said so yet.
-            let unnoted_ms = if self.at_front.is_some() { limits::FRONT_ALONE_MS } else { 0 };
+            // An I/O thread may have answered the client since `last_active`, and not said so yet.
+            let unnoted_ms = if self.in_io_thread.is_some() { limits::IO_THREAD_ALONE_MS } else { 0 };
             let silent_ms = unnoted_ms + self.timeout_ms as u64 + ctx.settings.tick_ms;
             ctx.sessions.departed().add(self.session, self.last_active + silent_ms);
         }

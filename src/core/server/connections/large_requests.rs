@@ -24,9 +24,9 @@ use zkctl_proto::wire::opcode::xid;
 
 /// A longer request is read only while there is memory for it, and its buffer is not kept.
 pub(super) const LARGE_FRAME_BYTES: usize = 128 << 10;
-/// A sender is slow if the server could read from it for so many milliseconds, and its request is still incomplete.
+/// A sender is slow if the server could read from it for this many milliseconds, and its request is still incomplete.
 const SLOW_MS: u64 = 1000;
-/// After so many milliseconds, a sender that is silent or keeps others waiting may be closed. TCP doubles its pauses, so an outage of
+/// After this many milliseconds, a sender that is silent or keeps others waiting may be closed. TCP doubles its pauses, so an outage of
 /// 3 s can silence a sender for 6.2 s (`an_outage_closes_no_sender`).
 const STALLED_MS: u64 = 6500;
 /// Buffers get the whole length of their requests at once while that takes at most this part of the room. They then never move.

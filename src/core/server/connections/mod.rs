@@ -26,7 +26,7 @@ pub(crate) use client::Client;
 pub(crate) use requests::WordRequest;
 
 use crate::server::common::{Action, Intake, Level, Settings};
-use crate::server::front::AtFront;
+use crate::server::io_thread::InIoThread;
 use crate::server::memory::Budget;
 use crate::server::metrics::{Counter, Traffic};
 use crate::server::writes::Ctx;
@@ -55,8 +55,8 @@ const IDLE_CHECK_MS: u64 = 1000;
 
 pub(crate) struct Connections {
     clients: ClientTable,
-    /// How many of them are at fronts.
-    front_clients: usize,
+    /// How many of them are in I/O threads.
+    io_thread_clients: usize,
     by_session: KeyedMap<SessionId, ConnId>,
     per_ip: BTreeMap<IpAddr, usize>,
     /// Connections with output that leaves at the end of the turn.
@@ -77,7 +77,7 @@ pub(crate) struct Connections {
     /// Holds the bodies of unanswered writes.
     bodies: TxnBlocks,
     watches: WatchTable,
-    /// False while the notes of fronts may hold watches that are not in `watches`.
+    /// False while the notes of I/O threads may hold watches that are not in `watches`.
     has_all_watches: bool,
     next_watch_check: Millis,
     budget: TurnBudget,
@@ -92,7 +92,7 @@ pub(crate) struct Connections {
 
 pub(crate) struct Counts {
     pub(crate) connections: usize,
-    pub(crate) at_fronts: usize,
+    pub(crate) in_io_threads: usize,
     pub(crate) sessions: usize,
     pub(crate) addresses: usize,
     /// Requests in flight.
@@ -104,7 +104,7 @@ impl Connections {
         let seed = settings.seed;
         Connections {
             clients: ClientTable::new(seed),
-            front_clients: 0,
+            io_thread_clients: 0,
             by_session: KeyedMap::new(seed),
             per_ip: BTreeMap::new(),
             dirty: Vec::new(),
@@ -144,7 +144,13 @@ impl Connections {
     pub(crate) fn counts(&self) -> Counts {
         let (connections, sessions, addresses) =
             (self.clients.len(), self.by_session.len(), self.per_ip.len());
-        Counts { connections, at_fronts: self.front_clients, sessions, addresses, requests: self.outstanding }
+        Counts {
+            connections,
+            in_io_threads: self.io_thread_clients,
+            sessions,
+            addresses,
+            requests: self.outstanding,
+        }
     }
 
     /// Each address with the number of its connections.
@@ -204,11 +210,11 @@ impl Connections {
         }
     }
 
-    pub(crate) fn on_moved(&mut self, conn: ConnId, to_front: bool) {
+    pub(crate) fn on_moved(&mut self, conn: ConnId, to_io_thread: bool) {
         if let Some(client) = self.clients.get_mut(&conn) {
-            self.front_clients -= usize::from(client.at_front.is_some());
-            self.front_clients += usize::from(to_front);
-            client.at_front = to_front.then(AtFront::default);
+            self.io_thread_clients -= usize::from(client.in_io_thread.is_some());
+            self.io_thread_clients += usize::from(to_io_thread);
+            client.in_io_thread = to_io_thread.then(InIoThread::default);
             // For its first permit.
             self.mark_dirty(conn);
         }
@@ -235,7 +241,7 @@ impl Connections {
         if let Some(sampler) = ctx.metrics.meter().sampler() {
             sampler.on_closed(conn, || client.name(&ctx.settings.rules));
         }
-        self.front_clients -= usize::from(client.at_front.is_some());
+        self.io_thread_clients -= usize::from(client.in_io_thread.is_some());
         if let Some((cxid, is_submitted)) = client.undecided_close() {
             ctx.sessions.keep_close(client.session, cxid, is_submitted && ctx.replica.has_leader());
         }
@@ -268,7 +274,7 @@ impl Connections {
                 client.out.clear();
             }
             if let Some(bytes) = client.take_output(ctx.metrics.tally()) {
-                ctx.out.push(Action::ClientSend { conn, bytes, events: 0, tell: false });
+                ctx.out.push(Action::ClientSend { conn, bytes, events: 0, reports_drained: false });
             }
             self.closed.push(conn);
             self.forget(ctx, conn);
@@ -343,7 +349,7 @@ impl Connections {
     /// Ends a turn: hands out replies, events, permits and audit lines.
     pub(crate) fn flush(&mut self, ctx: &mut Ctx<'_>) {
         assert!(self.by_session.len() <= self.clients.len(), "each session here has a connection");
-        assert!(self.front_clients <= self.clients.len(), "only open connections are at fronts");
+        assert!(self.io_thread_clients <= self.clients.len(), "only open connections are at fronts");
         if self.clients.is_empty() {
             assert_eq!(self.outstanding, 0, "requests in flight belong to connections");
             assert_eq!(self.outstanding_bytes, 0, "so do their bytes");
@@ -360,7 +366,7 @@ impl Connections {
             if let Some(bytes) = client.take_output(ctx.metrics.tally()) {
                 client.last_out = bytes.len() as u32;
                 let events = std::mem::take(&mut client.events);
-                ctx.out.push(Action::ClientSend { conn, bytes, events, tell: client.paused });
+                ctx.out.push(Action::ClientSend { conn, bytes, events, reports_drained: client.paused });
             }
             if let Some(permit) = client.next_permit(conn, &ctx.settings.rules) {
                 ctx.out.push(Action::ClientPermit { conn, permit });

@@ -20,7 +20,7 @@ use zkctl_proto::limits;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::request::{MultiOp, MultiOps, path_of};
 
-/// Among so many requests of a connection, the answers to reads of one znode are not estimated, unless a write is held already or the
+/// Among this many requests of a connection, the answers to reads of one znode are not estimated, unless a write is held already or the
 /// tree has large values. Most sessions have fewer requests in flight, and are spared a second look at each znode.
 const UNESTIMATED_REQUESTS: usize = 64;
 /// The bytes of an answer beside its data: a header and a stat, rounded up.

@@ -22,10 +22,10 @@ use zkctl_proto::wire::opcode::{OpCode, xid};
 use zkctl_proto::wire::request::{REQUEST_HEADER_LEN, RequestHeader, path_of};
 use zkctl_proto::wire::words::{self, Word};
 
-/// After the disk has stalled for so many milliseconds, the clients that wait for it get answers to pings (`Client::keep_waiting`).
+/// After the disk has stalled for this many milliseconds, the clients that wait for it get answers to pings (`Client::keep_waiting`).
 const STALLED_DISK_MS: u64 = 1000;
 
-/// Behind an answer that is sent in pieces, only answers of up to so many bytes are copied. A gap would take as much memory.
+/// Behind an answer that is sent in pieces, only answers of up to this many bytes are copied. A gap would take as much memory.
 const COPIED_BEHIND_STREAM: usize = 256;
 
 /// A four-letter word that a client has sent instead of a ConnectRequest.

@@ -13,9 +13,9 @@ use zkctl_proto::ids::ConnId;
 
 /// The longest piece, in bytes. The allocator keeps several megabytes for each size of buffer that is much larger.
 const PIECE_MAX: usize = 64 << 10;
-/// A client gets up to so many pieces at once, if its share allows it.
+/// A client gets up to this many pieces at once, if its share allows it.
 const PIECES_MAX: usize = 8;
-/// A byte of a piece costs as much as so many bytes of other answers: names are copied one by one.
+/// A byte of a piece costs as much as this many bytes of other answers: names are copied one by one.
 const PIECE_WORK: usize = 4;
 
 enum Output {
@@ -180,7 +180,7 @@ impl Connections {
         for (at, bytes) in pieces.into_iter().enumerate() {
             self.budget.add_output(bytes.len());
             ctx.metrics.tally().bytes_sent += bytes.len() as u64;
-            ctx.out.push(Action::ClientSend { conn, bytes, events: 0, tell: at + 1 == count });
+            ctx.out.push(Action::ClientSend { conn, bytes, events: 0, reports_drained: at + 1 == count });
         }
     }
 

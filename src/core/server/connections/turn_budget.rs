@@ -16,9 +16,9 @@ use zkctl_proto::limits;
 const REQUEST: usize = 1 << 10;
 /// Likewise, the cost of a znode that is visited for an answer and is not in it.
 const ZNODE: usize = 64;
-/// Closing a session with up to so many ephemerals is an ordinary request. Each further one costs as much as a request.
+/// Closing a session with up to this many ephemerals is an ordinary request. Each further one costs as much as a request.
 const FEW_EPHEMERALS: usize = 64;
-/// The watches of closed connections are removed from so many paths in one turn.
+/// The watches of closed connections are removed from this many paths in one turn.
 const UNWATCHED_PATHS: usize = 20_000;
 
 #[derive(Debug, Default)]
@@ -81,7 +81,7 @@ impl TurnBudget {
         self.output > self.output_max && bytes > self.output_max / clients
     }
 
-    /// Adds the work for a client's identities, of so many bytes: requests search, encode and forward them.
+    /// Adds the work for a client's identities, of this many bytes: requests search, encode and forward them.
     pub(super) fn add_identities(&mut self, bytes: usize) {
         self.done += bytes.saturating_sub(REQUEST);
     }
@@ -98,7 +98,7 @@ impl TurnBudget {
         self.done += REQUEST + bytes;
     }
 
-    /// Adds an answer of so many bytes, and what else `reads` has done for it.
+    /// Adds an answer of this many bytes, and what else `reads` has done for it.
     pub(super) fn add_answer<W>(&mut self, bytes: usize, reads: &Reading<'_, W>) {
         self.done += bytes + reads.discarded + reads.visited * ZNODE;
         self.add_acl_cost(reads.acl_cost.get());

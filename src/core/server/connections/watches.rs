@@ -1,4 +1,4 @@
-//! Watch events, and what fronts have noted of the reads that they answered: watches, activity and counters.
+//! Watch events, and what I/O threads have noted of the reads that they answered: watches, activity and counters.
 //!
 //! Clients rely on the order: on every connection the watch event comes before any reply that shows the change, even on
 //! the connection that has made it.
@@ -23,7 +23,7 @@ use zkctl_proto::wire::txn::{Txn, TxnRecord};
 
 /// The cost of visiting a watcher, in bytes of answers.
 const WATCHER_WORK: usize = 64;
-/// Sharing costs each watcher about as much as so many short events, or as one event of so many bytes.
+/// Sharing costs each watcher about as much as this many short events, or as one event of this many bytes.
 const SHARING_EVENTS: usize = 16;
 const SHARING_BYTES: usize = 1 << 10;
 /// An event's length, header, kind, state and the path's length.
@@ -209,17 +209,21 @@ impl Connections {
             }
             if let Some(bytes) = client.take_output(ctx.metrics.tally()) {
                 let events = std::mem::take(&mut client.events);
-                ctx.out.push(Action::ClientSend { conn, bytes, events, tell: false });
+                ctx.out.push(Action::ClientSend { conn, bytes, events, reports_drained: false });
             }
-            ctx.out.push(Action::ClientSendEvents { conn, events: Box::new(shared), tell: client.paused });
+            ctx.out.push(Action::ClientSendEvents {
+                conn,
+                events: Box::new(shared),
+                reports_drained: client.paused,
+            });
             // For its next permit.
             self.mark_dirty(conn);
         }
     }
 
-    /// Lets the fronts read the tree. Permits must have been revoked for all its changes.
+    /// Lets the I/O threads read the tree. Permits must have been revoked for all its changes.
     pub(crate) fn lend_tree(&mut self, db: &mut Database) {
-        if self.front_clients > 0 {
+        if self.io_thread_clients > 0 {
             db.lend_tree();
             self.has_all_watches = false;
         }
@@ -250,14 +254,14 @@ impl Connections {
         for activity in activities {
             let Some((holder, last)) = activity.last() else { continue };
             // Also if the connection has ended since.
-            if !mutants::on(Mutant::FrontTouchesLost) {
+            if !mutants::on(Mutant::IoThreadTouchesLost) {
                 ctx.sessions.touch(holder.session, holder.scope, holder.timeout_ms, last.at);
             }
             let mut client = self.clients.get_mut(&holder.conn);
             activity.add_to(ctx.metrics.tally(), client.as_mut().map(|client| &mut client.traffic));
             let Some(client) = client else { continue };
             client.last_active = client.last_active.max(last.at);
-            if client.at_front.as_ref().is_some_and(|at_front| at_front.is_latest(&activity)) {
+            if client.in_io_thread.as_ref().is_some_and(|in_io_thread| in_io_thread.is_latest(&activity)) {
                 client.traffic.last = Some(last.after(client.traffic.last));
             }
         }

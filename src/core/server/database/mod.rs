@@ -6,8 +6,8 @@ mod snapshots;
 
 pub(crate) use snapshots::{IncomingSnapshot, SAVED_BYTES_MAX, SnapshotPiece};
 
-use crate::server::common::{Action, Level, OrderId, RareWarning, Settings};
-use crate::server::front::{Front, Notes};
+use crate::server::common::{Action, CommandId, Level, RareWarning, Settings};
+use crate::server::io_thread::{IoThreadReader, Notes};
 use crate::server::metrics::{Meter, Metrics, Stats};
 use crate::session::SessionTable;
 use crate::storage::{Batch, BatchDone, Lane, LogItem, LogPosition, Space, Spaces, Storage, StorageEvent};
@@ -31,7 +31,7 @@ const DIGEST_EVERY: u64 = 128;
 const DIGESTS_MAX: usize = 1024;
 
 pub(crate) struct Database {
-    /// Fronts read it between two events.
+    /// I/O threads read it between two events.
     tree: Shared<Tree, Notes>,
     sessions: SessionTable,
     /// Whether the tree is consistent at one zxid. A snapshot from an Apache leader is fuzzy: until a digest matches
@@ -52,7 +52,7 @@ pub(crate) struct Database {
     snapshot_cursor: Option<CursorId>,
     snapshot_pace: SnapshotPace,
     /// An admin command that waits for a snapshot of this zxid or a later one.
-    requested_snapshot: Option<(OrderId, Zxid)>,
+    requested_snapshot: Option<(CommandId, Zxid)>,
 }
 
 impl Database {
@@ -100,16 +100,16 @@ impl Database {
         self.spaces.as_ref()
     }
 
-    pub(crate) fn add_front(&mut self, settings: &Settings, meter: Meter) -> Front {
-        Front::new(self.tree.add_reader(Notes::new(meter)), settings)
+    pub(crate) fn add_reader(&mut self, settings: &Settings, meter: Meter) -> IoThreadReader {
+        IoThreadReader::new(self.tree.add_reader(Notes::new(meter)), settings)
     }
 
-    /// Lets the fronts read the tree until its next change.
+    /// Lets the I/O threads read the tree until its next change.
     pub(crate) fn lend_tree(&mut self) {
         self.tree.lend();
     }
 
-    /// Takes the tree back from the fronts, and shows the notes of each.
+    /// Takes the tree back from the I/O threads, and shows the notes of each.
     pub(crate) fn visit_notes(&mut self, visit: impl FnMut(&mut Notes)) {
         self.tree.visit_notes(visit);
     }

@@ -1,7 +1,7 @@
 //! Snapshots, in slices: writing this server's own to disk, reading the tree for a learner, and loading the leader's.
 
 use super::Database;
-use crate::server::common::{Action, ConfFacts, Level, OrderId};
+use crate::server::common::{Action, CommandId, ConfFacts, Level};
 use crate::server::metrics::Metrics;
 use crate::session::SessionTable;
 use crate::tree::{CursorId, Loader, Tree, TreeOptions};
@@ -157,12 +157,12 @@ impl Database {
     }
 
     /// Has a snapshot written for an admin command. `take_snapshot_request` returns `id` when it is on disk.
-    pub(crate) fn request_snapshot(&mut self, id: OrderId) -> Result<(), String> {
+    pub(crate) fn request_snapshot(&mut self, id: CommandId) -> Result<(), String> {
         let last = self.tree.last_zxid();
         let refusal = match () {
             () if self.requested_snapshot.is_some() => "a snapshot was already requested",
             () if last == Zxid::ZERO => "the database is empty",
-            () if !self.storage.order_snapshot() => "the disk has no space for a snapshot",
+            () if !self.storage.request_snapshot() => "the disk has no space for a snapshot",
             () => {
                 self.requested_snapshot = Some((id, last));
                 return Ok(());
@@ -172,7 +172,7 @@ impl Database {
     }
 
     /// The admin command that a snapshot of `written` completes.
-    pub(crate) fn take_snapshot_request(&mut self, written: Zxid) -> Option<OrderId> {
+    pub(crate) fn take_snapshot_request(&mut self, written: Zxid) -> Option<CommandId> {
         self.requested_snapshot.take_if(|(_, from)| written >= *from).map(|(id, _)| id)
     }
 
@@ -239,7 +239,7 @@ impl Database {
             self.storage.abandon_snapshot();
             // A snapshot that an admin command waits for begins again.
             if self.requested_snapshot.is_some() {
-                self.storage.order_snapshot();
+                self.storage.request_snapshot();
             }
         }
     }

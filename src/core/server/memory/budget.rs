@@ -28,7 +28,7 @@ const HEADROOM_PART: u64 = 16;
 const HEADROOM_BYTES: u64 = 4 << 20;
 /// Passing needs give way while less than this multiple of that margin is left, so that they do so before writes are refused.
 const TIGHT_MARGINS: u64 = 2;
-/// A client can always have so many bytes of unsent answers, unless the room for all of them is tiny.
+/// A client can always have this many bytes of unsent answers, unless the room for all of them is tiny.
 const SHARE_MIN: usize = 16 << 10;
 
 /// A server's memory, in bytes.
@@ -146,7 +146,7 @@ impl Budget {
         .max(capacity / LEAST_PART)
     }
 
-    /// Whether watches, or sessions, that take so many bytes leave no room for more.
+    /// Whether watches, or sessions, that take this many bytes leave no room for more.
     pub(crate) fn is_exhausted_by(&self, bytes: u64) -> bool {
         self.capacity().is_some_and(|all| bytes > all / LEAST_PART && bytes + self.used.tree > all)
     }
@@ -156,18 +156,18 @@ impl Budget {
         self.capacity().is_none_or(|all| bytes <= all / LEAST_PART)
     }
 
-    /// Above so many bytes of unanswered requests, connections that have some are not read.
+    /// Above this many bytes of unanswered requests, connections that have some are not read.
     pub(crate) fn requests_max(&self) -> usize {
         size(self.capacity().map(|all| (all / REQUESTS_PART).min(REQUEST_BYTES_MAX)))
     }
 
-    /// How many bytes are read at once from each of so many connections. A longer request waits for room.
+    /// How many bytes are read at once from each of this many connections. A longer request waits for room.
     pub(crate) fn input_share(&self, connections: usize) -> usize {
         let room = size(self.capacity().map(|all| all / INPUT_PART + self.free(all) / INPUT_FREE_PART));
         (room / connections.max(1)).max(INPUT_SHARE_MIN)
     }
 
-    /// Above so many bytes of unanswered requests, the longer ones are not read.
+    /// Above this many bytes of unanswered requests, the longer ones are not read.
     pub(crate) fn long_requests_max(&self) -> usize {
         self.requests_max().saturating_mul(4)
     }

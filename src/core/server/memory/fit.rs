@@ -34,7 +34,7 @@ impl Fit {
         [Fit::Unknown, Fit::Undersized].into_iter().find(|fit| fit.wire() == number).unwrap_or(Fit::Fits)
     }
 
-    /// The fit of a server with this `limit`, by a tree of so many bytes. `is_current`: that is the ensemble's present tree.
+    /// The fit of a server with this `limit`, by a tree of this many bytes. `is_current`: that is the ensemble's present tree.
     #[must_use]
     pub(crate) fn judged(self, tree: u64, limit: Option<u64>, is_current: bool) -> Fit {
         match self {

@@ -8,11 +8,11 @@ use std::fmt;
 use std::time::Duration;
 use zkctl_proto::limits;
 
-/// A client whose socket has taken nothing for so long makes no progress.
-const STALLED: Duration = Duration::from_secs(1);
-/// Clients that ask for much at the same moment exceed the budget before `STALLED` has passed. Among those with at least a
+/// A client whose socket has taken nothing for this long makes no progress.
+const STALL_TIME: Duration = Duration::from_secs(1);
+/// Clients that ask for much at the same moment exceed the budget before `STALL_TIME` has passed. Among those with at least a
 /// quarter of the largest output, this much shorter time tells readers from others.
-const HESITANT: Duration = Duration::from_millis(40);
+const HESITATION_TIME: Duration = Duration::from_millis(40);
 /// Clients are cut off until this part of the budget is free, so that they are not ranked again for each event.
 const MARGIN_PART: usize = 64;
 /// How long a client with many unsent watch events may read nothing.
@@ -20,11 +20,11 @@ const EVENTS_STALL_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// The budget is exceeded, and the client has read nothing for so long.
+    /// The budget is exceeded, and the client has read nothing for this long.
     Stalled(Duration),
     /// The budget is exceeded, and the client has the most output.
     Largest,
-    /// The client has many unsent watch events, and has read nothing for so long.
+    /// The client has many unsent watch events, and has read nothing for this long.
     IgnoresEvents(Duration),
     /// One turn has made too much output that cannot wait, and much of it is the client's.
     OneTurn,
@@ -187,7 +187,7 @@ impl OutputLedger {
 
 /// The order of cutting off: clients without progress, the longest stalled first, and then the largest.
 fn rank(stalled: Duration, size: usize, largest: usize) -> Reverse<(Option<Duration>, usize)> {
-    let enough = if size >= largest / 4 { HESITANT } else { STALLED };
+    let enough = if size >= largest / 4 { HESITATION_TIME } else { STALL_TIME };
     Reverse(((stalled >= enough).then_some(stalled), size))
 }
 

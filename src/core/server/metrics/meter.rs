@@ -14,19 +14,19 @@ use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::reply::{REPLY_HEADER_LEN, Stat};
 use zkctl_proto::wire::request::{CreateRequest, MultiOp, path_of};
 
-/// The stride is chosen for between so many samples a second and twice as many.
+/// The stride is chosen for between this many samples a second and twice as many.
 const SAMPLES_PER_S: u64 = 500;
-/// The stride is chosen by the load of at least so many milliseconds.
+/// The stride is chosen by the load of at least this many milliseconds.
 const PERIOD_MS: u64 = 500;
-/// It doubles after so many samples in one period. So memory is bounded even if the samples are never taken.
+/// It doubles after this many samples in one period. So memory is bounded even if the samples are never taken.
 const BURST_SAMPLES: usize = 2048;
-/// A request or event with so many bytes for each step of the stride is always counted: a few of them can be most bytes.
+/// A request or event with this many bytes for each step of the stride is always counted: a few of them can be most bytes.
 const LARGE_BYTES: usize = 4096;
 /// Longer paths are cut.
 const PATH_BYTES_MAX: usize = 256;
-/// The paths of so many operations of a multi are counted.
+/// The paths of this many operations of a multi are counted.
 const MULTI_PATHS_MAX: usize = 16;
-/// The names of so many closed connections are kept until the samples are taken. Further ones are shown without a name.
+/// The names of this many closed connections are kept until the samples are taken. Further ones are shown without a name.
 const CLOSED_MAX: usize = 8192;
 /// Length, xid and operation of a request.
 const REQUEST_HEAD: usize = 12;
@@ -82,7 +82,7 @@ impl LoadSamples {
 
 #[derive(Debug)]
 pub(crate) struct Sampler {
-    /// One in so many requests is sampled: those whose draw is at most `draw_max`.
+    /// One in this many requests is sampled: those whose draw is at most `draw_max`.
     stride: u32,
     draw_max: u32,
     large_from: usize,

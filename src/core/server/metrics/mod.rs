@@ -79,9 +79,9 @@ impl Metrics {
         Some(namespaces)
     }
 
-    /// Adds the reads of a front's meter, or else those of the core's, to the metrics of their namespaces.
-    pub(crate) fn collect_reads(&mut self, of_front: Option<&mut Meter>) {
-        if let Some(reads) = of_front.unwrap_or(&mut self.meter).take_reads()
+    /// Adds the reads of an I/O thread's meter, or else those of the core's, to the metrics of their namespaces.
+    pub(crate) fn collect_reads(&mut self, of_io_thread: Option<&mut Meter>) {
+        if let Some(reads) = of_io_thread.unwrap_or(&mut self.meter).take_reads()
             && let Some(namespaces) = self.namespaces()
         {
             namespaces.add_reads(reads);

@@ -14,7 +14,7 @@ use zkctl_proto::wire::reply::{ReplyHeader, Stat};
 use zkctl_proto::wire::request::decode_path;
 use zkctl_proto::wire::txn::Txn;
 
-/// A thread counts the reads of so many namespaces between two collections of its notes.
+/// A thread counts the reads of this many namespaces between two collections of its notes.
 const PENDING_MAX: usize = 1 << 16;
 /// Longer names have no metrics.
 const NAME_BYTES_MAX: usize = 256;

@@ -181,8 +181,8 @@ pub struct Stats {
     pub received: u64,
     /// Replies and watch events sent.
     pub sent: u64,
-    /// Reads and pings that fronts have answered.
-    pub front_reads: u64,
+    /// Reads and pings that I/O threads have answered.
+    pub io_thread_reads: u64,
     pub latencies: Latencies,
     /// In microseconds, since `take_highest_latency`.
     pub(crate) highest_latency: u64,
@@ -228,9 +228,9 @@ pub struct Stats {
 }
 
 impl Stats {
-    /// Counts reads that a front has answered. A front hands out each answer at once, so their latency is 0.
-    pub(crate) fn on_front_reads(&mut self, reads: u64, traffic: Option<&mut Traffic>) {
-        self.front_reads += reads;
+    /// Counts reads that an I/O thread has answered. An I/O thread hands out each answer at once, so their latency is 0.
+    pub(crate) fn on_io_thread_reads(&mut self, reads: u64, traffic: Option<&mut Traffic>) {
+        self.io_thread_reads += reads;
         self.received += reads;
         self.sent += reads;
         self.latencies.add(reads, 0, 0, 0);

@@ -30,7 +30,7 @@ pub(super) enum PeerLogin {
     Over,
 }
 
-pub(super) type Refusal = &'static str;
+pub(super) type AuthenticationError = &'static str;
 
 impl PeerLogin {
     /// Whether no authentication is under way or expected. Until then this server's messages wait.
@@ -57,7 +57,7 @@ impl PeerLogin {
         logins: &PeerLogins,
         once: u64,
         packet: &PeerLoginPacket,
-    ) -> Result<Option<PeerLoginPacket>, Refusal> {
+    ) -> Result<Option<PeerLoginPacket>, AuthenticationError> {
         let goes_on = |token| Ok(Some(PeerLoginPacket { progress: Progress::GoesOn, token }));
         match (&mut *self, packet.progress) {
             (PeerLogin::OfPeer(login), _) => match login.answer(&logins.accounts, once, &packet.token)? {
@@ -90,7 +90,7 @@ impl PeerLogin {
 
 pub(super) fn send(link: LinkId, mut bytes: Vec<u8>, packet: &PeerLoginPacket, out: &mut Vec<Action>) {
     packet.encode(&mut bytes);
-    out.push(Action::PeerSend { link, bytes, tell: false });
+    out.push(Action::PeerSend { link, bytes, reports_drained: false });
 }
 
 /// Tells a peer how its authentication has ended.
@@ -143,7 +143,11 @@ impl Links {
 
     /// Takes the authentication packets from what has arrived on a link. Returns whether the rest can be handled now. An
     /// error is the reason for closing the link.
-    pub(super) fn log_in(&mut self, link: LinkId, out: &mut Vec<Action>) -> Result<bool, Refusal> {
+    pub(super) fn log_in(
+        &mut self,
+        link: LinkId,
+        out: &mut Vec<Action>,
+    ) -> Result<bool, AuthenticationError> {
         let Some(logins) = &self.logins else { return Ok(true) };
         let Some(entry) = self.links.get_mut(&link) else { return Ok(false) };
         let begin = match entry.kind {
@@ -197,7 +201,7 @@ impl Links {
 }
 
 /// The peer has sent something other than an authentication packet.
-fn without_login(entry: &mut Link, logins: &PeerLogins) -> Result<bool, Refusal> {
+fn without_login(entry: &mut Link, logins: &PeerLogins) -> Result<bool, AuthenticationError> {
     if entry.login.is_own() {
         return Err(
             "the peer ignored this server's attempt to authenticate; is quorum.auth.enableSasl=true set on the peer?",
@@ -222,7 +226,7 @@ mod tests {
     }
 
     /// One server authenticates to another.
-    fn log_in(own: &PeerLogins, peer: &PeerLogins) -> Result<(), Refusal> {
+    fn log_in(own: &PeerLogins, peer: &PeerLogins) -> Result<(), AuthenticationError> {
         let (mut ours, mut theirs) = (PeerLogin::Begun, PeerLogin::OfPeer(Login::default()));
         let mut packet = PeerLoginPacket { progress: Progress::GoesOn, token: Vec::new() };
         loop {

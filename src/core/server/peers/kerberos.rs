@@ -3,7 +3,7 @@
 //! The two sides take turns, so a peer that sends while a step is under way is refused. An unfinished exchange ends with its link,
 //! which has the time limits of any link that has not identified itself.
 
-use super::authentication::{PeerLogin, Refusal, send, send_verdict};
+use super::authentication::{AuthenticationError, PeerLogin, send, send_verdict};
 use super::links::LinkKind;
 use super::{PeerCtx, Peers};
 use crate::server::common::{
@@ -104,7 +104,11 @@ impl PeerKerberos {
     }
 
     /// Handles a packet of the peer. Returns the link's next state.
-    pub(super) fn on_packet(&mut self, link: LinkId, packet: PeerLoginPacket) -> Result<PeerLogin, Refusal> {
+    pub(super) fn on_packet(
+        &mut self,
+        link: LinkId,
+        packet: PeerLoginPacket,
+    ) -> Result<PeerLogin, AuthenticationError> {
         let exchange = self.exchanges.entry(link).or_default();
         let (cost, login) = match (&exchange.host, exchange.stage, packet.progress) {
             (None, Stage::NotBegun, _) if packet.token.is_empty() => {

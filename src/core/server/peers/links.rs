@@ -227,7 +227,7 @@ impl Links {
         let cursor = removed.cursor();
         removed.inserts.join(&mut removed.outbound);
         if !removed.outbound.is_empty() && removed.login.is_over() {
-            out.push(Action::PeerSend { link, bytes: removed.outbound, tell: false });
+            out.push(Action::PeerSend { link, bytes: removed.outbound, reports_drained: false });
         }
         out.push(Action::PeerClose(link));
         self.election.retain(|_, l| *l != link);
@@ -503,13 +503,17 @@ impl Links {
         for (id, link) in &mut self.links {
             let dialling = matches!(link.kind, LinkKind::ElectionDialling(_) | LinkKind::QuorumDialling(_));
             if !link.outbound.is_empty() && !dialling && link.login.is_over() {
-                let tell = link.sending.is_some();
+                let reports_drained = link.sending.is_some();
                 let next = link.capacity.next_buffer(link.outbound.len());
                 let bytes = std::mem::replace(&mut link.outbound, next);
                 out.push(if link.inserts.is_empty() {
-                    Action::PeerSend { link: *id, bytes, tell }
+                    Action::PeerSend { link: *id, bytes, reports_drained }
                 } else {
-                    Action::PeerSendParts { link: *id, parts: link.inserts.take_parts(bytes), tell }
+                    Action::PeerSendParts {
+                        link: *id,
+                        parts: link.inserts.take_parts(bytes),
+                        reports_drained,
+                    }
                 });
             }
         }

@@ -34,7 +34,7 @@ impl QueuedMessages {
         if !self.blocks.is_empty() {
             let buffers = [std::mem::take(outbound)].into_iter().chain(self.blocks);
             let buffers = buffers.filter(|bytes| !bytes.is_empty());
-            out.extend(buffers.map(|bytes| Action::PeerSend { link, bytes, tell: false }));
+            out.extend(buffers.map(|bytes| Action::PeerSend { link, bytes, reports_drained: false }));
         }
         outbound.extend_from_slice(&self.rest);
     }

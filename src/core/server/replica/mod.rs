@@ -145,12 +145,14 @@ impl Replica {
     pub(crate) fn holds_writes(&self) -> bool {
         // This server may have ceased to lead in this turn, and be told in its next step what comes then.
         let has_left = matches!(self.service, Service::Leading(_)) && self.zab.leading_epoch().is_none();
-        matches!(self.service, Service::Changing | Service::Down) || self.zab.is_handing_over() || has_left
+        matches!(self.service, Service::Changing | Service::Down)
+            || self.zab.is_transferring_leadership()
+            || has_left
     }
 
     /// Whether this leader may propose something by itself, such as the end of a session.
     pub(crate) fn may_propose(&self) -> bool {
-        !self.zab.refuses_writes() && !self.zab.is_handing_over()
+        !self.zab.refuses_writes() && !self.zab.is_transferring_leadership()
     }
 
     /// While writes are refused, no session can be closed. After a pause, clients may only seem silent.
@@ -194,7 +196,7 @@ impl Replica {
 
     /// Begins a leadership transfer, after which this server is to stop. False if none is possible.
     pub(crate) fn transfer_to_stop(&mut self, now: Now) -> bool {
-        self.stops_after_transfer = self.zab.hand_over_to_stop(now.mono, &mut self.actions).is_ok();
+        self.stops_after_transfer = self.zab.transfer_to_stop(now.mono, &mut self.actions).is_ok();
         self.stops_after_transfer
     }
 

@@ -6,7 +6,7 @@ use crate::server::common::{Action, Level, RareWarning, not_logged};
 use std::collections::BTreeMap;
 use zkctl_proto::time::Millis;
 
-/// At most so many lines of one kind are logged in so many milliseconds. The next line tells how many were left out.
+/// At most this many lines of one kind are logged in this many milliseconds. The next line tells how many were left out.
 const LINES: u32 = 20;
 const EVERY_MS: u64 = 10_000;
 /// The kinds of line that give a new and a resumed session's address, and their limit. Nothing else keeps that address.

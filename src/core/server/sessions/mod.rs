@@ -33,7 +33,7 @@ use zkctl_proto::wire::txn::{Txn, TxnRecord};
 
 /// Expired global sessions that are closed in one tick, so that many at once do not block the server (ZOOKEEPER-1049).
 const EXPIRIES_PER_TURN: usize = 200;
-/// No further session expires in a tick when those before it have so many ephemerals.
+/// No further session expires in a tick when those before it have this many ephemerals.
 const EPHEMERALS_PER_TURN: usize = 5000;
 /// How many sessions whose timeouts are over are looked at in one tick. The expiry of most may be delayed.
 const DUE_PER_TURN: usize = 5000;

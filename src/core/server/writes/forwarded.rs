@@ -103,7 +103,9 @@ impl WritePath {
             Message::Request { opcode, .. } if opcode == OpCode::Sync.wire() => {
                 ctx.replica.drive(|zab, out| zab.on_learner_sync(ctx.now.mono, link, out));
             }
-            Message::Request { .. } | Message::Revalidate { .. } if ctx.replica.zab().is_handing_over() => {
+            Message::Request { .. } | Message::Revalidate { .. }
+                if ctx.replica.zab().is_transferring_leadership() =>
+            {
                 self.held.push((link, sid, message))
             }
             Message::Request { session, cxid, opcode, body, auth, observer } => {

@@ -124,7 +124,7 @@ pub(super) fn requested_members(
     next_members(zab, &asked, ctx.settings.voters_min, zxid)
 }
 
-/// The list that `asked` makes of the decided one, as text with the version `zxid`. It must have so many voters, and a
+/// The list that `asked` makes of the decided one, as text with the version `zxid`. It must have this many voters, and a
 /// quorum of them must have joined.
 fn next_members(
     zab: &Zab,
@@ -161,7 +161,7 @@ impl WritePath {
                     .into(),
             );
         }
-        if zab.members().proposed().is_some() || zab.is_handing_over() {
+        if zab.members().proposed().is_some() || zab.is_transferring_leadership() {
             return Err("another change is under way; try again".into());
         }
         let request =

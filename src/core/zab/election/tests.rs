@@ -72,11 +72,11 @@ fn a_link_without_an_answer_is_replaced_when_its_server_becomes_an_elector() {
     let mut first = election(1);
     first.members = Members::new(MemberList::from_dynamic_text("", &list("observer")).unwrap());
     first.members.hear(&format!("{}version=100000004", list("participant")));
-    for stranger in [false, true] {
+    for unauthenticated_peer in [false, true] {
         first.members.change_turn();
         first.at(Millis(10), |election, ctx| election.on_other_voters(ctx));
         receive(&mut first, says(2, 1, 10, 0));
-        if !stranger {
+        if !unauthenticated_peer {
             receive(&mut first, says(3, 1, 10, 0));
             first.members.change_turn();
             first.at(Millis(20), |election, ctx| election.on_link_up(ctx, Sid(3)));

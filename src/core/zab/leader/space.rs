@@ -13,7 +13,7 @@ impl Leader {
     }
 
     pub(crate) fn is_leaving_for_disk_space(&self) -> bool {
-        self.handing_over
+        self.is_transferring
     }
 
     pub(crate) fn on_learner_disk_space(
@@ -43,15 +43,15 @@ impl Leader {
         let reports_ms = limits::DISK_SPACE_EVERY_MS + shared.cfg.tick_ms;
         if decision.better_leader.is_some() {
             let since = *self.better_candidate_since.get_or_insert(ctx.now);
-            self.handing_over = ctx.now >= since + reports_ms && ctx.now >= self.transfer_from;
+            self.is_transferring = ctx.now >= since + reports_ms && ctx.now >= self.transfer_from;
         } else {
             self.better_candidate_since = None;
-            self.handing_over = false;
+            self.is_transferring = false;
         }
 
         let is_all_committed = shared.history.last() == self.learners.committed;
         if let Some((candidate, is_caught_up)) = decision.better_leader
-            && self.handing_over
+            && self.is_transferring
             && is_caught_up
             && is_all_committed
         {
@@ -67,7 +67,7 @@ impl Leader {
                 ),
             });
         }
-        self.set_refuses_writes(ctx, decision.refuses_writes || self.handing_over);
+        self.set_refuses_writes(ctx, decision.refuses_writes || self.is_transferring);
         for link in decision.not_needed {
             self.learners.drop(
                 ctx,
@@ -102,9 +102,9 @@ impl Leader {
         self.refuses_writes = refuses_writes;
         let text = if !refuses_writes {
             "writes are accepted again"
-        } else if self.handing_over && ctx.shared.disk_space == DiskSpace::Ample {
+        } else if self.is_transferring && ctx.shared.disk_space == DiskSpace::Ample {
             "this server has too little memory for the tree: writes wait until another server leads"
-        } else if self.handing_over {
+        } else if self.is_transferring {
             "disk space is low: writes wait until another server leads"
         } else {
             "writes are refused: the disks of too many voters are full"

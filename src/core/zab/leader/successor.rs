@@ -106,7 +106,7 @@ impl Leader {
         let mut told: Vec<(LinkId, Sid)> = told.map(|(link, l)| (*link, l.sid)).collect();
         told.sort_by_key(|(_, other)| *other != sid);
         for (link, _) in told {
-            ctx.send(link, Message::HandOver(appointment));
+            ctx.send(link, Message::LeadershipTransfer(appointment));
         }
         NextRole::Appointed(appointment)
     }

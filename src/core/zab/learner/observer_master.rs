@@ -16,7 +16,7 @@ use zkctl_proto::mutant;
 use zkctl_proto::time::Millis;
 use zkctl_proto::zxid::Zxid;
 
-/// For so many milliseconds an observer whose clients wait does not try its last leader, which may be cut off.
+/// For this many milliseconds an observer whose clients wait does not try its last leader, which may be cut off.
 const LAST_LEADER_SKIPPED_MS: u64 = 500;
 
 /// The next observer master for this server to try; `None` if it learns from the leader itself. Observers with different ids
@@ -140,7 +140,7 @@ impl Learner {
             return;
         };
         for (link, _) in observers.by_link.iter().filter(|(_, l)| l.zkctl && l.stage == Stage::Active) {
-            ctx.send(*link, Message::HandOver(appointment));
+            ctx.send(*link, Message::LeadershipTransfer(appointment));
         }
     }
 }

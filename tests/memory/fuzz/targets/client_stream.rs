@@ -21,15 +21,15 @@ pub(crate) const TARGET: Target =
     Target { name: "client_stream", run, sample, memory: (8192, 96 << 20), runs: 150 };
 
 const WITNESS: u64 = 1;
-const STRANGER: u64 = 2;
+const UNAUTHENTICATED: u64 = 2;
 
 pub(crate) fn run(data: &[u8]) {
     let Some((how, bytes)) = data.split_first() else { return };
     let mut stage = MemoryCluster::standalone();
     begin_witness(&mut stage, 1);
-    stage.open_client(1, STRANGER);
+    stage.open_client(1, UNAUTHENTICATED);
     in_pieces(bytes, *how, |piece| {
-        stage.client_says(1, STRANGER, piece);
+        stage.client_says(1, UNAUTHENTICATED, piece);
         if how & 0x80 != 0 {
             stage.pass(20);
         }
@@ -102,9 +102,9 @@ fn replies(mut bytes: &[u8]) -> Vec<ReplyHeader> {
     out
 }
 
-/// What the stranger was told, against what it asked.
+/// What the unauthenticated peer was told, against what it asked.
 fn check_replies(stage: &MemoryCluster, asked: &[u8]) {
-    let heard = &stage.clients[&(1, STRANGER)];
+    let heard = &stage.clients[&(1, UNAUTHENTICATED)];
     if words::recognise(asked).is_some() {
         // A word's answer has no frames, and ends the connection.
         assert!(heard.closed || heard.bytes.is_empty());

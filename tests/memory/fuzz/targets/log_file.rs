@@ -1,4 +1,4 @@
-//! A log's bytes: both readers agree, whatever they take for a record is one, and they end at the damage.
+//! A log's bytes: both readers agree, whatever they take for a record is one, and they end at the first invalid one.
 
 use super::{Target, txns};
 use harness::memory::disk::SimDisk;
@@ -48,7 +48,7 @@ fn on_disk(data: &[u8], found: &[Vec<u8>]) {
         count += 1;
     }
     let end = reader.end().unwrap();
-    // A record too short for a header is damage to it.
+    // A record too short for a header is invalid to it.
     assert!(count == found.len() || end.damage.is_some());
     assert!(end.damage.is_some() || data[end.offset as usize..].iter().all(|b| *b == 0));
 }

@@ -45,7 +45,7 @@ impl World {
         let was_paused =
             self.session_use.pause_ends.get(&sid).is_some_and(|end| self.now < end + 2 * TICK_MS);
         let is_unable =
-            was_paused || zab.refuses_writes() || zab.is_handing_over() || !zab.is_roll_complete();
+            was_paused || zab.refuses_writes() || zab.is_transferring_leadership() || !zab.is_roll_complete();
         let since = self.session_use.able_since.entry(epoch).or_insert(self.now);
         if is_unable {
             *since = self.now;

@@ -49,7 +49,7 @@ pub(crate) struct Seen<'a> {
     /// Its disk is dropping what lies behind this.
     pub(crate) cutting: Option<Zxid>,
     /// How far a server's history would reach behind a power cut now, by the bytes of its disk; `None` if that
-    /// cannot be asked: it is being cut, or was damaged.
+    /// cannot be asked: it is being cut, or was corrupt.
     pub(crate) surviving: &'a dyn Fn(u64) -> Option<Zxid>,
     /// The member list in its configuration.
     pub(crate) configured: &'a MemberList,

@@ -62,7 +62,7 @@ fn make_plain(options: &mut Options) {
     (options.auth, options.intruders, options.quotas, options.expiring) = (false, false, false, false);
     (options.local_sessions, options.observer_masters, options.read_only) = (false, false, false);
     (options.impatient, options.half_open) = (false, false);
-    (options.slow_disk, options.reset_bytes, options.fronts, options.clients) = (0, 0, 0, 0);
+    (options.slow_disk, options.reset_bytes, options.io_threads, options.clients) = (0, 0, 0, 0);
     (options.snap_count, options.prealloc, options.log_bytes) = (1000, 0, None);
     (options.slice, options.turn_work, options.window) = (512 << 10, limits::TURN_WORK, (100, 1 << 20));
     (options.counter_max, options.snapshot_size_factor) = (u32::MAX, None);

@@ -1,6 +1,6 @@
-//! What the core must learn of the reads that a front has answered: their watches, the sessions in use, and counters.
+//! What the core must learn of the reads that an I/O thread has answered: their watches, the sessions in use, and counters.
 //!
-//! A front writes notes while it holds the tree, and the core collects them when it needs them. So a read does not wake the
+//! An I/O thread writes notes while it holds the tree, and the core collects them when it needs them. So a read does not wake the
 //! core.
 
 use super::NextRead;
@@ -54,13 +54,13 @@ impl Notes {
     }
 
     pub(super) fn are_many(&self) -> bool {
-        self.watches.bytes() > limits::FRONT_WATCH_BYTES_MAX / 4
+        self.watches.bytes() > limits::IO_THREAD_WATCH_BYTES_MAX / 4
     }
 
-    /// Whether the front may answer more reads: the core keeps up with the notes.
+    /// Whether the I/O thread may answer more reads: the core keeps up with the notes.
     pub(super) fn have_room(&self, now: Millis, holder: &Holder) -> bool {
-        let alone_ms = limits::FRONT_ALONE_MS.min(holder.timeout_ms as u64 / 3);
-        self.watches.bytes() <= limits::FRONT_WATCH_BYTES_MAX && now <= self.collected + alone_ms
+        let alone_ms = limits::IO_THREAD_ALONE_MS.min(holder.timeout_ms as u64 / 3);
+        self.watches.bytes() <= limits::IO_THREAD_WATCH_BYTES_MAX && now <= self.collected + alone_ms
     }
 
     /// Where the reads under this permit are noted. `index` remembers the connection's place.
@@ -152,7 +152,7 @@ impl Activity {
             traffic.failures.extend(self.failures);
         }
         stats.failed += self.failed;
-        stats.on_front_reads(self.reads, traffic);
+        stats.on_io_thread_reads(self.reads, traffic);
         stats.bytes_received += self.bytes_received;
         stats.bytes_sent += self.bytes_sent;
         stats.reply.add(self.replies);

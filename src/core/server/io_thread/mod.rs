@@ -1,14 +1,14 @@
-//! A front answers reads and pings in another thread than the core's, from the same tree. Like the core it does no IO.
+//! An I/O thread answers reads and pings in another thread than the core's, from the same tree. Like the core it does no IO.
 //!
-//! A front answers only while its connection has a valid `Permit`. It forwards all other bytes to the core, which is always
-//! correct. The core learns of watches, sessions in use and counters from the front's notes (`notes`).
+//! An I/O thread answers only while its connection has a valid `Permit`. It forwards all other bytes to the core, which is always
+//! correct. The core learns of watches, sessions in use and counters from the I/O thread's notes (`notes`).
 
 mod notes;
 mod permits;
 
 pub(crate) use notes::Notes;
-pub(crate) use permits::AtFront;
-pub use permits::FrontClient;
+pub(crate) use permits::InIoThread;
+pub use permits::IoThreadClient;
 
 use crate::auth::AuthRules;
 use crate::keeper;
@@ -27,13 +27,13 @@ use zkctl_proto::wire::frame;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::request::RequestHeader;
 
-/// A batch of reads ends after so many requests, or bytes of answers. The core may be waiting for the tree.
+/// A batch of reads ends after this many requests, or bytes of answers. The core may be waiting for the tree.
 const BATCH_REQUESTS: usize = 64;
 const BATCH_BYTES: usize = 64 << 10;
-/// Up to so many bytes of an incomplete request wait at the front for the rest. To forward them would void the permit.
+/// Up to this many bytes of an incomplete request wait in the I/O thread for the rest. To forward them would void the permit.
 const INCOMPLETE_MAX: usize = 1 << 10;
 
-pub struct Front {
+pub struct IoThreadReader {
     tree: Reader<Tree, Notes>,
     rules: AuthRules,
     multi_limits: MultiReadLimits,
@@ -43,9 +43,9 @@ pub struct Front {
     share: usize,
 }
 
-/// What a front has done with the bytes of a client.
+/// What an I/O thread has done with the bytes of a client.
 #[derive(Debug, Default)]
-pub struct FrontOutput {
+pub struct IoThreadOutput {
     /// To be sent to the client, before anything that the core sends from now on.
     pub answers: Vec<u8>,
     /// The notes are getting long: the core should get `Event::CollectNotes`.
@@ -61,10 +61,10 @@ struct NextRead<'a> {
     len: usize,
 }
 
-impl Front {
-    pub(crate) fn new(tree: Reader<Tree, Notes>, settings: &Settings) -> Front {
+impl IoThreadReader {
+    pub(crate) fn new(tree: Reader<Tree, Notes>, settings: &Settings) -> IoThreadReader {
         let large_from = settings.throttles.large_from.map_or(usize::MAX, |bytes| bytes as usize);
-        Front {
+        IoThreadReader {
             tree,
             rules: settings.rules.clone(),
             multi_limits: settings.multi_read,
@@ -73,10 +73,10 @@ impl Front {
         }
     }
 
-    /// A front that forwards everything, for the runtime's tests.
-    pub fn without_core() -> Front {
+    /// An I/O thread that forwards everything, for the runtime's tests.
+    pub fn without_core() -> IoThreadReader {
         let mut tree = Shared::new(Tree::new(TreeOptions::default()));
-        Front {
+        IoThreadReader {
             tree: tree.add_reader(Notes::default()),
             rules: AuthRules::default(),
             multi_limits: MultiReadLimits::default(),
@@ -90,10 +90,10 @@ impl Front {
     pub fn on_bytes(
         &self,
         now: Millis,
-        client: &mut FrontClient,
+        client: &mut IoThreadClient,
         bytes: &[u8],
         forward: &mut Vec<u8>,
-    ) -> FrontOutput {
+    ) -> IoThreadOutput {
         let mut kept = std::mem::take(&mut client.kept);
         let mut rest = if kept.is_empty() {
             bytes
@@ -101,7 +101,7 @@ impl Front {
             kept.extend_from_slice(bytes);
             &kept[..]
         };
-        let mut output = FrontOutput::default();
+        let mut output = IoThreadOutput::default();
         client.has_more = false;
         while !client.has_more && client.permit.is_some() && self.next_read(rest).is_some() {
             if output.answers.is_empty() {
@@ -115,7 +115,7 @@ impl Front {
             }
             client.last_out = output.answers.len();
             client.has_more =
-                output.answers.len() > self.share.min(limits::FRONT_ANSWERS_MAX) && !rest.is_empty();
+                output.answers.len() > self.share.min(limits::IO_THREAD_ANSWERS_MAX) && !rest.is_empty();
         }
         let is_incomplete = || {
             rest.len() <= INCOMPLETE_MAX
@@ -144,9 +144,9 @@ impl Front {
         now: Millis,
         tree: &Tree,
         notes: &mut Notes,
-        client: &mut FrontClient,
+        client: &mut IoThreadClient,
         rest: &mut &[u8],
-        output: &mut FrontOutput,
+        output: &mut IoThreadOutput,
     ) -> bool {
         output.has_many_notes |= notes.are_many();
         let Some(permit) = client.permit.as_ref().filter(|p| p.is_valid() && notes.have_room(now, &p.holder))
@@ -155,9 +155,9 @@ impl Front {
         };
         let (watches, activity, mut meter) = notes.of(permit, &mut client.note);
         let mut reads = Reading {
-            multi_max: limits::FRONT_ANSWERS_MAX,
+            multi_max: limits::IO_THREAD_ANSWERS_MAX,
             multi_limits: self.multi_limits,
-            acl_cost_max: limits::FRONT_ACL_COST_MAX,
+            acl_cost_max: limits::IO_THREAD_ACL_COST_MAX,
             ..Reading::new(tree, watches, &self.rules)
         };
         let holder = &*permit.holder;
@@ -203,7 +203,7 @@ impl Front {
         true
     }
 
-    /// Tells a front the present `client_share`.
+    /// Tells an I/O thread the present `client_share`.
     pub fn limit_answers(&mut self, share: usize) {
         self.share = share.min(LIST_UNSIZED);
     }

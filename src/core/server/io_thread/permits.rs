@@ -1,4 +1,4 @@
-//! The two ends of a connection's permits: the core issues and revokes them, and a front holds one.
+//! The two ends of a connection's permits: the core issues and revokes them, and an I/O thread holds one.
 
 use super::notes::Activity;
 use crate::server::common::{Holder, LongRead, Permit, SessionScope};
@@ -10,9 +10,9 @@ use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::wire::quorum::AuthInfo;
 
-/// A front's state of one connection. It begins with `Event::ClientMoved`, and goes along from one front to another.
+/// An I/O thread's state of one connection. It begins with `Event::ClientMoved`, and goes along from one I/O thread to another.
 #[derive(Debug, Default)]
-pub struct FrontClient {
+pub struct IoThreadClient {
     pub(super) permit: Option<Permit>,
     /// Bytes passed on to the core.
     forwarded: u64,
@@ -20,16 +20,16 @@ pub struct FrontClient {
     pub(super) kept: Vec<u8>,
     /// Whether `kept` holds requests that wait for their turn.
     pub(super) has_more: bool,
-    /// Where the connection last stood in the front's notes.
+    /// Where the connection last stood in the I/O thread's notes.
     pub(super) note: usize,
-    /// Bytes of the front's last answers.
+    /// Bytes of the I/O thread's last answers.
     pub(super) last_out: usize,
     pub(super) draws: SampleSequence,
     pub(super) long_read: LongRead,
 }
 
-impl FrontClient {
-    /// The path of the last long answer that a front has made for this client.
+impl IoThreadClient {
+    /// The path of the last long answer that an I/O thread has made for this client.
     pub fn last_long_read(&self) -> Option<String> {
         self.long_read.path().map(str::to_owned)
     }
@@ -40,12 +40,12 @@ impl FrontClient {
         self.permit = is_current.then_some(permit);
     }
 
-    /// Whether `Front::on_bytes` must be called again, without new bytes, once the client has room for more answers.
+    /// Whether `IoThreadReader::on_bytes` must be called again, without new bytes, once the client has room for more answers.
     pub fn has_more(&self) -> bool {
         self.has_more
     }
 
-    /// Whether this state may be dropped while the connection goes on without a front.
+    /// Whether this state may be dropped while the connection goes on without an I/O thread.
     pub fn keeps_nothing(&self) -> bool {
         self.kept.is_empty()
     }
@@ -64,20 +64,20 @@ impl FrontClient {
     }
 }
 
-/// The core's state of a connection that is at a front.
+/// The core's state of a connection that is in an I/O thread.
 #[derive(Debug, Default)]
-pub(crate) struct AtFront {
-    /// Bytes that fronts have forwarded.
+pub(crate) struct InIoThread {
+    /// Bytes that I/O threads have forwarded.
     received: u64,
     holder: Option<Arc<Holder>>,
 }
 
-impl AtFront {
+impl InIoThread {
     pub(crate) fn on_received(&mut self, bytes: usize) {
         self.received += bytes as u64;
     }
 
-    /// Whether the front has forwarded nothing since it answered the last of these reads.
+    /// Whether the I/O thread has forwarded nothing since it answered the last of these reads.
     pub(crate) fn is_latest(&self, activity: &Activity) -> bool {
         self.received == activity.received
     }
@@ -90,7 +90,7 @@ impl AtFront {
         identities: &[AuthInfo],
         has_read_flags: bool,
     ) -> Permit {
-        let keeps_identities = mutants::on(Mutant::FrontKeepsIdentities);
+        let keeps_identities = mutants::on(Mutant::IoThreadKeepsIdentities);
         let has_changed = |old: &mut Arc<Holder>| {
             (old.scope, old.has_read_flags) != (scope, has_read_flags)
                 || old.identities != identities && !keeps_identities
@@ -105,7 +105,7 @@ impl AtFront {
         Permit { holder: Arc::clone(holder), generation: holder.generation.get(), received: self.received }
     }
 
-    /// Makes the front forward the connection's reads, until it gets the next permit.
+    /// Makes the I/O thread forward the connection's reads, until it gets the next permit.
     pub(crate) fn revoke(&self) {
         if let Some(holder) = &self.holder {
             holder.generation.raise();
