@@ -45,7 +45,7 @@ impl Members {
         self
     }
 
-    /// A leader may be silent, or wait for its disk, for so long.
+    /// A leader may wait for its disk for this long. The scripts have no pre-vote, which `sim/hiccups.rs` tests.
     pub(crate) fn with_leader_silence(self, ms: u64) -> Members {
         Members { leader_silence_ms: Some(ms), ..self }
     }
@@ -117,7 +117,7 @@ impl Members {
             init_limit: 10,
             connect_limit: 10,
             sync_limit: 5,
-            failover: Failover { hold_ms: INIT_MS / 10, silence_ms: self.leader_silence_ms },
+            failover: Failover { hold_ms: INIT_MS / 10, silence_ms: None },
             leader_disk_ms: self.leader_silence_ms,
             syncs_max: self.syncs_max,
             finalize_wait_ms: SETTLE_MS,

@@ -49,7 +49,7 @@ fn a_leader_whose_disk_stalls_hands_over() {
 /// `zkctl.leader.silenceMs` counts for the leader alone.
 #[test]
 fn an_impatient_ensemble_does_not_wait_for_its_leader_s_disk() {
-    const SILENCE_MS: u64 = SYNC_MS / 2;
+    const SILENCE_MS: u64 = SYNC_MS / 4;
     let members = Members::voters(&[ZK1, ZK2, ZK3]).with_leader_silence(SILENCE_MS);
     let mut z = Script::established(&members, ZK3);
     z.proposes(ZK3, "1:1");
