@@ -130,7 +130,7 @@ fn only_the_servers_can_make_a_password_from_a_secret_key() {
     let servers = ensemble.addresses();
     let session = attach(servers[0], &NEW).unwrap();
     assert_eq!(attach(servers[1], &session).unwrap().0, session.0, "another server accepts its password");
-    let guessed = Session(session.0, password::of_original(SessionId(session.0)));
+    let guessed = Session(session.0, password::of_apache(SessionId(session.0)));
     assert_eq!(attach(servers[2], &guessed).unwrap().0, 0, "everybody knows the original's formula");
 }
 
@@ -149,7 +149,7 @@ fn a_key_that_others_can_read_is_refused() {
     server.start();
     server.wait_serving();
     let session = attach(server.address(), &NEW).unwrap();
-    assert_ne!(session.1, password::of_original(SessionId(session.0)));
+    assert_ne!(session.1, password::of_apache(SessionId(session.0)));
 }
 
 #[test]
