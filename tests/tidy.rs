@@ -292,8 +292,8 @@ const REFUSALS_ALLOWED: &[(&str, &str)] = &[
     ("attributes::other_id", "runner/restartable.rs"),
 ];
 
-/// The files below `src/ops` that may enter the table of rules: the runner and `check`.
-const TABLE_CALLERS: &[&str] = &["features/check/run.rs", "runner/job/mod.rs", "runner/mod.rs"];
+/// The files below `src/ops` that may enter the table of rules. `check` goes through the runner's checks.
+const TABLE_CALLERS: &[&str] = &["runner/checks.rs", "runner/job/mod.rs"];
 
 /// The code of `ops` without its tests, by the path below `src/ops`.
 fn ops_code() -> BTreeMap<String, String> {
@@ -310,7 +310,7 @@ fn refusing_functions(code: &str) -> Vec<String> {
     let refusing = signatures.filter_map(|rest| {
         let (head, result) = rest.split_once('{')?.0.rsplit_once("->")?;
         let name = head.split(['(', '<']).next()?;
-        let refuses = ["Finding", "Failure", "Refusal", "Outdated"].iter().any(|kind| result.contains(kind));
+        let refuses = ["Finding", "Failure", "Verdict", "Outdated"].iter().any(|kind| result.contains(kind));
         refuses.then(|| if head.contains("self") { format!(".{name}") } else { name.to_owned() })
     });
     refusing.collect()
@@ -351,7 +351,7 @@ fn only_the_table_of_rules_asks_identity_for_refusals() {
 }
 
 #[test]
-fn only_the_runner_and_check_enter_the_table_of_rules() {
+fn only_the_runner_enters_the_table_of_rules() {
     let enters = |code: &str| {
         code.split("rules::").skip(1).flat_map(|rest| expand(rest).0).any(|path| path == ["apply"])
     };

@@ -2,7 +2,7 @@
 
 use super::prelude::*;
 use crate::cli::invocation::flags::{SetAside, Survivor};
-use zkctl_ops::planner::DatabaseChoices;
+use zkctl_ops::features::DeployRequest;
 
 /// Make the hosts match the inventory; a second run changes nothing
 #[derive(Parser)]
@@ -38,15 +38,14 @@ pub(super) struct Deploy {
 impl Run for Deploy {
     fn run(self, mut cli: Invocation) -> u8 {
         cli.confirm = self.confirm;
-        let choices = DatabaseChoices {
-            adopt: self.adopt,
-            survivor: self.survivor.survivor,
-            ..self.set_aside.choices()
-        };
-        let cli = cli.on(self.file).allowing(&self.converge.older);
-        cli.change(&self.converge.dry, async |context| {
-            let options = self.converge.options(context, None).await?;
-            features::deploy(context, &options, &choices).await
+        cli.on(self.file).change(&self.converge.dry, async |context| {
+            let request = DeployRequest {
+                set_aside: self.set_aside.nodes(),
+                survivor: self.survivor.survivor.clone(),
+                adopt: self.adopt,
+                ..self.converge.request(context, None).await?
+            };
+            features::deploy(context, &request).await
         })
     }
 }

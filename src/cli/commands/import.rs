@@ -94,11 +94,12 @@ impl Run for Import {
 /// What the operator can do now.
 fn next(import: &import::Import) -> String {
     let plan = &import.plan;
-    if plan.is_empty() && plan.refusals.is_empty() && plan.later.is_empty() {
+    if plan.has_nothing_to_do() {
         let file = import.file.display();
         return format!("`zkctl deploy {file}` would change nothing either\nnext: zkctl status {file}\n");
     }
-    let refusals: String = plan.refusals.iter().map(|refusal| format!("{}\n", refusal.message())).collect();
+    let refusals: String =
+        plan.verdict.refusals().iter().map(|(finding, _)| format!("{finding}\n")).collect();
     if plan.is_empty() {
         return format!("`zkctl deploy` cannot say yet what it would change:\n{refusals}");
     }

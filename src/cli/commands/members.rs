@@ -1,12 +1,13 @@
 //! The commands that change the members: `add`, `add-observer`, `promote`, `remove` and `replace`.
 
+use std::collections::BTreeSet;
+
 use clap::value_parser;
 
 use super::prelude::*;
 use crate::cli::invocation::flags::Older;
 use crate::cli::invocation::flags::SetAside;
-use zkctl_ops::features::{ConvergeOptions, MemberChange, NewMember, Ports};
-use zkctl_ops::planner::DatabaseChoices;
+use zkctl_ops::features::{DeployRequest, MemberChange, NewMember, Ports};
 use zkctl_proto::config::Role;
 
 /// Add a node as a voter
@@ -43,13 +44,7 @@ impl Run for Add {
     fn run(self, cli: Invocation) -> u8 {
         let new = self.ports.node(self.node, self.host, self.id, self.engine);
         let wanted = MemberChange::Add { new, role: Role::Participant };
-        change(
-            &cli.allowing(&self.converge.older),
-            &self.converge.dry,
-            async |context| self.converge.options(context, None).await,
-            &self.set_aside.choices(),
-            &wanted,
-        )
+        converge(&cli, &self.converge, self.set_aside.nodes(), &wanted)
     }
 }
 
@@ -94,13 +89,7 @@ impl Run for AddObserver {
             }
             None => MemberChange::Convert { name: self.node, role },
         };
-        change(
-            &cli.allowing(&self.converge.older),
-            &self.converge.dry,
-            async |context| self.converge.options(context, None).await,
-            &self.set_aside.choices(),
-            &wanted,
-        )
+        converge(&cli, &self.converge, self.set_aside.nodes(), &wanted)
     }
 }
 
@@ -122,13 +111,7 @@ pub(super) struct Promote {
 impl Run for Promote {
     fn run(self, cli: Invocation) -> u8 {
         let wanted = MemberChange::Convert { name: self.node, role: Role::Participant };
-        change(
-            &cli.allowing(&self.converge.older),
-            &self.converge.dry,
-            async |context| self.converge.options(context, None).await,
-            &DatabaseChoices::default(),
-            &wanted,
-        )
+        converge(&cli, &self.converge, None, &wanted)
     }
 }
 
@@ -158,13 +141,8 @@ pub(super) struct Remove {
 impl Run for Remove {
     fn run(self, cli: Invocation) -> u8 {
         let wanted = MemberChange::Remove { name: self.node, gone: self.gone };
-        change(
-            &cli.allowing(&self.older),
-            &self.dry,
-            async |_| Ok(ConvergeOptions::default()),
-            &DatabaseChoices::default(),
-            &wanted,
-        )
+        let request = self.older.request(&self.dry);
+        cli.change(&self.dry, async |context| features::change_members(context, &request, &wanted).await)
     }
 }
 
@@ -199,13 +177,8 @@ impl Run for Replace {
     fn run(self, cli: Invocation) -> u8 {
         let NewMember { name, host, address, ports, .. } = self.ports.node(self.node, self.host, None, None);
         let wanted = MemberChange::Replace { name, host, address, ports };
-        change(
-            &cli.allowing(&self.older),
-            &self.dry,
-            async |_| Ok(ConvergeOptions::default()),
-            &self.set_aside.choices(),
-            &wanted,
-        )
+        let request = DeployRequest { set_aside: self.set_aside.nodes(), ..self.older.request(&self.dry) };
+        cli.change(&self.dry, async |context| features::change_members(context, &request, &wanted).await)
     }
 }
 
@@ -233,15 +206,14 @@ impl Endpoints {
     }
 }
 
-fn change(
+fn converge(
     cli: &Invocation,
-    dry: &DryRun,
-    options: impl AsyncFn(&Context) -> Result<ConvergeOptions, Failure>,
-    choices: &DatabaseChoices,
+    flags: &Converge,
+    set_aside: Option<BTreeSet<String>>,
     wanted: &MemberChange,
 ) -> u8 {
-    cli.change(dry, async |context| {
-        let options = ConvergeOptions { dry_run: dry.dry_run, ..options(context).await? };
-        features::change_members(context, &options, choices, wanted).await
+    cli.change(&flags.dry, async |context| {
+        let request = DeployRequest { set_aside: set_aside.clone(), ..flags.request(context, None).await? };
+        features::change_members(context, &request, wanted).await
     })
 }

@@ -42,13 +42,13 @@ pub(super) struct Migrate {
 impl Run for Migrate {
     fn run(self, cli: Invocation) -> u8 {
         let nodes = self.nodes.names();
-        let mut cli = cli.on(self.nodes.inventories()).allowing(&self.converge.older);
+        let mut cli = cli.on(self.nodes.inventories());
         cli.accepted_settings = self.accept_setting;
         cli.change(&self.converge.dry, async |context| {
-            let options = self.converge.options(context, None).await?;
+            let request = self.converge.request(context, None).await?;
             match self.to {
-                Some(engine) => features::migrate(context, &options, engine.into(), &nodes).await,
-                None => features::finish_migration(context, &options, &nodes).await,
+                Some(engine) => features::migrate(context, &request, engine.into(), &nodes).await,
+                None => features::finish_migration(context, &request, &nodes).await,
             }
         })
     }

@@ -2,7 +2,7 @@
 
 use super::prelude::*;
 use crate::cli::invocation::flags::{SetAside, Survivor};
-use zkctl_ops::planner::DatabaseChoices;
+use zkctl_ops::features::DeployRequest;
 
 /// Move a live ensemble to other machines
 #[derive(Parser)]
@@ -37,12 +37,14 @@ pub(super) struct Move {
 
 impl Run for Move {
     fn run(self, cli: Invocation) -> u8 {
-        let choices = DatabaseChoices { survivor: self.survivor.survivor, ..self.set_aside.choices() };
-        let cli = cli.on(Some(self.file)).allowing(&self.converge.older);
-        cli.change(&self.converge.dry, async |context| {
-            let mut options = self.converge.options(context, Some(&self.from)).await?;
-            options.allowed.keep_old = self.keep_old;
-            features::move_ensemble(context, &options, &choices, &self.from).await
+        cli.on(Some(self.file)).change(&self.converge.dry, async |context| {
+            let request = DeployRequest {
+                set_aside: self.set_aside.nodes(),
+                survivor: self.survivor.survivor.clone(),
+                keep_old: self.keep_old,
+                ..self.converge.request(context, Some(&self.from)).await?
+            };
+            features::move_ensemble(context, &request, &self.from).await
         })
     }
 }

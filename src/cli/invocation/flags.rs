@@ -1,5 +1,6 @@
 //! Flags that several commands take.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
@@ -9,10 +10,8 @@ use super::complete;
 use super::default_inventory;
 use zkctl_client::Tls;
 use zkctl_ops::base::failure::Failure;
-use zkctl_ops::features::{self, Context, ConvergeOptions};
+use zkctl_ops::features::{self, Context, DeployRequest};
 use zkctl_ops::inventory::Engine;
-use zkctl_ops::planner::DatabaseChoices;
-use zkctl_ops::planner::goal::AllowedChanges;
 use zkctl_proto::config::{Store, TlsSettings};
 use zkctl_proto::text::Kind;
 
@@ -137,7 +136,14 @@ pub(crate) struct DryRun {
 pub(crate) struct Older {
     /// Continue even if the inventory is older than the ensemble's current configuration
     #[arg(long)]
-    pub(super) allow_older: bool,
+    allow_older: bool,
+}
+
+impl Older {
+    /// The request of a command that has only these flags.
+    pub(crate) fn request(&self, dry: &DryRun) -> DeployRequest {
+        DeployRequest { dry_run: dry.dry_run, allow_older: self.allow_older, ..DeployRequest::default() }
+    }
 }
 
 /// The flag of commands that may bring a node into the ensemble.
@@ -149,11 +155,8 @@ pub(crate) struct SetAside {
 }
 
 impl SetAside {
-    pub(crate) fn choices(&self) -> DatabaseChoices {
-        DatabaseChoices {
-            set_aside: Some(self.set_aside.iter().cloned().collect()),
-            ..DatabaseChoices::default()
-        }
+    pub(crate) fn nodes(&self) -> Option<BTreeSet<String>> {
+        Some(self.set_aside.iter().cloned().collect())
     }
 }
 
@@ -184,26 +187,22 @@ pub(crate) struct Converge {
     #[arg(long, value_name = "NODE", value_delimiter = ',', add = complete::nodes())]
     gone: Vec<String>,
     #[command(flatten)]
-    pub(crate) older: Older,
+    older: Older,
 }
 
 impl Converge {
     /// `old_inventory` is that of `move --from`, whose nodes --gone can name too.
-    pub(crate) async fn options(
+    pub(crate) async fn request(
         &self,
         context: &Context,
         old_inventory: Option<&Path>,
-    ) -> Result<ConvergeOptions, Failure> {
-        let gone = features::gone_ids(context, &self.gone, old_inventory).await?;
-        Ok(ConvergeOptions {
-            dry_run: self.dry.dry_run,
+    ) -> Result<DeployRequest, Failure> {
+        Ok(DeployRequest {
             binary: self.binary.clone(),
             template_dir: self.template_dir.clone(),
-            allowed: AllowedChanges {
-                moves: self.allow_move.iter().cloned().collect(),
-                gone,
-                ..AllowedChanges::default()
-            },
+            moves: self.allow_move.iter().cloned().collect(),
+            gone: features::gone_ids(context, &self.gone, old_inventory).await?,
+            ..self.older.request(&self.dry)
         })
     }
 }

@@ -25,7 +25,7 @@ use crate::cli::output::prompt::Prompt;
 use crate::cli::output::terminal::LoginTerminal;
 use crate::cli::output::{Screen, can_redraw, err, error_json, out, paint, plan, print_json, status};
 pub(crate) use flags::Globals;
-use flags::{Colour, DryRun, Format, Older};
+use flags::{Colour, DryRun, Format};
 use zkctl_client::Tls;
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::features::{self, ClientPorts, Context, NOT_BEGUN, Outcome};
@@ -52,7 +52,6 @@ pub(crate) struct Invocation {
     pub(crate) confirm: Option<String>,
     /// The values of `--accept-setting`.
     pub(crate) accepted_settings: Vec<String>,
-    allow_older: bool,
     names_inventory: bool,
     matches: ArgMatches,
     /// The inventories that the command line names, with -i or as arguments.
@@ -81,7 +80,6 @@ impl Invocation {
             definition,
             confirm: None,
             accepted_settings: Vec::new(),
-            allow_older: false,
             names_inventory: true,
             matches: matches.clone(),
             inventories: Vec::new(),
@@ -109,11 +107,6 @@ impl Invocation {
         let Some(file) = self.inventories.first() else { return Ok(()) };
         let what = format!("the inventory {} would be ignored, because {why}", file.display());
         Err(Failure::new(exit::USAGE, what).next("leave out -i"))
-    }
-
-    /// Accepts an inventory that is older than the ensemble, if the flag says so.
-    pub(crate) fn allowing(self, older: &Older) -> Invocation {
-        Invocation { allow_older: older.allow_older, ..self }
     }
 
     /// For a command that only reads znodes: it does not say which inventory it uses.
@@ -236,7 +229,6 @@ impl Invocation {
             approver: Arc::new(Prompt {
                 yes: *yes,
                 confirm: self.confirm.clone(),
-                allow_older: self.allow_older,
                 accepted_settings: self.accepted_settings.clone(),
             }),
             interrupted: Arc::default(),

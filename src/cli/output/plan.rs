@@ -6,7 +6,7 @@ use zkctl_ops::planner::{FileChange, Need, NodePlan, Plan};
 /// What differs on each node, the changed files, the notes and the steps.
 pub(crate) fn plan(plan: &Plan, colour: bool) -> String {
     let mut out = String::new();
-    if plan.refusals.is_empty() && plan.is_empty() && plan.later.is_empty() {
+    if plan.has_nothing_to_do() {
         // Plans such as those of `stop` and `destroy` do not compare the nodes with the inventory.
         let why = if plan.nodes.is_empty() { " on the hosts" } else { ": every node matches the inventory" };
         out.push_str(&format!("nothing to change{why}\n"));
@@ -29,14 +29,14 @@ pub(crate) fn plan(plan: &Plan, colour: bool) -> String {
     for note in &plan.notes {
         out.push_str(&format!("note: {note}\n"));
     }
-    if plan.refusals.is_empty() && !plan.steps.is_empty() {
+    if !plan.verdict.refuses() && !plan.steps.is_empty() {
         out.push_str("steps:\n");
         for (i, step) in plan.steps.iter().enumerate() {
             out.push_str(&format!("  {}. {}\n", i + 1, step.title()));
         }
     }
     // A refusal is printed later, as the error.
-    for later in plan.later.iter().filter(|_| plan.refusals.is_empty()) {
+    for later in plan.later.iter().filter(|_| !plan.verdict.refuses()) {
         out.push_str(&format!("still to do: {later}\n"));
     }
     out
@@ -98,7 +98,7 @@ fn describe(node: &NodePlan) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use zkctl_ops::base::finding::{Finding, Refusal, Severity};
+    use zkctl_ops::base::finding::{Finding, Severity};
 
     #[test]
     fn what_is_refused_is_not_still_to_do_as_well() {
@@ -114,7 +114,7 @@ mod tests {
             what,
             fix: "".into(),
         };
-        shown.refusals.push(Refusal { exit: 1, finding });
+        shown.verdict.refuse(1, [finding]);
         assert_eq!(plan(&shown, false), "");
     }
 }

@@ -172,7 +172,7 @@ impl Reporter for Progress {
             Event::Warning(text) => self.line(&paint(self.colour, "33", &format!("warning: {text}"))),
             Event::Plan(plan) => {
                 // Without a step, what is left to do is printed later, as the command's error.
-                let follows = plan.is_empty() && plan.refusals.is_empty() && !plan.later.is_empty();
+                let follows = plan.is_empty() && !plan.verdict.refuses() && !plan.later.is_empty();
                 let text = plan::plan(plan, self.colour);
                 if self.plans == Plans::Here && !follows && !text.is_empty() {
                     self.line(text.trim_end());

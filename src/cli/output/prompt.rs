@@ -17,8 +17,6 @@ pub(crate) struct Prompt {
     pub(crate) yes: bool,
     /// `--confirm`.
     pub(crate) confirm: Option<String>,
-    /// `--allow-older`.
-    pub(crate) allow_older: bool,
     /// `--accept-setting`.
     pub(crate) accepted_settings: Vec<String>,
 }
@@ -31,10 +29,6 @@ impl Prompt {
 }
 
 impl Approver for Prompt {
-    fn allows_older_inventory(&self) -> bool {
-        self.allow_older
-    }
-
     fn accepts_setting(&self, key: &str) -> bool {
         self.accepted_settings.iter().any(|accepted| accepted == key)
     }

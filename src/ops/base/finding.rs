@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use serde::ser::SerializeMap as _;
 use serde::{Serialize, Serializer};
+use serde_json::json;
 
 use crate::base::advice::Advice;
 use crate::base::failure::{Failure, exit};
@@ -83,8 +83,17 @@ impl Finding {
         self
     }
 
+    /// Names the hosts of the affected nodes, each host once.
+    pub(crate) fn name_hosts<'a>(&mut self, host_of: impl Fn(&str) -> Option<&'a String>) {
+        for host in self.nodes.iter().filter_map(|node| host_of(node)) {
+            if !self.hosts.contains(host) {
+                self.hosts.push(host.clone());
+            }
+        }
+    }
+
     /// Whether the findings differ at most in the affected nodes and hosts.
-    pub(crate) fn is_like(&self, other: &Finding) -> bool {
+    fn is_like(&self, other: &Finding) -> bool {
         self.severity == other.severity
             && self.from == other.from
             && self.what == other.what
@@ -111,41 +120,7 @@ impl fmt::Display for Finding {
     }
 }
 
-/// A finding that keeps a plan from running, with the command's exit code.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
-    pub exit: u8,
-    pub finding: Finding,
-}
-
-impl Refusal {
-    pub(crate) fn new(exit: u8, finding: Finding) -> Refusal {
-        Refusal { exit, finding }
-    }
-
-    /// The problem and its fix.
-    pub fn message(&self) -> String {
-        self.finding.to_string()
-    }
-}
-
-impl Serialize for Refusal {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut keys = serializer.serialize_map(None)?;
-        keys.serialize_entry("exit", &self.exit)?;
-        keys.serialize_entry("message", &self.message())?;
-        keys.end()
-    }
-}
-
 impl Failure {
-    /// Combines a plan's refusals, with the exit code of the first. `None` if there are none.
-    pub(crate) fn refused(refusals: &[Refusal]) -> Option<Failure> {
-        let exit = refusals.first()?.exit;
-        let findings = refusals.iter().map(|refusal| &refusal.finding);
-        Some(Failure::listing(exit, findings).state("nothing was changed"))
-    }
-
     /// A failure with one line for each finding and its fix.
     pub(crate) fn listing<'a>(exit: u8, findings: impl IntoIterator<Item = &'a Finding>) -> Failure {
         let (mut lines, mut commands) = (Vec::new(), Vec::new());
@@ -161,10 +136,8 @@ impl Failure {
 
 /// The findings of a command's checks, each with an exit code if it refuses the plan. Nodes with the same finding share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Verdict {
+pub struct Verdict {
     findings: Vec<(Finding, Option<u8>)>,
-    /// Whether the findings include the planner's own refusals, and so replace them.
-    pub(crate) includes_planner: bool,
 }
 
 impl Verdict {
@@ -174,50 +147,76 @@ impl Verdict {
         verdict
     }
 
-    pub(crate) fn refuse(&mut self, exit: u8, findings: impl IntoIterator<Item = Finding>) {
-        findings.into_iter().for_each(|finding| self.add(finding, Some(exit)));
+    pub fn refuse(&mut self, exit: u8, findings: impl IntoIterator<Item = Finding>) {
+        findings.into_iter().for_each(|finding| _ = self.add(finding, Some(exit)));
     }
 
     /// Adds findings that do not refuse the plan. One that refuses it for other nodes stays a refusal.
     pub(crate) fn warn(&mut self, findings: impl IntoIterator<Item = Finding>) {
-        findings.into_iter().for_each(|finding| self.add(finding, None));
+        findings.into_iter().for_each(|finding| _ = self.add(finding, None));
     }
 
     pub(crate) fn append(&mut self, other: Verdict) {
-        self.includes_planner |= other.includes_planner;
-        other.findings.into_iter().for_each(|(finding, exit)| self.add(finding, exit));
+        other.findings.into_iter().for_each(|(finding, exit)| _ = self.add(finding, exit));
     }
 
-    fn add(&mut self, new: Finding, exit: Option<u8>) {
-        let Some((known, refuses)) = self.findings.iter_mut().find(|(known, _)| known.is_like(&new)) else {
-            return self.findings.push((new, exit));
+    /// Returns the position of the finding, or of the one that it was merged into.
+    pub(crate) fn add(&mut self, new: Finding, exit: Option<u8>) -> usize {
+        let Some(at) = self.findings.iter().position(|(known, _)| known.is_like(&new)) else {
+            self.findings.push((new, exit));
+            return self.findings.len() - 1;
         };
+        let (known, refuses) = &mut self.findings[at];
         let nodes: Vec<String> = new.nodes.into_iter().filter(|node| !known.nodes.contains(node)).collect();
         known.nodes.extend(nodes);
         *refuses = refuses.or(exit);
+        at
     }
 
     pub(crate) fn findings(&self) -> impl Iterator<Item = &(Finding, Option<u8>)> {
         self.findings.iter()
     }
 
-    /// Consecutive refusals with the same fix state it once.
-    pub(crate) fn refusals(&self) -> Vec<Refusal> {
-        let mut refusals: Vec<Refusal> = Vec::new();
+    pub(crate) fn into_findings(self) -> impl Iterator<Item = Finding> {
+        self.findings.into_iter().map(|(finding, _)| finding)
+    }
+
+    pub fn refuses(&self) -> bool {
+        self.findings().any(|(_, exit)| exit.is_some())
+    }
+
+    /// The findings that refuse the plan, with their exit codes. Consecutive ones with the same fix state it once.
+    pub fn refusals(&self) -> Vec<(Finding, u8)> {
+        let mut refusals: Vec<(Finding, u8)> = Vec::new();
         for (finding, exit) in self.findings() {
             let Some(exit) = *exit else { continue };
-            if let Some(previous) = refusals.last_mut()
-                && previous.finding.fix == finding.fix
+            if let Some((previous, _)) = refusals.last_mut()
+                && previous.fix == finding.fix
             {
-                previous.finding.fix = Advice::default();
+                previous.fix = Advice::default();
             }
-            refusals.push(Refusal::new(exit, finding.clone()));
+            refusals.push((finding.clone(), exit));
         }
         refusals
+    }
+
+    /// Fails with all refusals, and the exit code of the first.
+    pub(crate) fn result(&self) -> Result<(), Failure> {
+        let refusals = self.refusals();
+        let Some((_, exit)) = refusals.first() else { return Ok(()) };
+        Err(Failure::listing(*exit, refusals.iter().map(|(finding, _)| finding)).state("nothing was changed"))
     }
 
     pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
         let others = self.findings().filter(|(_, exit)| exit.is_none());
         others.map(|(finding, _)| finding.to_string())
+    }
+}
+
+/// The JSON has only the refusals. Warnings are printed when they are found.
+impl Serialize for Verdict {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let entry = |(finding, exit): (Finding, u8)| json!({ "exit": exit, "message": finding.to_string() });
+        serializer.collect_seq(self.refusals().into_iter().map(entry))
     }
 }

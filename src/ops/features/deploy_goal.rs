@@ -1,21 +1,22 @@
 //! Builds the goal and the plan of a deploy. `check` uses the same code, so it judges exactly what `deploy` would do.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::sync::Arc;
 
 use crate::base::failure::Failure;
 use crate::features::certificates::{self, Addresses};
 use crate::hosts::facts::NodeView;
 use crate::hosts::transport::Program;
-use crate::inventory::{Ensemble, Inventory};
-use crate::planner::converge::{JudgedPlan, OtherSteps, Recovery, judged};
-use crate::planner::goal::{AllowedChanges, Goal};
+use crate::identity::survivors::Histories;
+use crate::identity::{DeployRequest, Inquiry, gone};
+use crate::inventory::{Ensemble, Inventory, Node};
+use crate::planner::converge::{self, OtherSteps};
+use crate::planner::goal::Goal;
 use crate::planner::preparation::{Preparation, prepare};
 use crate::planner::render::Renderer;
 use crate::planner::step::{AuthorityFile, PasswordSwitch};
-use crate::planner::{Action, Step, service_user};
-use crate::rules::{Deploy, Invocation, Situation};
+use crate::planner::{Action, Plan, Step, service_user};
+use crate::rules::{Deploy, Situation};
 use crate::runner::event::Event;
 use crate::runner::job::{self, Context, Job};
 
@@ -35,35 +36,39 @@ impl<'a> GoalInputs<'a> {
         context: &'a Context,
         inventory: &Inventory,
         mut ensemble: Ensemble,
-        templates: Option<&Path>,
+        request: &DeployRequest,
         more_secrets: BTreeSet<String>,
     ) -> Result<GoalInputs<'a>, Failure> {
-        let renderer = Arc::new(job::renderer(&mut ensemble, templates)?.hide(more_secrets));
+        ensemble.binary = request.binary.clone().or(ensemble.binary);
+        let renderer = job::renderer(&mut ensemble, request.template_dir.as_deref())?;
+        let renderer = Arc::new(renderer.hide(more_secrets));
         context.report_all(renderer.warnings(&ensemble), Event::Warning);
         let program = job::program(ensemble.binary.as_deref())?;
         let archive = job::archive(context, &ensemble)?;
-        let job = Job::for_ensemble(context, inventory, ensemble);
+        let mut job = Job::for_ensemble(context, inventory, ensemble);
         let addresses = Addresses::find(&job, archive.as_deref()).await;
+        Arc::make_mut(&mut job.project).request = Arc::new(request.clone());
         Ok(GoalInputs { job, renderer, program, archive, addresses })
     }
 
     /// The goal for these facts. Nothing is written.
-    pub(crate) fn goal(&self, allowed: AllowedChanges, views: &[NodeView]) -> DeployGoal {
-        let issued = certificates::issue(&self.job.ensemble, views, &self.addresses);
+    pub(crate) fn goal(&self, views: &[NodeView]) -> DeployGoal {
+        let Job { context, ensemble, project, .. } = &self.job;
+        let mut request = Arc::clone(&project.request);
+        for Node { name, sid, .. } in gone::rejoined(&ensemble.name, views, &project.request.gone) {
+            context.note(format!("--gone {sid} is ignored, because {name} serves in the recovered ensemble"));
+            Arc::make_mut(&mut request).gone.remove(sid);
+        }
+
+        let issued = certificates::issue(ensemble, views, &self.addresses);
         let certificate_failure = issued.as_ref().err().cloned();
         let issued = issued.unwrap_or_default();
 
         let mut state =
-            job::goal(&self.job, Arc::clone(&self.renderer), Arc::clone(&self.program), allowed, views);
+            job::goal(&self.job, Arc::clone(&self.renderer), Arc::clone(&self.program), request, views);
         state.archive.clone_from(&self.archive);
         state.certificates = issued.certificates;
-        DeployGoal {
-            state: Arc::new(state),
-            new_authority: issued.new_authority,
-            password_switch: None,
-            certificate_failure,
-            recovery: Recovery::default(),
-        }
+        DeployGoal { new_authority: issued.new_authority, certificate_failure, ..DeployGoal::new(state) }
     }
 }
 
@@ -77,17 +82,32 @@ pub(crate) struct DeployGoal {
     pub(crate) password_switch: Option<PasswordSwitch>,
     /// Why the nodes cannot get their certificates. `deploy` fails with it; `check` reports it, and goes on.
     pub(crate) certificate_failure: Option<Failure>,
-    pub(crate) recovery: Recovery,
+    /// Where the survivors' txn logs end, after a loss of quorum.
+    pub(crate) histories: Histories,
 }
 
 impl DeployGoal {
-    pub(crate) fn situation<'a>(
+    pub(crate) fn new(state: Goal) -> DeployGoal {
+        DeployGoal {
+            state: Arc::new(state),
+            new_authority: None,
+            password_switch: None,
+            certificate_failure: None,
+            histories: Histories::new(),
+        }
+    }
+
+    /// The situation of a plain deploy, for a command that only asks what that deploy would do.
+    pub(crate) fn trial<'a>(
         &'a self,
-        invocation: Invocation<'a>,
+        inquiry: Inquiry<'a>,
+        inventory: &'a Inventory,
         views: &'a [NodeView],
     ) -> Situation<'a> {
-        let deploy = Deploy { goal: &self.state, recovery: &self.recovery, invocation: Some(invocation) };
-        Situation::of_deploy(deploy, views)
+        let (goal, origin) = (&self.state, self.state.ensemble.members());
+        let deploy =
+            Deploy { verb: "check", goal, inventory, origin, new_node: None, stops_old_server: false };
+        Situation::of_deploy(inquiry, deploy, views).planned_by(|| self.plan(inventory, views, None))
     }
 
     /// The steps that are left. `old_server_stop` stops a server that is being replaced, before any other server changes.
@@ -96,16 +116,15 @@ impl DeployGoal {
         inventory: &Inventory,
         views: &[NodeView],
         old_server_stop: Option<Step>,
-    ) -> JudgedPlan {
+    ) -> Plan {
         let mut new_users = service_user::to_create(inventory, views);
         let views = service_user::as_if_created(inventory, views);
-        let Preparation { steps: of_databases, notes, views } =
-            prepare(&self.state, &self.recovery.choices, &views);
+        let Preparation { steps: of_databases, notes, views } = prepare(&self.state, &views);
         let other =
             OtherSteps { stops_old_server: old_server_stop.is_some(), switch: self.password_switch.as_ref() };
-        let JudgedPlan { mut plan, verdict } = judged(&self.state, other, &self.recovery, &views);
+        let mut plan = converge::plan(&self.state, other, &self.histories, &views);
         if plan.dead_end.is_some() {
-            return JudgedPlan { plan, verdict };
+            return plan;
         }
         plan.notes.splice(0..0, notes);
 
@@ -123,6 +142,6 @@ impl DeployGoal {
         // Uploads stay first: whether the members may be changed at all is known only once the hosts have an agent.
         let uploads = plan.steps.iter().take_while(|step| step.uploads()).count();
         plan.steps.splice(uploads..uploads, preparations);
-        JudgedPlan { plan, verdict }
+        plan
     }
 }

@@ -22,14 +22,13 @@ pub mod top;
 
 pub use audited::{audited, is_audited, refuse_other_cluster, refuse_renamed_copy};
 pub use client_ports::{ClientPorts, ServerPrincipals, cluster_of, ensemble_check, hard_quotas};
+pub use deploy::deploy;
 pub use deploy::gone_names::gone_ids;
-pub use deploy::{ConvergeOptions, deploy};
 pub use inspect::audit::audit;
 pub use inspect::fan_out::{LogFilter, LogLine, connections, exec, logs, order, words};
 pub(crate) use inspect::fan_out::{WITH_UPLOAD, glance, lag_of};
 pub use inspect::{
-    Builds, Examination, Linted, Rendering, examine, facts_without_project, lint, render, render_monitoring,
-    show_through,
+    Builds, Examination, Linted, Rendering, examine, lint, render, render_monitoring, show_through,
 };
 pub use lifecycle::control::{ControlOptions, control};
 pub use lifecycle::destroy::destroy;
@@ -41,6 +40,7 @@ pub use migrate::migrate;
 pub use migrate::session_key::random_digits;
 pub use own_servers::refuse_other_ensemble;
 
+pub use crate::identity::DeployRequest;
 pub use crate::planner::control::Verb;
 pub use crate::runner::job::{Context, NOT_BEGUN, NodeReply, Outcome, confirm};
 pub use crate::runner::left_over;

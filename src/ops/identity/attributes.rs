@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::Path;
 
-use super::databases::{Attempt, gone_flags};
 use super::records::{MemberHistory, joined};
 use super::survivors::has_database;
+use super::{DeployRequest, gone_flags};
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::engine::base_of;
@@ -18,22 +18,11 @@ use zkctl_proto::config::{Member, my_id_from_text};
 use zkctl_proto::format::files::RESTORING;
 use zkctl_proto::ids::Sid;
 
-/// Risky changes that the operator has allowed.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AllowedChanges {
-    /// Nodes whose address, directory or cluster may change.
-    pub moves: BTreeSet<String>,
-    /// Members whose hosts are permanently lost.
-    pub gone: BTreeSet<Sid>,
-    /// Servers that leave keep serving clients, without a vote.
-    pub keep_old: bool,
-}
-
 /// An inventory, and the changes that the operator has allowed with it.
 #[derive(Clone, Copy)]
 pub(crate) struct Wanted<'a> {
     pub(crate) ensemble: &'a Ensemble,
-    pub(crate) allowed: &'a AllowedChanges,
+    pub(crate) request: &'a DeployRequest,
 }
 
 impl Wanted<'_> {
@@ -70,7 +59,7 @@ pub(crate) fn unallowed_moves(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Findi
         view.in_inventory && is_new && !view.is_deployed() && !view.has_data()
     };
     // `replace` changes the host of one node, and refuses while another one would move too.
-    let can_replace = views.iter().filter(has_empty_new_host).count() == 1 && goal.allowed.moves.is_empty();
+    let can_replace = views.iter().filter(has_empty_new_host).count() == 1 && goal.request.moves.is_empty();
     for (sid, member) in &members {
         let Some(view) = views.iter().find(|view| view.in_inventory && view.node.sid == *sid) else {
             continue;
@@ -85,7 +74,7 @@ pub(crate) fn unallowed_moves(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Findi
             continue;
         }
         let what = format!("it would move from {old} to {new}");
-        if old == new || goal.allowed.moves.contains(name) || has_kept_its_host(goal, view, old, views) {
+        if old == new || goal.request.moves.contains(name) || has_kept_its_host(goal, view, old, views) {
             continue;
         }
         if view.is_deployed() || view.has_data() {
@@ -99,7 +88,7 @@ pub(crate) fn unallowed_moves(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Findi
                 format!("{what}, but {host} cannot be asked"),
                 "check the new address. ",
             ));
-        } else if can_replace && goal.allowed.gone.is_empty() && views.iter().any(NodeView::has_data) {
+        } else if can_replace && goal.request.gone.is_empty() && views.iter().any(NodeView::has_data) {
             let fix = advice!(
                 "if the host {old} is permanently lost, run: {}",
                 zkctl!("replace", name, "--host", host)
@@ -110,9 +99,9 @@ pub(crate) fn unallowed_moves(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Findi
             moves.push((&view.node, what, OLD_HOST));
         }
     }
-    moves.retain(|(node, ..)| !goal.allowed.moves.contains(&node.name));
+    moves.retain(|(node, ..)| !goal.request.moves.contains(&node.name));
     let names: BTreeSet<&str> =
-        moves.iter().map(|(node, ..)| &node.name).chain(&goal.allowed.moves).map(String::as_str).collect();
+        moves.iter().map(|(node, ..)| &node.name).chain(&goal.request.moves).map(String::as_str).collect();
     let names = Vec::from_iter(names).join(",");
     let again = zkctl!("deploy", "--allow-move", names)
         .worded(format!("run the command again with --allow-move {names}"));
@@ -196,7 +185,7 @@ pub(crate) fn retired_with_data(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Fin
     }
     let has_left = |view: &&NodeView| {
         let left = view.facts.as_ref().is_ok_and(|facts| facts.retired && facts.has_data);
-        view.in_inventory && left && !goal.allowed.moves.contains(&view.node.name)
+        view.in_inventory && left && !goal.request.moves.contains(&view.node.name)
     };
     let obstacle = |view: &NodeView| {
         let name = &view.node.name;
@@ -212,7 +201,7 @@ pub(crate) fn retired_with_data(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Fin
 /// A directory that was deployed before clusters had ids is taken for the cluster's only if its members match.
 fn other_members(goal: Wanted<'_>, view: &NodeView, views: &[NodeView]) -> Option<Finding> {
     let (node, dir) = (&view.node.name, &view.node.paths.dir);
-    if goal.allowed.moves.contains(node) || view.cluster_file().is_some() {
+    if goal.request.moves.contains(node) || view.cluster_file().is_some() {
         return None;
     }
     let config = view.configuration()?;
@@ -220,7 +209,7 @@ fn other_members(goal: Wanted<'_>, view: &NodeView, views: &[NodeView]) -> Optio
         let known =
             goal.ensemble.node_of(member.sid).is_some_and(|node| node.address == member.address().host);
         let runs = views.iter().any(|view| !view.in_inventory && view.node.sid == member.sid);
-        !known && !runs && !goal.allowed.gone.contains(&member.sid)
+        !known && !runs && !goal.request.gone.contains(&member.sid)
     })?;
     let moved = goal.ensemble.node_of(unknown.sid).is_some();
     (!moved).then(|| {
@@ -257,7 +246,7 @@ pub(crate) fn new_paths(view: &NodeView) -> Vec<String> {
 
 /// The advice to declare one more server lost.
 fn deploy_without(goal: Wanted<'_>, lost: Sid) -> Advice {
-    let mut gone = goal.allowed.gone.clone();
+    let mut gone = goal.request.gone.clone();
     gone.insert(lost);
     let flags = gone_flags(gone);
     zkctl!("deploy").args(&flags).worded(format!("deploy with {}", flags.join(" ")))
@@ -319,7 +308,7 @@ pub(crate) fn unknown_voters(gone: &BTreeSet<Sid>, cluster: &str, views: &[NodeV
 
 /// A member that is not in the inventory must be stopped, so its host must be reachable or declared gone.
 fn unlisted(goal: Wanted<'_>, sid: Sid, member: &Member, views: &[NodeView]) -> Option<Finding> {
-    if goal.allowed.gone.contains(&sid) {
+    if goal.request.gone.contains(&sid) {
         return None;
     }
     let view = views.iter().find(|view| view.node.sid == sid);
@@ -413,7 +402,7 @@ pub(crate) fn taken_address(goal: Wanted<'_>, views: &[NodeView]) -> Option<Find
         return None;
     }
     let members = known_members(views);
-    let is_leaving = |view: &&NodeView| !view.in_inventory && !goal.allowed.gone.contains(&view.node.sid);
+    let is_leaving = |view: &&NodeView| !view.in_inventory && !goal.request.gone.contains(&view.node.sid);
     views.iter().filter(is_leaving).find_map(|view| {
         let (name, listed) = (&view.node.name, &members.get(&view.node.sid)?.address().host);
         let takes_it = |node: &&Node| {
@@ -444,11 +433,7 @@ pub(crate) fn lost_address(view: &NodeView) -> Option<String> {
 
 /// The finding if stopped old nodes of a move have new addresses or directories. A move does not rewrite their files, so they could
 /// not start.
-pub(crate) fn displaced_old_nodes(
-    goal: Wanted<'_>,
-    attempt: &Attempt,
-    views: &[NodeView],
-) -> Option<Finding> {
+pub(crate) fn displaced_old_nodes(goal: Wanted<'_>, views: &[NodeView]) -> Option<Finding> {
     // Once the new nodes have the votes, the move starts no old node.
     let newest = newest_members(views);
     if newest.is_some_and(|list| {
@@ -462,7 +447,8 @@ pub(crate) fn displaced_old_nodes(
     if names.is_empty() || views.iter().any(NodeView::says_it_leads) {
         return None;
     }
-    let deploy = attempt.deploy_of_old_nodes()?.args(["--allow-older", "--allow-move", &names.join(",")]);
+    let deploy =
+        goal.request.deploy_of_old_nodes()?.args(["--allow-older", "--allow-move", &names.join(",")]);
     let what = format!(
         "the old nodes {} have new addresses or directories, which were never deployed",
         names.join(", ")

@@ -1,6 +1,7 @@
 //! Which nodes have a database that can vote, and what the operator can do when too few have one.
 
 use super::survivors::has_database;
+use super::{DeployRequest, gone_flags};
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::hosts::agent::Storage;
@@ -12,34 +13,6 @@ use zkctl_proto::ids::Sid;
 
 /// A server cannot tell these causes apart.
 pub(crate) const INCOMPLETE_CAUSES: &str = "A database is incomplete if its files are corrupt or were deleted, or if an older copy was written over them";
-
-/// The command that has found too few databases, for advice that repeats it with more flags.
-#[derive(Default)]
-pub(crate) struct Attempt {
-    pub(crate) flags: Vec<String>,
-    /// For a `move`: its arguments. A `deploy` with either inventory would not see all databases.
-    pub(crate) move_arguments: Option<Vec<String>>,
-}
-
-impl Attempt {
-    pub(crate) fn command(&self) -> Advice {
-        match self.move_arguments.as_deref() {
-            Some([new, _, old, rest @ ..]) => zkctl!("move", new, "--from", old).args(rest).args(&self.flags),
-            _ => zkctl!("deploy").args(&self.flags),
-        }
-    }
-
-    /// For a `move`: the deploy that goes on with the database of an old node. The move itself cannot, because it does not rewrite
-    /// the member lists of old nodes.
-    pub(crate) fn deploy_of_old_nodes(&self) -> Option<Advice> {
-        let [_, _, old, ..] = self.move_arguments.as_deref()? else { return None };
-        Some(zkctl!("deploy", "-i", old))
-    }
-}
-
-pub(crate) fn gone_flags(gone: impl IntoIterator<Item = Sid>) -> Vec<String> {
-    gone.into_iter().flat_map(|sid| ["--gone".to_owned(), sid.to_string()]).collect()
-}
 
 /// Whether the node's server would refuse to start, because its logs are there without their snapshots.
 pub(crate) fn has_stray_logs(view: &NodeView) -> bool {
@@ -74,18 +47,12 @@ pub(crate) fn can_rejoin(view: &NodeView, list: &MemberList, views: &[NodeView])
 }
 
 /// The finding if no server serves, and the voters of `list` can elect no leader because too many have lost their databases.
-/// `is_gone` names the members that the operator has declared lost.
-pub(crate) fn shortage(
-    list: &MemberList,
-    views: &[NodeView],
-    is_gone: impl Fn(Sid) -> bool,
-    attempt: &Attempt,
-) -> Option<Finding> {
+pub(crate) fn shortage(list: &MemberList, views: &[NodeView], request: &DeployRequest) -> Option<Finding> {
     let serves = views.iter().any(|view| matches!(view.service(), Service::As(_)));
     let is_new = views
         .iter()
         .all(|view| view.facts.is_err() || Lack::of(view) == Some(Lack::NeverHadOne) || is_unused(view));
-    if serves || is_new || can_elect(list, views, |sid| !is_gone(sid)) {
+    if serves || is_new || can_elect(list, views, |sid| !request.gone.contains(&sid)) {
         return None;
     }
     let voters = || views.iter().filter(|view| list.get(view.node.sid).is_some_and(|member| member.votes()));
@@ -111,15 +78,15 @@ pub(crate) fn shortage(
     let are_all_old = survivors.clone().all(|view| !view.in_inventory && view.is_deployed());
     let survivors = survivors.map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(", ");
     if survivors.is_empty() {
-        return Some(Finding::error(what, advice!("{}. {}", mount, without_survivors(views, attempt))));
+        return Some(Finding::error(what, advice!("{}. {}", mount, without_survivors(views, request))));
     }
     let is_lost = |sid: &Sid| {
         !views.iter().any(|view| view.node.sid == *sid && view.facts.is_ok() && Lack::of(view).is_none())
     };
     let lost = list.voters().map(|voter| voter.sid).filter(is_lost);
-    let (command, then) = match attempt.deploy_of_old_nodes() {
+    let (command, then) = match request.deploy_of_old_nodes() {
         Some(deploy) if are_all_old => (deploy, "; then run the move again"),
-        _ => (attempt.command(), ""),
+        _ => (request.command(), ""),
     };
     let deploy = command.args(gone_flags(lost));
     let is_any_incomplete = lacking.iter().any(|(_, lack)| *lack == Lack::Incomplete);
@@ -157,7 +124,7 @@ pub(crate) fn waiting_copies(list: &MemberList, views: &[NodeView]) -> Option<Fi
 }
 
 /// What to do if no reachable node has a complete database, and no disk comes back.
-pub(crate) fn without_survivors(views: &[NodeView], attempt: &Attempt) -> Advice {
+pub(crate) fn without_survivors(views: &[NodeView], request: &DeployRequest) -> Advice {
     let names = |is_wanted: fn(&&NodeView) -> bool, separator| {
         views.iter().filter(is_wanted).map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(separator)
     };
@@ -165,7 +132,7 @@ pub(crate) fn without_survivors(views: &[NodeView], attempt: &Attempt) -> Advice
     if !away.is_empty() {
         return format!("Otherwise bring back {away}, which may have the last remaining database").into();
     }
-    if attempt.move_arguments.is_some() {
+    if request.move_inventories.is_some() {
         return "If the data is permanently lost, there is nothing to move: destroy the nodes of both inventories, deploy the new \
                 one, and restore a backup".into();
     }
@@ -181,7 +148,7 @@ pub(crate) fn without_survivors(views: &[NodeView], attempt: &Attempt) -> Advice
     advice!(
         "If the data is permanently lost, `{}` renames the remaining files and creates an empty \
          ensemble, into which you can restore a backup. {}",
-        attempt.command().args(["--set-aside", &lacking]),
+        request.command().args(["--set-aside", &lacking]),
         with_incomplete_databases(views)
     )
 }

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
-use super::Inquiry;
 use super::ensembles::leads_without_ssh;
 use super::records::{MemberHistory, cluster_files, cluster_id, is_same_process, known_elsewhere};
 use super::survivors::{DatabaseFiles, has_database};
+use super::{DeployRequest, Inquiry};
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Finding;
@@ -86,17 +86,16 @@ impl Inquiry<'_> {
         live_members(views).unwrap_or_default().members.iter().filter_map(node).collect()
     }
 
-    /// The finding against a plan that gives up a quorum, if that quorum or its successor lives. An operator who `names_survivor`
+    /// The finding against a plan that gives up a quorum, if that quorum or its successor lives. An operator who names a survivor
     /// gives up the writes of new servers.
     pub(crate) async fn against_recovery(
         self,
         views: &[NodeView],
-        gone: &BTreeSet<Sid>,
-        names_survivor: bool,
+        request: &DeployRequest,
         files: &dyn DatabaseFiles,
     ) -> Result<Option<Finding>, Failure> {
-        let of_new_servers = self.against_leaving_new_servers(views, gone, names_survivor, files).await?;
-        Ok(match of_new_servers.or_else(|| working_quorum(views).filter(|_| !gone.is_empty())) {
+        let of_new_servers = self.against_leaving_new_servers(views, request, files).await?;
+        Ok(match of_new_servers.or_else(|| working_quorum(views).filter(|_| !request.gone.is_empty())) {
             None => leading_without_ssh(&self.with_client_ports(views).await),
             found => found,
         })
@@ -138,7 +137,7 @@ impl Inquiry<'_> {
 
     /// The node on its former host, if the command allows it to move, and that host still has a database of it.
     pub(crate) async fn original_of(self, views: &[NodeView], moved: &NodeView) -> Option<Node> {
-        let name = Some(&moved.node.name).filter(|name| self.project.moves.contains(*name))?;
+        let name = Some(&moved.node.name).filter(|name| self.project.request.moves.contains(*name))?;
         let old = known_elsewhere(self.ensemble, views, name)
             .filter(|old| !moved.whereabouts.addresses.contains(&old.address))?;
         let id = cluster_id(&self.ensemble.name, views)?;

@@ -1,9 +1,11 @@
 //! The one function that says what each node is, and the one table that says what a command may then do.
 
+use std::sync::Arc;
+
 use super::other_deploys::{EarlierHosts, OtherInventory};
 use super::ownership::Ownership;
 use super::recoveries::{Recoveries, RecoveryRecord};
-use super::{cluster_id, misplaced};
+use super::{DeployRequest, cluster_id, misplaced};
 use crate::hosts::facts::{Judgement, NodeView, Standing};
 
 /// What the operator's machine knows of a cluster.
@@ -18,13 +20,14 @@ pub(crate) struct Evidence {
     /// Only if the inventory has no pin.
     pub(super) earlier_hosts: Option<EarlierHosts>,
     pub(super) recoveries: Vec<RecoveryRecord>,
+    pub(super) request: Arc<DeployRequest>,
 }
 
 /// Gives each node its standing in the cluster of this name.
 pub(crate) fn judge(cluster: &str, evidence: &Evidence, views: &mut [NodeView]) {
     let id = evidence.pin.clone().or_else(|| cluster_id(cluster, views));
     let ownership = Ownership { name: cluster, id, is_pinned: evidence.pin.is_some(), views };
-    let recoveries = Recoveries::new(cluster, &evidence.recoveries, views);
+    let recoveries = Recoveries::new(cluster, &evidence.recoveries, views, &evidence.request.gone);
     let of_node = |view: &NodeView| {
         let judgement = match evidence
             .earlier_hosts

@@ -187,7 +187,7 @@ impl Inquiry<'_> {
             let Some(listed) = views.iter_mut().find(|view| view.node.name == deployed.node.name) else {
                 continue;
             };
-            let is_allowed = self.project.moves.contains(&listed.node.name)
+            let is_allowed = self.project.request.moves.contains(&listed.node.name)
                 && is_id_known
                 && may_move(&deployed, listed, can_fetch_database);
             let is_in_use = is_in_use(&deployed, listed);

@@ -3,6 +3,7 @@
 //!
 //! | files | own |
 //! |---|---|
+//! | `request` | what the operator declares and allows with the flags of a deploy |
 //! | `records`, `project`, `unfinished_move` | the evidence on the hosts and in the project, and what "the same server" means |
 //! | `gather`, `locate`, `copies`, `units` | finding the nodes, also outside the inventory and outside its paths |
 //! | `judgement` | what each node is, and the table of intents; `ownership`, `misplaced`, `other_deploys` and `recoveries` are its parts |
@@ -30,6 +31,7 @@ mod ownership;
 mod project;
 mod records;
 mod recoveries;
+mod request;
 pub(crate) mod survivors;
 pub(crate) mod unfinished_move;
 pub(crate) mod units;
@@ -39,3 +41,5 @@ pub(crate) use judgement::{Evidence, Intent, judge, permits};
 pub(crate) use ownership::{unmarked, unreadable};
 pub(crate) use project::Project;
 pub(crate) use records::{DeployedList, MemberHistory, RecordedServer, cluster_id, joined, known_elsewhere};
+pub use request::DeployRequest;
+pub(crate) use request::gone_flags;

@@ -3,11 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Inquiry;
-use super::databases::gone_flags;
 use super::records::{MemberHistory, RecordedServer, cluster_id};
 use super::survivors::{DatabaseFiles, describe, is_contained_in_one_of, survivors};
 use super::unfinished_move::{self, UnfinishedMove};
+use super::{DeployRequest, Inquiry, gone_flags};
 use crate::base::advice::advice;
 use crate::base::failure::Failure;
 use crate::base::finding::Finding;
@@ -20,14 +19,14 @@ const REGARDLESS: &str = "To keep the database of an old node regardless, deploy
 
 impl Inquiry<'_> {
     /// The finding if new servers could go on as an ensemble of their own, or may have writes that none of the nodes in `views` has.
-    /// An operator who `names_survivor` gives up those writes. Fails if a new server is given up, but may still run.
+    /// An operator who names a survivor gives up those writes. Fails if a new server is given up, but may still run.
     pub(super) async fn against_leaving_new_servers(
         self,
         views: &[NodeView],
-        gone: &BTreeSet<Sid>,
-        names_survivor: bool,
+        request: &DeployRequest,
         files: &dyn DatabaseFiles,
     ) -> Result<Option<Finding>, Failure> {
+        let (gone, names_survivor) = (&request.gone, request.survivor.is_some());
         let unfinished = unfinished_move::find(self.project, self.ensemble);
         let of_move = match nodes_of_move(unfinished.as_ref()) {
             Err(finding) if !names_survivor => return Ok(Some(*finding)),

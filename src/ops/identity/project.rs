@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
@@ -9,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::judgement::Evidence;
 use super::records::{MemberHistory, cluster_id};
 use super::recoveries::{RecoveryRecord, Witness};
-use super::unfinished_move;
+use super::{DeployRequest, unfinished_move};
 use crate::base::finding::Finding;
 use crate::base::{durable, git};
 use crate::hosts::agent::sha256;
@@ -18,7 +19,6 @@ use crate::inventory::{
     Connection, Ensemble, Inventory, Node, create_state_dir, current_inventory, deployed_host, forget_nodes,
     remember_nodes, state_dir,
 };
-use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Epoch;
 
 /// The default knows nothing, so that only the hosts are asked.
@@ -28,10 +28,8 @@ pub(crate) struct Project {
     pub(super) directory: Option<PathBuf>,
     /// The inventory's `cluster_id`.
     pub(crate) pin: Option<String>,
-    /// The servers that the command declares lost.
-    pub(crate) gone: BTreeSet<Sid>,
-    /// The nodes that the command allows to move.
-    pub(crate) moves: BTreeSet<String>,
+    /// The flags of a deploy, as they were typed. They decide how nodes are located and judged.
+    pub(crate) request: Arc<DeployRequest>,
 }
 
 /// `.zkctl/deploy-of-NAME`: the last deploy of a cluster from this project.
@@ -84,6 +82,7 @@ impl Project {
             other_inventories: if is_misplaced { self.other_inventories(ensemble) } else { Vec::new() },
             earlier_hosts: self.pin.is_none().then(|| self.earlier_hosts(ensemble)).flatten(),
             recoveries: self.recoveries(ensemble, views),
+            request: Arc::clone(&self.request),
         }
     }
 
@@ -245,7 +244,6 @@ impl Project {
         let record = |file: PathBuf| RecoveryRecord {
             path: file.display().to_string(),
             content: read(&file).map_err(|error| error.to_string()),
-            gone: self.gone.clone(),
         };
         files.map(record).collect()
     }
@@ -262,7 +260,7 @@ impl Project {
             && self
                 .recoveries(ensemble, views)
                 .iter()
-                .any(|record| record.tells_more_than(&ensemble.name, views))
+                .any(|record| record.tells_more_than(&ensemble.name, views, &self.request.gone))
     }
 
     /// Makes the text of a cluster file the record of the last recovery. Returns a warning if that fails.
@@ -289,7 +287,7 @@ impl Project {
                  file, and the next command that changes the ensemble writes a new one"
             ));
         }
-        if records.iter().any(|record| record.tells_more_than(&ensemble.name, views)) {
+        if records.iter().any(|record| record.tells_more_than(&ensemble.name, views, &self.request.gone)) {
             return None;
         }
         if newest.recoveries.is_empty() {

@@ -20,8 +20,6 @@ pub(super) struct RecoveryRecord {
     pub(super) path: String,
     /// Or why the file cannot be read.
     pub(super) content: Result<Witness, String>,
-    /// The servers that the command declares lost.
-    pub(super) gone: BTreeSet<Sid>,
 }
 
 /// What a cluster file says about the last recovery.
@@ -79,7 +77,13 @@ struct Unconfirmed {
 
 impl RecoveryRecord {
     /// `None` if the facts tell as much as the record. If all survivors answer and none knows of the recovery, it never took effect.
-    fn unconfirmed(&self, nodes: &[(&NodeView, MemberHistory)], views: &[NodeView]) -> Option<Unconfirmed> {
+    /// `gone` are the servers that the command declares lost.
+    fn unconfirmed(
+        &self,
+        nodes: &[(&NodeView, MemberHistory)],
+        views: &[NodeView],
+        gone: &BTreeSet<Sid>,
+    ) -> Option<Unconfirmed> {
         let path = &self.path;
         let witness = match &self.content {
             Ok(witness) => witness,
@@ -107,7 +111,7 @@ impl RecoveryRecord {
             views.iter().any(|view| it.shows(view))
                 || nodes.iter().flat_map(|(_, own)| &own.lost).any(|lost| lost.is_like(it))
         };
-        let are_gone = survivors().all(|it| self.gone.contains(&Sid(it.id)) && was_probed(it));
+        let are_gone = survivors().all(|it| gone.contains(&Sid(it.id)) && was_probed(it));
         if is_known || have_answered {
             return None;
         }
@@ -126,10 +130,10 @@ impl RecoveryRecord {
     }
 
     /// Whether the record may be about an ensemble of other nodes than those of the facts.
-    pub(super) fn tells_more_than(&self, cluster: &str, views: &[NodeView]) -> bool {
+    pub(super) fn tells_more_than(&self, cluster: &str, views: &[NodeView], gone: &BTreeSet<Sid>) -> bool {
         self.content.is_err()
             || self
-                .unconfirmed(&MemberHistory::of_each(cluster, views), views)
+                .unconfirmed(&MemberHistory::of_each(cluster, views), views, gone)
                 .is_some_and(|it| !it.is_abandoned)
     }
 }
@@ -168,11 +172,16 @@ pub(super) struct Recoveries<'a> {
 }
 
 impl<'a> Recoveries<'a> {
-    pub(super) fn new(cluster: &str, records: &[RecoveryRecord], views: &'a [NodeView]) -> Recoveries<'a> {
+    pub(super) fn new(
+        cluster: &str,
+        records: &[RecoveryRecord],
+        views: &'a [NodeView],
+        gone: &BTreeSet<Sid>,
+    ) -> Recoveries<'a> {
         let nodes = MemberHistory::of_each(cluster, views);
         let recorded = records
             .iter()
-            .filter_map(|record| record.unconfirmed(&nodes, views))
+            .filter_map(|record| record.unconfirmed(&nodes, views, gone))
             .min_by_key(|it| it.is_abandoned);
         let unconfirmed = recorded
             .into_iter()

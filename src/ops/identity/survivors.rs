@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::databases::{Attempt, gone_flags};
 use super::records::{MemberHistory, cluster_files};
+use super::{DeployRequest, gone_flags};
 use crate::base::advice::advice;
 use crate::base::finding::Finding;
 use crate::hosts::facts::{Lack, NodeView};
@@ -93,20 +93,18 @@ pub(crate) fn describe(histories: &Histories, views: &[NodeView]) -> Vec<String>
     survivors(views).filter_map(line).collect()
 }
 
-/// The survivor that the operator has `named`, or else the one whose history contains those of all others. Among equal ones, it is
+/// The survivor that the operator has named, or else the one whose history contains those of all others. Among equal ones, it is
 /// one that `is_preferred`.
 pub(crate) fn choose<'a>(
     histories: &Histories,
     views: &'a [NodeView],
-    named: Option<&str>,
-    attempt: &Attempt,
-    gone: &BTreeSet<Sid>,
+    request: &DeployRequest,
     is_preferred: impl Fn(Sid) -> bool,
 ) -> Result<&'a NodeView, Box<Finding>> {
-    let gone = gone_flags(gone.iter().copied());
+    let (named, gone) = (request.survivor.as_deref(), gone_flags(request.gone.iter().copied()));
     let refuse_with = |cause: String, choice: &str| {
         let lines: String = describe(histories, views).iter().map(|line| format!("\n  {line}")).collect();
-        let deploy = attempt.command().args(&gone).args(["--survivor", "NODE"]);
+        let deploy = request.command().args(&gone).args(["--survivor", "NODE"]);
         let fix =
             advice!("{choice}: `{}`. Any writes that are missing from that database will be lost", deploy);
         Box::new(Finding::error(format!("{cause}:{lines}\n"), fix))
@@ -121,7 +119,7 @@ pub(crate) fn choose<'a>(
         refuse_with(cause, &choice)
     };
     let of_old_node = |view: &NodeView| {
-        let deploy = attempt.deploy_of_old_nodes().filter(|_| view.is_deployed())?;
+        let deploy = request.deploy_of_old_nodes().filter(|_| view.is_deployed())?;
         let deploy = deploy.args(&gone).args(named.into_iter().flat_map(|name| ["--survivor", name]));
         let what = format!(
             "the database to keep is on the old node {}, so the old ensemble must recover first",

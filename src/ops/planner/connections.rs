@@ -185,7 +185,7 @@ pub(super) struct Progress {
 
 impl Progress {
     pub(super) fn new(goal: &Goal, views: &[NodeView]) -> Progress {
-        let known = views.iter().filter(|view| !goal.allowed.gone.contains(&view.node.sid));
+        let known = views.iter().filter(|view| !goal.request.gone.contains(&view.node.sid));
         let place = |view: &NodeView| Some((view.node.sid, ServerStages::of(view)?));
         let target = |view: &NodeView| PROTECTIONS.each_ref().map(|one| one.of_node(&view.node));
         let nodes = views.iter().filter(|view| view.in_inventory);

@@ -13,7 +13,7 @@ use super::{Action, Observation, Plan, Step, first_on_each_host};
 use crate::base::advice::{advice, zkctl};
 use crate::base::claim::Claim;
 use crate::base::failure::exit;
-use crate::base::finding::{Finding, Refusal};
+use crate::base::finding::Finding;
 use crate::hosts::agent::server_release::without_control_socket;
 use crate::hosts::agent::{Mode, Owner};
 use crate::hosts::facts::Standing;
@@ -232,7 +232,7 @@ fn stop(wanted: &Control, seen: &Observation, views: &[NodeView], due: Set, plan
                 what,
                 advice!("start other voters first, or {} to stop these nodes anyway", force),
             );
-            plan.refusals.push(Refusal::new(exit::QUORUM, finding));
+            plan.verdict.refuse(exit::QUORUM, [finding]);
         }
     }
     let mut left = due;
@@ -308,14 +308,14 @@ fn lead(seen: &Observation, views: &[NodeView], due: Set, plan: &mut Plan) {
     let names = seen.names(views, due);
     let concerned = views.iter().filter(|view| leads(view) || names.contains(&view.node.name));
     if let Some(finding) = crate::planner::releases::first_release(concerned) {
-        return plan.refusals.push(Refusal::new(exit::PREFLIGHT, finding));
+        return plan.verdict.refuse(exit::PREFLIGHT, [finding]);
     }
     for leader in views.iter().filter(|view| leads(view)) {
         if let Ok(facts) = &leader.facts
             && let Some(finding) = without_control_socket(facts)
         {
             let finding = finding.prefixed(&format!("{} leads, and ", leader.node.name));
-            return plan.refusals.push(Refusal::new(exit::FAILED, finding));
+            return plan.verdict.refuse(exit::FAILED, [finding]);
         }
     }
     let name = names.join(", ");
@@ -333,7 +333,7 @@ fn lead(seen: &Observation, views: &[NodeView], due: Set, plan: &mut Plan) {
         _ => Finding::error("it does not serve", look),
     };
     let finding = problem.prefixed(&format!("{name} cannot lead: "));
-    plan.refusals.push(Refusal::new(exit::QUORUM, finding));
+    plan.verdict.refuse(exit::QUORUM, [finding]);
 }
 
 /// Plans a restore of the nodes that `wanted` starts. An unreachable host is skipped if the others form a quorum: its server syncs
@@ -357,9 +357,7 @@ pub(crate) fn restore(wanted: &Control, backup: &Arc<Backup>, views: &[NodeView]
             "too few voters can be reached: the unreachable voters could keep serving with their old data",
             "",
         );
-        plan.refusals.push(Refusal::new(exit::QUORUM, finding));
-    }
-    if !plan.refusals.is_empty() {
+        plan.verdict.refuse(exit::QUORUM, [finding]);
         return plan;
     }
     let names = |which: &dyn Fn(&NodeView) -> bool| -> Vec<String> {
@@ -396,7 +394,7 @@ pub(crate) fn leave(name: &str, views: &[NodeView]) -> Plan {
         && let Some((up, needed)) = model.missing_without(server)
     {
         let finding = Finding::error(writes_stop(&[name.to_owned()], up, needed), "start other voters first");
-        plan.refusals.push(Refusal::new(exit::QUORUM, finding));
+        plan.verdict.refuse(exit::QUORUM, [finding]);
     }
     let writes = model.stop(server);
     let step = |action| Step::new(action, vec![name.to_owned()]);

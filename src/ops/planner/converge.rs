@@ -5,36 +5,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::connections::{self, Progress};
 use super::differences::{self, Need};
 use super::fitness::{self, needs_program};
-use super::goal::{AllowedChanges, Goal};
+use super::goal::Goal;
 use super::membership::Change;
 use super::model::{Set, each, set_of};
-use super::preparation::DatabaseChoices;
 use super::step::{PasswordSwitch, Update};
 use super::{Action, Observation, Plan, Step, admission, first_on_each_host, notes, reconfig_obstacles};
 use crate::base::advice::advice;
 use crate::base::claim::Claim;
 use crate::base::failure::exit;
-use crate::base::finding::{Finding, Verdict};
+use crate::base::finding::Finding;
 use crate::hosts::facts::Standing;
 use crate::hosts::facts::{NodeView, live_members, newest_members};
 use crate::identity::survivors::{self, Histories};
-use crate::identity::{attributes, behind, databases, older};
+use crate::identity::{DeployRequest, attributes, behind, databases, gone_flags, older};
 use crate::planner::releases;
 use zkctl_proto::config::{Member, MemberList, Role};
 use zkctl_proto::ids::Sid;
-
-/// A plan without refusals, and the findings about what would make its steps fail.
-pub(crate) struct JudgedPlan {
-    pub(crate) plan: Plan,
-    pub(crate) verdict: Verdict,
-}
-
-impl JudgedPlan {
-    /// The plan, with the findings as its refusals.
-    pub(crate) fn into_plan(self) -> Plan {
-        Plan { refusals: self.verdict.refusals(), ..self.plan }
-    }
-}
 
 /// What a command does before and after a deploy, in the same plan.
 #[derive(Clone, Copy, Default)]
@@ -45,56 +31,26 @@ pub(crate) struct OtherSteps<'a> {
     pub(crate) switch: Option<&'a PasswordSwitch>,
 }
 
-/// What decides with which databases the ensemble goes on.
-#[derive(Clone, Default)]
-pub(crate) struct Recovery {
-    pub(crate) choices: DatabaseChoices,
-    pub(crate) histories: Histories,
-    /// The arguments of the command, if that is a `move`.
-    pub(crate) move_arguments: Option<Vec<String>>,
-    /// Whether the command has `--allow-older`.
-    pub(crate) allows_older: bool,
-}
-
-impl Recovery {
-    pub(crate) fn attempt(&self) -> databases::Attempt {
-        let mut flags = self.choices.flags();
-        flags.extend(self.allows_older.then(|| "--allow-older".to_owned()));
-        databases::Attempt { flags, move_arguments: self.move_arguments.clone() }
-    }
-
-    pub(crate) fn without_keep_old(&self) -> databases::Attempt {
-        let mut attempt = self.attempt();
-        attempt.move_arguments.iter_mut().for_each(|arguments| arguments.retain(|word| word != "--keep-old"));
-        attempt
-    }
-}
-
 /// Plans a deploy among the `other` steps of a command. The rules must have found no contradiction in the facts.
-pub(crate) fn judged(
-    goal: &Goal,
-    other: OtherSteps<'_>,
-    recovery: &Recovery,
-    views: &[NodeView],
-) -> JudgedPlan {
+/// `histories` are those of the survivors after a loss of quorum.
+pub(crate) fn plan(goal: &Goal, other: OtherSteps<'_>, histories: &Histories, views: &[NodeView]) -> Plan {
     let goal = goal.next_stage(views);
-    let verdict = Verdict::refusing(exit::FAILED, reconfig_obstacles::other_weights(&goal, views));
-    let mut draft = Draft::observe(&goal, views, verdict);
+    let mut draft = Draft::observe(&goal, views);
+    draft.plan.verdict.refuse(exit::FAILED, reconfig_obstacles::other_weights(&goal, views));
     if other.stops_old_server {
         draft.predict_election();
     }
     draft.check_keep_old();
     draft.decide_on_founding();
-    if let Err(finding) = draft.add_recovery(recovery) {
-        let plan = Plan { dead_end: Some(*finding), ..Plan::default() };
-        return JudgedPlan { plan, verdict: Verdict::default() };
+    if let Err(finding) = draft.add_recovery(histories) {
+        return Plan { dead_end: Some(*finding), ..Plan::default() };
     }
 
     draft.add_moves();
-    draft.check_starts_outside_the_inventory(recovery);
+    draft.check_starts_outside_the_inventory();
     draft.check_restarts_outside_the_inventory();
     draft.note_quorum_loss();
-    draft.check_keep_old_in_recovery(recovery);
+    draft.check_keep_old_in_recovery();
     draft.compare_files();
     draft.add_file_steps();
     draft.add_connection_stages();
@@ -106,14 +62,14 @@ pub(crate) fn judged(
 
     draft.check_hosts();
     draft.add_notes();
-    JudgedPlan { plan: draft.plan, verdict: draft.verdict }
+    draft.plan
 }
 
 /// The inventory's members, and the servers that `--keep-old` must keep in the list as observers: with TLS or Kerberos, a leader
 /// refuses hosts that are not members.
 fn desired_members(goal: &Goal, views: &[NodeView]) -> MemberList {
     let mut list = goal.ensemble.members();
-    if goal.allowed.keep_old && goal.ensemble.nodes.iter().any(connections::authenticates_peers) {
+    if goal.request.keep_old && goal.ensemble.nodes.iter().any(connections::authenticates_peers) {
         let live = live_members(views).unwrap_or_default();
         let kept = views.iter().filter(|view| !view.in_inventory && view.is_running());
         for member in kept.filter_map(|view| live.get(view.node.sid)) {
@@ -124,7 +80,7 @@ fn desired_members(goal: &Goal, views: &[NodeView]) -> MemberList {
     list
 }
 
-/// A plan while the phases of `judged` build it.
+/// A plan while the phases of `plan` build it.
 struct Draft<'a> {
     goal: &'a Goal,
     views: &'a [NodeView],
@@ -133,13 +89,12 @@ struct Draft<'a> {
     /// The ensemble as it will be after the steps that are planned so far.
     predicted: Change,
     plan: Plan,
-    verdict: Verdict,
 }
 
 impl<'a> Draft<'a> {
     /// Builds the model of the ensemble, and marks the servers that must restart or may keep running.
-    fn observe(goal: &'a Goal, views: &'a [NodeView], verdict: Verdict) -> Draft<'a> {
-        let AllowedChanges { gone, keep_old, .. } = &goal.allowed;
+    fn observe(goal: &'a Goal, views: &'a [NodeView]) -> Draft<'a> {
+        let DeployRequest { gone, keep_old, .. } = &*goal.request;
         let mut seen = Observation::new(views, &desired_members(goal, views), gone);
         let waiting = behind::waiting_for_lost_voters(views);
         let is_outdated = |view: &&NodeView| must_restart(goal, view) || waiting.contains(&view.node.sid);
@@ -149,7 +104,7 @@ impl<'a> Draft<'a> {
         }
         let leaderless = seen.change.model.leader().is_none();
         let plan = Plan { leaderless, readdresses: seen.readdresses, ..Plan::default() };
-        Draft { goal, views, predicted: seen.change.clone(), seen, plan, verdict }
+        Draft { goal, views, predicted: seen.change.clone(), seen, plan }
     }
 
     /// Servers that serve without a leader in sight follow the one that is being replaced. They elect another when it stops.
@@ -162,25 +117,26 @@ impl<'a> Draft<'a> {
 
     /// `--keep-old` needs servers that can reconfig.
     fn check_keep_old(&mut self) {
-        if self.goal.allowed.keep_old && !self.seen.change.live {
+        if self.goal.request.keep_old && !self.seen.change.live {
             let what = "the old servers can keep serving without a vote only if all servers agree on the member list and \
                  support reconfigs. For reconfigs, zkctl's servers need release 0.2.0 or later, and Apache's need reconfigEnabled=true";
             let fix = "leave out --keep-old, or first upgrade the servers and complete any unfinished membership change";
-            self.verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix)]);
+            self.plan.verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix)]);
         }
     }
 
     /// A recovery gives its member list only to the nodes of the inventory, so an old server would never find the new leader.
-    fn check_keep_old_in_recovery(&mut self, recovery: &Recovery) {
+    fn check_keep_old_in_recovery(&mut self) {
         if !self.plan.may_lose_writes || self.seen.change.kept & self.seen.change.model.configured() == 0 {
             return;
         }
-        let gone = databases::gone_flags(self.goal.allowed.gone.iter().copied());
-        let survivor = recovery.choices.survivor.iter().flat_map(|name| ["--survivor", name]);
-        let command = recovery.without_keep_old().command().args(gone).args(survivor);
+        let request = &self.goal.request;
+        let gone = gone_flags(request.gone.iter().copied());
+        let survivor = request.survivor.iter().flat_map(|name| ["--survivor", name]);
+        let command = request.command_without_keep_old().args(gone).args(survivor);
         let what = "the old servers cannot keep serving after this recovery, because they would keep the old member list";
         let fix = advice!("leave out --keep-old, so that the move stops the old servers: `{}`", command);
-        self.verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix)]);
+        self.plan.verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix)]);
     }
 
     /// A deploy founds a new ensemble only if every node is known to have no data.
@@ -205,19 +161,17 @@ impl<'a> Draft<'a> {
     }
 
     /// After a permanent loss of quorum, lets the survivor with the newest data go on. Fails if no leader could be elected.
-    fn add_recovery(&mut self, recovery: &Recovery) -> Result<(), Box<Finding>> {
-        let Recovery { choices, histories, .. } = recovery;
+    fn add_recovery(&mut self, histories: &Histories) -> Result<(), Box<Finding>> {
         if !self.plan.leaderless || self.plan.initialize {
             return Ok(());
         }
-        let (views, gone, list) = (self.views, &self.goal.allowed.gone, self.seen.list_in_force());
-        let is_gone = |sid| gone.contains(&sid);
+        let (views, request, list) = (self.views, &self.goal.request, self.seen.list_in_force());
+        let is_gone = |sid| request.gone.contains(&sid);
         let has_survived = |sid| survivors::survivors(views).any(|view| view.node.sid == sid);
         let is_accounted_for = list.voters().all(|voter| is_gone(voter.sid) || has_survived(voter.sid));
         if histories.is_empty() || !is_accounted_for || list.is_quorum(has_survived) {
             // Without the survivors' files, the planner's moves let all surviving voters go on.
-            let shortage = databases::shortage(&list, views, is_gone, &recovery.attempt());
-            return shortage
+            return databases::shortage(&list, views, request)
                 .filter(|_| !self.seen.change.gives_up_a_majority())
                 .map_or(Ok(()), |finding| Err(finding.into()));
         }
@@ -227,8 +181,7 @@ impl<'a> Draft<'a> {
             !views.iter().any(|view| view.in_inventory && reconfig_obstacles::has_static_members(&view.node));
         let (_, voters) = self.seen.change.voters_and_survivors();
         let would_vote = |sid| self.servers(&[sid]) & voters != 0;
-        let named = choices.survivor.as_deref();
-        let chosen = survivors::choose(histories, views, named, &recovery.attempt(), gone, would_vote)?;
+        let chosen = survivors::choose(histories, views, request, would_vote)?;
         // An election among several voters need not hear the one with the newest data.
         let is_as_new = |server: usize| {
             histories.get(&self.seen.registry.sids[server]) == histories.get(&chosen.node.sid)
@@ -265,23 +218,22 @@ impl<'a> Draft<'a> {
     }
 
     /// A move writes no files for its old nodes, so it can start only those that are deployed.
-    fn check_starts_outside_the_inventory(&mut self, recovery: &Recovery) {
-        let Some(deploy) = recovery.attempt().deploy_of_old_nodes() else { return };
+    fn check_starts_outside_the_inventory(&mut self) {
+        let Some(deploy) = self.goal.request.deploy_of_old_nodes() else { return };
         let starts =
             |name: &String| self.plan.steps.iter().any(|step| step.starts() && step.nodes.contains(name));
         let lacks_files =
             |view: &&NodeView| !view.in_inventory && !view.is_deployed() && starts(&view.node.name);
         let Some(view) = self.views.iter().find(lacks_files) else { return };
         // If too few old voters have a database, deploying them would not bring their quorum back.
-        let is_gone = |sid| self.goal.allowed.gone.contains(&sid);
         let shortage = newest_members(self.views)
-            .and_then(|list| databases::shortage(&list, self.views, is_gone, &recovery.attempt()));
+            .and_then(|list| databases::shortage(&list, self.views, &self.goal.request));
         let finding = shortage.unwrap_or_else(|| {
             let what = "the move needs the vote of this old node, but it is not deployed";
             let fix = advice!("run `{}`, and then the move again", deploy.args(["--allow-older"]));
             Finding::error(what, fix).on(&view.node.name)
         });
-        self.verdict.refuse(exit::PREFLIGHT, [finding]);
+        self.plan.verdict.refuse(exit::PREFLIGHT, [finding]);
     }
 
     /// Without reconfigs, servers learn members only from zoo.cfg, which is not rewritten for a node outside the inventory.
@@ -304,7 +256,7 @@ impl<'a> Draft<'a> {
                     .on(&view.node.name)
             }
         };
-        self.verdict.refuse(exit::PREFLIGHT, [finding]);
+        self.plan.verdict.refuse(exit::PREFLIGHT, [finding]);
     }
 
     fn note_quorum_loss(&mut self) {
@@ -428,7 +380,7 @@ impl<'a> Draft<'a> {
         }
         obstacles.extend(reconfig_obstacles::obstacles(self.goal, self.views, self.plan.may_lose_writes));
         obstacles.extend(connections::obstacles(self.goal, self.views));
-        self.verdict.refuse(exit::PREFLIGHT, obstacles);
+        self.plan.verdict.refuse(exit::PREFLIGHT, obstacles);
     }
 
     fn add_notes(&mut self) {
@@ -451,7 +403,7 @@ impl<'a> Draft<'a> {
 
     /// The nodes outside the inventory that `--keep-old` leaves running.
     fn kept_nodes(&self) -> impl Iterator<Item = &'a NodeView> + use<'a> {
-        let keep_old = self.goal.allowed.keep_old;
+        let keep_old = self.goal.request.keep_old;
         self.views.iter().filter(move |view| keep_old && !view.in_inventory && view.is_deployed())
     }
 

@@ -293,7 +293,7 @@ fn has_cluster_file(view: &NodeView, text: &str) -> bool {
 fn expects_removed_node(goal: &Goal, view: &NodeView) -> bool {
     let history = MemberHistory::of(&goal.ensemble.name, std::slice::from_ref(view));
     goal.ensemble.removed.iter().any(|node| history.is_joining(node))
-        || !history.joining_among(&goal.allowed.gone, &goal.ensemble).is_empty()
+        || !history.joining_among(&goal.request.gone, &goal.ensemble).is_empty()
 }
 
 fn change(goal: &Goal, view: &NodeView, path: &str, old: Option<&str>, new: &str) -> Option<FileChange> {

@@ -33,7 +33,7 @@ pub(super) fn obstacles(goal: &Goal, view: &NodeView, uploads: bool) -> Vec<Find
         out.push(finding);
     }
     if let Some(dir) = view.unit_elsewhere()
-        && !goal.allowed.moves.contains(name)
+        && !goal.request.moves.contains(name)
     {
         let unit = NodeSpec::of(&goal.ensemble, &view.node).unit;
         let what = format!("{unit} on {host} runs a server in {dir}, not in {}", view.node.paths.dir);

@@ -10,7 +10,7 @@ use crate::engine::Installation;
 use crate::hosts::agent::sha256;
 use crate::hosts::facts::{ClusterFile, NodeView, own_line};
 use crate::hosts::transport::{Program, binaries};
-pub use crate::identity::attributes::AllowedChanges;
+use crate::identity::DeployRequest;
 use crate::identity::attributes::Wanted;
 use crate::inventory::{Engine, Ensemble, LISTEN_ON_ALL, Node, secrets};
 use crate::planner::render::{RenderError, Rendered, Renderer};
@@ -26,7 +26,8 @@ pub struct Goal {
     pub program: Arc<Program>,
     /// The archive of Apache ZooKeeper, if zkctl installs it somewhere.
     pub archive: Option<Arc<Program>>,
-    pub allowed: AllowedChanges,
+    /// The flags of the command. Its `gone` lacks the servers that have rejoined after a recovery.
+    pub request: Arc<DeployRequest>,
     /// The cluster's id: that of its nodes, or a new one.
     pub cluster_id: String,
     /// Keys and certificates that nodes get.
@@ -136,7 +137,7 @@ impl Goal {
             lists.any(|list| list.get(sid).is_some())
         };
         let may_run = |view: &NodeView| {
-            (view.is_deployed() || view.facts.is_err()) && !self.allowed.gone.contains(&view.node.sid)
+            (view.is_deployed() || view.facts.is_err()) && !self.request.gone.contains(&view.node.sid)
         };
         let leaving =
             views.iter().filter(|view| !view.in_inventory && (may_run(view) || listed(view.node.sid)));
@@ -146,7 +147,7 @@ impl Goal {
     }
 
     pub(crate) fn wanted(&self) -> Wanted<'_> {
-        Wanted { ensemble: &self.ensemble, allowed: &self.allowed }
+        Wanted { ensemble: &self.ensemble, request: &self.request }
     }
 
     /// The release that a node is to run: its current one, which `deploy` never changes, else the newest. `None` for a foreign

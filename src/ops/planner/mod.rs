@@ -36,20 +36,14 @@ use serde::Serialize;
 pub use differences::{FileChange, Need, NodePlan};
 use model::{Effect, bit};
 use observation::Observation;
-pub use preparation::DatabaseChoices;
 pub(crate) use step::Action;
 pub use step::Step;
 use step::voters;
 
-use crate::base::finding::{Finding, Refusal, Verdict};
+use crate::base::finding::{Finding, Verdict};
 use crate::hosts::facts::NodeView;
-use crate::identity::databases;
+use crate::identity::{DeployRequest, databases};
 use zkctl_proto::config::MemberList;
-
-/// Findings as refusals with one exit code.
-pub(crate) fn refusals(obstacles: impl IntoIterator<Item = Finding>, exit: u8) -> Vec<Refusal> {
-    Verdict::refusing(exit, obstacles).refusals()
-}
 
 /// What will be done, why, and what it does to the ensemble.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -61,7 +55,9 @@ pub struct Plan {
     pub notes: Vec<String>,
     /// Changes that cannot be made now, each with the reason.
     pub later: Vec<String>,
-    pub refusals: Vec<Refusal>,
+    /// What refuses the plan, and the warnings about it.
+    #[serde(rename = "refusals")]
+    pub verdict: Verdict,
     /// Why there are no steps: with the databases that are left, no leader can be elected.
     #[serde(skip)]
     pub(crate) dead_end: Option<Finding>,
@@ -81,13 +77,18 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// A plan without steps.
+    pub(crate) fn refused(verdict: Verdict) -> Plan {
+        Plan { verdict, ..Plan::default() }
+    }
+
     pub fn is_empty(&self) -> bool {
         self.steps.is_empty()
     }
 
     /// Whether the goal is reached: the plan has no steps, no refusals, and nothing postponed.
-    pub(crate) fn has_nothing_to_do(&self) -> bool {
-        self.is_empty() && self.refusals.is_empty() && self.later.is_empty()
+    pub fn has_nothing_to_do(&self) -> bool {
+        self.is_empty() && !self.verdict.refuses() && self.later.is_empty()
     }
 
     /// The worst effect of any step on writes.
@@ -110,9 +111,7 @@ impl Plan {
                 starts(now) && starts(then) && (&now.files, &now.release) == (&then.files, &then.release);
             now == then || (now.node == then.node && (now.need == Need::Nothing || starts_alike))
         };
-        later.refusals == self.refusals
-            && later.nodes.len() == self.nodes.len()
-            && self.nodes.iter().zip(&later.nodes).all(is_known)
+        later.nodes.len() == self.nodes.len() && self.nodes.iter().zip(&later.nodes).all(is_known)
     }
 
     /// Whether consent to this plan covers a step of a later one. The leader may have changed, and with it the order of
@@ -175,12 +174,7 @@ pub fn arithmetic(list: &MemberList) -> String {
 
 /// The finding if the voters can elect no leader, because too few of them have a database.
 pub(crate) fn shortage_of_databases(views: &[NodeView]) -> Option<Finding> {
-    databases::shortage(
-        &Observation::of(views).list_in_force(),
-        views,
-        |_| false,
-        &databases::Attempt::default(),
-    )
+    databases::shortage(&Observation::of(views).list_in_force(), views, &DeployRequest::default())
 }
 
 /// The finding if the running servers can elect no leader, because their databases are copies that wait for stopped voters.

@@ -17,7 +17,7 @@ use zkctl_proto::ids::Sid;
 /// Records the changes that must wait, and why. `end` is the state after the plan.
 pub(super) fn add_postponed(goal: &Goal, views: &[NodeView], end: &Change, plan: &mut Plan) {
     for view in views {
-        let (name, is_gone) = (&view.node.name, goal.allowed.gone.contains(&view.node.sid));
+        let (name, is_gone) = (&view.node.name, goal.request.gone.contains(&view.node.sid));
         match &view.facts {
             Err(why) if view.in_inventory && is_gone => plan.later.push(format!(
                 "{name}: {why}; if its host is permanently lost, remove the node from the inventory, and repeat the command"
@@ -191,7 +191,7 @@ pub(super) fn add_consequences(goal: &Goal, views: &[NodeView], members: &Member
         );
     }
     let is_away = |sid: &&Sid| !views.iter().any(|view| view.node.sid == **sid && view.facts.is_ok());
-    if plan.may_lose_writes && goal.allowed.gone.iter().any(|sid| is_away(&sid)) {
+    if plan.may_lose_writes && goal.request.gone.iter().any(|sid| is_away(&sid)) {
         plan.notes.push(
             "if the lost hosts come back, their servers form a second ensemble that accepts writes: keep \
              those hosts powered off until they are reinstalled"

@@ -11,27 +11,6 @@ use crate::identity::databases::{can_rejoin, has_stray_logs};
 use crate::identity::earlier::was_removed_by_hand;
 use crate::identity::{self, Evidence, Intent};
 
-/// What the operator has decided about the databases that a deploy finds.
-#[derive(Clone, Debug, Default)]
-pub struct DatabaseChoices {
-    /// `--set-aside`: the nodes that begin without the database in their directories, if they cannot use it. `None` for a
-    /// command that has no such flag.
-    pub set_aside: Option<BTreeSet<String>>,
-    /// `--adopt`: the ensemble begins with the stopped databases of another one.
-    pub adopt: bool,
-    /// `--survivor`: the node whose database goes on after a loss of quorum.
-    pub survivor: Option<String>,
-}
-
-impl DatabaseChoices {
-    /// The flags, for advice that repeats the command.
-    pub(super) fn flags(&self) -> Vec<String> {
-        let set_aside =
-            self.set_aside.iter().flatten().flat_map(|node| ["--set-aside".to_owned(), node.clone()]);
-        set_aside.chain(self.adopt.then(|| "--adopt".to_owned())).collect()
-    }
-}
-
 pub(crate) struct Preparation {
     pub(crate) steps: Vec<Step>,
     pub(crate) notes: Vec<String>,
@@ -39,8 +18,8 @@ pub(crate) struct Preparation {
     pub(crate) views: Vec<NodeView>,
 }
 
-pub(crate) fn prepare(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]) -> Preparation {
-    let adopts = choices.adopt && why_not_adoptable(views).is_none();
+pub(crate) fn prepare(goal: &Goal, views: &[NodeView]) -> Preparation {
+    let adopts = goal.request.adopt && why_not_adoptable(views).is_none();
     let mut preparation = Preparation { steps: Vec::new(), notes: Vec::new(), views: views.to_vec() };
     let (mut stopped, mut set_aside, mut adopted) = (Vec::new(), Vec::new(), Vec::new());
     // A copied zoo.cfg may name a port on which the original answers.
@@ -48,8 +27,8 @@ pub(crate) fn prepare(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]
     let may_stop = |view: &NodeView| is_idle(view) || is_given_up(view);
     for view in preparation.views.iter_mut().filter(|view| view.in_inventory && may_stop(view)) {
         let owner = Owner::new(&goal.ensemble.name, &goal.cluster_id, &view.node);
-        let is_named = choices.set_aside.iter().flatten().any(|name| *name == view.node.name);
-        let is_gone = goal.allowed.gone.contains(&view.node.sid);
+        let is_named = goal.request.set_aside.iter().flatten().any(|name| *name == view.node.name);
+        let is_gone = goal.request.gone.contains(&view.node.sid);
         let was_given_up = is_given_up(view);
         let is_set_aside = match view.judgement.standing {
             // By stopping these servers, the operator has chosen the leader's data.

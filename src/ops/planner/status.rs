@@ -19,37 +19,23 @@ pub use zkctl_reports::ensemble::{Health, NodeState, Row, Status, TlsState, TlsS
 
 const DAY_S: i64 = 24 * 60 * 60;
 
-/// The status of an ensemble, and the advice that its texts contain.
-pub struct Diagnosis {
-    pub status: Status,
-    /// `Status::summary` with its commands.
-    pub summary: Advice,
-    /// The remarks of the rows, but for those on the serving state.
-    pub findings: Vec<Finding>,
-}
-
 /// Computes the ensemble's health, its summary line and a row for each node.
 pub fn status(ensemble: &Ensemble, views: &[NodeView]) -> Status {
-    diagnose(ensemble, views).status
-}
-
-/// Like `status`, and keeps the advised commands.
-pub fn diagnose(ensemble: &Ensemble, views: &[NodeView]) -> Diagnosis {
-    diagnose_with(ensemble, views, |_| true)
+    status_with(ensemble, views, |_| true)
 }
 
 /// The status by an inventory that `deploy` would refuse for this reason. No row advises that command.
 pub(crate) fn status_without_deploy(ensemble: &Ensemble, views: &[NodeView], reason: &str) -> Status {
     let is_deploy = |command: &Arguments| command.first().is_some_and(|name| name == "deploy");
-    let mut status = diagnose_with(ensemble, views, |fix| !fix.commands().iter().any(is_deploy)).status;
+    let mut status = status_with(ensemble, views, |fix| !fix.commands().iter().any(is_deploy));
     status.summary += &format!("\n{reason}");
     status
 }
 
-fn diagnose_with(ensemble: &Ensemble, views: &[NodeView], is_useful: impl Fn(&Advice) -> bool) -> Diagnosis {
+fn status_with(ensemble: &Ensemble, views: &[NodeView], is_useful: impl Fn(&Advice) -> bool) -> Status {
     let live = live_members(views);
     let leader = views.iter().position(NodeView::says_it_leads);
-    let (mut nodes, mut findings) = (Vec::new(), Vec::new());
+    let mut nodes = Vec::new();
     let expected = expected_members(ensemble, views, live.as_ref());
     for (at, view) in views.iter().enumerate() {
         let mut of_node = match standing_remark(view) {
@@ -75,7 +61,6 @@ fn diagnose_with(ensemble: &Ensemble, views: &[NodeView], is_useful: impl Fn(&Ad
                 finding.fix = Advice::default();
             }
             add_remark(&mut row, &finding.to_string());
-            findings.push(finding.on(&view.node.name));
         }
         nodes.push(row);
     }
@@ -114,9 +99,7 @@ fn diagnose_with(ensemble: &Ensemble, views: &[NodeView], is_useful: impl Fn(&Ad
         );
     }
     let cluster = ensemble.name.clone();
-    let status =
-        Status { schema: 1, cluster, health, summary: summary.to_string(), tls: tls_states(views), nodes };
-    Diagnosis { status, summary, findings }
+    Status { schema: 1, cluster, health, summary: summary.to_string(), tls: tls_states(views), nodes }
 }
 
 /// The remark for a node that some commands may not act on.

@@ -5,16 +5,17 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::control::{Control, Verb};
-use super::goal::{AllowedChanges, Goal};
+use super::goal::Goal;
 use super::*;
+use crate::features::deploy_goal::DeployGoal;
 use crate::hosts::agent::protocol::{Answer, HostFacts, NodeFacts, ProcessFacts, TakenPort};
 use crate::hosts::agent::{Mode, Srvr, sha256};
 use crate::hosts::facts::Unreachable;
-use crate::hosts::transport::Program;
-use crate::identity::{MemberHistory, RecordedServer};
-use crate::inventory::{Node, parse};
+use crate::hosts::transport::{Fleet, Program, SshClient};
+use crate::identity::{Inquiry, MemberHistory, Project, RecordedServer};
+use crate::inventory::{Node, of_text, parse};
 use crate::planner::render::Renderer;
-use crate::rules::plans::{control, converge};
+use crate::rules::plans;
 use zkctl_proto::config::Role;
 use zkctl_proto::ids::Sid;
 
@@ -27,11 +28,29 @@ pub(crate) fn goal(text: &str) -> Goal {
         renderer: Arc::new(Renderer::new(None).unwrap()),
         program: Arc::new(Program::example()),
         archive: None,
-        allowed: AllowedChanges::default(),
+        request: Arc::default(),
         cluster_id: "c1".into(),
         certificates: BTreeMap::new(),
         adopted: BTreeMap::new(),
     }
+}
+
+/// Rules that need only the facts ask no host.
+fn idle_fleet() -> Arc<Fleet> {
+    Arc::new(Fleet::new(Arc::new(SshClient::default())))
+}
+
+/// The plan of a deploy, with the findings of the rules.
+pub(crate) fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
+    // The plan reads only `service.create_user` from the inventory.
+    let inventory = of_text(Path::new("inv"), PROD.to_owned(), Path::new("/")).unwrap();
+    let inquiry = Inquiry { fleet: &idle_fleet(), ensemble: &goal.ensemble, project: &Project::default() };
+    plans::of(DeployGoal::new(goal.clone()).trial(inquiry, &inventory, views))
+}
+
+fn control(wanted: &Control, views: &[NodeView]) -> Plan {
+    let inquiry = Inquiry { fleet: &idle_fleet(), ensemble: &wanted.ensemble, project: &Project::default() };
+    plans::control(inquiry, wanted, views)
 }
 
 fn view(node: &Node, facts: NodeFacts) -> NodeView {
@@ -114,7 +133,12 @@ fn shown(plan: &Plan) -> Vec<String> {
 }
 
 fn refused(plan: &Plan) -> String {
-    plan.refusals.iter().map(|r| format!("{} {}", r.exit, r.message())).collect::<Vec<_>>().join("\n")
+    plan.verdict
+        .refusals()
+        .iter()
+        .map(|(finding, exit)| format!("{exit} {finding}"))
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 #[test]
@@ -141,7 +165,7 @@ fn from_nothing_all_start_together_and_are_initialized() {
     let goal = goal(PROD);
     let plan = converge(&goal, &fresh(&goal));
     assert_eq!(shown(&plan), ["upload zk1 zk2 zk3", "start zk1 zk2 zk3"]);
-    assert!(plan.initialize && plan.refusals.is_empty());
+    assert!(plan.initialize && !plan.verdict.refuses());
     assert!(plan.nodes[0].files[0].diff.contains("+server.1=192.168.10.126:2182:2183"));
     // One of them may have data, for all that is known.
     let mut views = fresh(&goal);
@@ -157,7 +181,7 @@ fn a_second_deploy_does_nothing() {
     let goal = goal(PROD);
     let plan = converge(&goal, &running(&goal, "zk2"));
     assert!(
-        plan.is_empty() && plan.refusals.is_empty() && plan.later.is_empty() && !plan.initialize,
+        plan.is_empty() && !plan.verdict.refuses() && plan.later.is_empty() && !plan.initialize,
         "{plan:?}"
     );
 }
@@ -208,8 +232,9 @@ fn a_changed_identity_is_refused_until_it_is_allowed() {
     there[2] = fresh(&moved)[2].clone();
     let text = refused(&converge(&moved, &there));
     assert!(text.contains("would move from 192.168.10.128 to 192.168.8.14; if the host"), "{text}");
-    let allowed = AllowedChanges { moves: BTreeSet::from(["zk3".to_owned()]), ..AllowedChanges::default() };
-    assert_eq!(refused(&converge(&Goal { allowed, ..moved }, &there)), "");
+    let request =
+        Arc::new(DeployRequest { moves: BTreeSet::from(["zk3".to_owned()]), ..DeployRequest::default() });
+    assert_eq!(refused(&converge(&Goal { request, ..moved }, &there)), "");
 
     let data = goal(&PROD.replace("id: 3, host", "id: 3, paths: { data: /ssd/zk3 }, host"));
     let mut here = views.clone();
@@ -369,7 +394,7 @@ fn one_slow_session_is_no_reason_to_restart_all_at_once() {
     let plan = control(&wanted(Verb::Restart, &goal, &ALL), &views);
     assert_eq!(shown(&plan), ["restart zk2", "restart zk3", "restart zk1"]);
     // Nor is a server stopped that the quorum needs.
-    assert_eq!(control(&wanted(Verb::Stop, &goal, &ALL[..2]), &views).refusals[0].exit, 5);
+    assert_eq!(control(&wanted(Verb::Stop, &goal, &ALL[..2]), &views).verdict.refusals()[0].1, 5);
     cut_off(&mut views);
     assert_eq!(shown(&control(&wanted(Verb::Restart, &goal, &ALL), &views)), ["restart zk1 zk2 zk3"]);
 }
@@ -391,7 +416,7 @@ fn a_dead_host_is_in_the_way_of_its_own_node_only() {
     facts_mut(&mut views, "zk2").process = None;
     views[2].facts = Err(Unreachable::new("no route".into()));
     let plan = control(&wanted(Verb::Start, &goal, &["zk2", "zk3"]), &views);
-    assert_eq!((shown(&plan), plan.refusals.len()), (vec!["start zk2".to_owned()], 0));
+    assert_eq!((shown(&plan), plan.verdict.refusals().len()), (vec!["start zk2".to_owned()], 0));
     assert_eq!(plan.later, ["zk3: its host cannot be reached: no route"]);
 }
 
@@ -400,12 +425,15 @@ fn all_is_whatever_still_runs() {
     let goal = goal(PROD);
     let mut views = running(&goal, "zk1");
     facts_mut(&mut views, "zk3").process = None;
-    assert_eq!(control(&wanted(Verb::Stop, &goal, &["zk1"]), &views).refusals[0].exit, 5);
+    assert_eq!(control(&wanted(Verb::Stop, &goal, &["zk1"]), &views).verdict.refusals()[0].1, 5);
     let all = control(&wanted(Verb::Stop, &goal, &ALL), &views);
-    assert_eq!((shown(&all), all.refusals.len()), (vec!["stop zk2 gap".to_owned(), "stop zk1".into()], 0));
+    assert_eq!(
+        (shown(&all), all.verdict.refusals().len()),
+        (vec!["stop zk2 gap".to_owned(), "stop zk1".into()], 0)
+    );
     // A server on a host that is not seen may run.
     views[2].facts = Err(Unreachable::new("no route".into()));
-    assert_eq!(control(&wanted(Verb::Stop, &goal, &["zk1", "zk2"]), &views).refusals[0].exit, 5);
+    assert_eq!(control(&wanted(Verb::Stop, &goal, &["zk1", "zk2"]), &views).verdict.refusals()[0].1, 5);
 }
 
 #[test]
@@ -598,8 +626,8 @@ fn tls_between_servers_waits_for_one_that_cannot_be_reached() {
         assert!(!files.zoo_cfg.contains("sslQuorum") && files.zoo_cfg.contains("client.portUnification"));
     }
     // It may also be permanently lost.
-    let gone = AllowedChanges { gone: BTreeSet::from([Sid(1)]), ..AllowedChanges::default() };
-    let without = Goal { allowed: gone, ..locked };
+    let request = Arc::new(DeployRequest { gone: BTreeSet::from([Sid(1)]), ..DeployRequest::default() });
+    let without = Goal { request, ..locked };
     assert!(without.next_stage(&views).adopted.values().all(|[tls, _]| *tls > connections::Adoption::Off));
 }
 
@@ -608,9 +636,9 @@ fn tls_between_servers_waits_for_one_that_cannot_be_reached() {
 fn a_voter_that_does_not_find_the_leader_is_not_counted() {
     let goal = goal(PROD);
     let mut views = running(&goal, "zk3");
-    assert!(control(&wanted(Verb::Stop, &goal, &["zk2"]), &views).refusals.is_empty());
+    assert!(control(&wanted(Verb::Stop, &goal, &["zk2"]), &views).verdict.refusals().is_empty());
     facts_mut(&mut views, "zk1").answer = Answer::NotServing;
-    assert_eq!(control(&wanted(Verb::Stop, &goal, &["zk2"]), &views).refusals[0].exit, 5);
+    assert_eq!(control(&wanted(Verb::Stop, &goal, &["zk2"]), &views).verdict.refusals()[0].1, 5);
 }
 
 #[test]

@@ -12,7 +12,7 @@ use zkctl_proto::config::{Member, MemberList};
 
 /// Fails unless the host of the command's new node has answered.
 pub(super) async fn new_host_is_silent(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
-    let is_new = |view: &&NodeView| Some(view.node.name.as_str()) == situation.invocation().new_node;
+    let is_new = |view: &&NodeView| Some(view.node.name.as_str()) == situation.deploy().new_node;
     match situation.gathered.iter().find(is_new).and_then(NodeView::why_unknown) {
         Some(why) => Err(Failure::new(exit::PARTIAL, why).state("nothing was changed")),
         None => Ok(Vec::new()),
@@ -20,24 +20,23 @@ pub(super) async fn new_host_is_silent(situation: &Situation<'_>) -> Result<Vec<
 }
 
 pub(super) async fn unfinished_move(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
-    let (Deploy { goal, recovery, .. }, views) = (situation.deploy(), situation.gathered);
+    let (goal, views) = (situation.deploy().goal, situation.gathered);
     // A move cannot be completed after its hosts or its data are lost.
-    let is_lost = !goal.allowed.gone.is_empty()
+    let is_lost = !goal.request.gone.is_empty()
         || (views.iter().any(|view| view.facts.is_ok()) && !views.iter().any(NodeView::has_data));
-    if recovery.allows_older || is_lost || !goal.ensemble.leaving.is_empty() {
+    if goal.request.allow_older || is_lost || !goal.ensemble.leaving.is_empty() {
         return Ok(Vec::new());
     }
-    let inquiry = situation.ask();
+    let inquiry = situation.inquiry;
     Ok(Vec::from_iter(unfinished_move::finding(inquiry.project, inquiry.ensemble)))
 }
 
 pub(super) async fn older_inventory(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
-    let Deploy { goal, recovery, .. } = situation.deploy();
-    if recovery.allows_older {
+    let Deploy { goal, origin, .. } = situation.deploy();
+    if goal.request.allow_older {
         return Ok(Vec::new());
     }
-    let outdated =
-        situation.ask().outdated(situation.gathered, situation.invocation().origin, &goal.allowed.gone);
+    let outdated = situation.inquiry.outdated(situation.gathered, origin, &goal.request.gone);
     Ok(Vec::from_iter(outdated.map(|outdated| outdated.finding())))
 }
 
@@ -61,7 +60,7 @@ pub(super) fn two_leaders(views: &[NodeView]) -> Option<Finding> {
 
 /// If no node has data: the nodes that had some. An empty ensemble must not take the place of theirs.
 pub(super) fn vanished_databases(situation: &Situation<'_>) -> Vec<Finding> {
-    let (recovery, views) = (situation.deploy().recovery, &*situation.views);
+    let views = &*situation.views;
     if views.iter().any(|view| view.has_data() || view.is_half_restored()) {
         return Vec::new();
     }
@@ -70,7 +69,7 @@ pub(super) fn vanished_databases(situation: &Situation<'_>) -> Vec<Finding> {
         "no {node} has data, so an empty ensemble would be created. If disks are not \
          mounted, mount them and run `{}`. {}",
         zkctl!("restart"),
-        databases::without_survivors(views, &recovery.attempt())
+        databases::without_survivors(views, situation.request())
     ));
     let finding = |view: &NodeView| {
         let lack = Lack::of(view).filter(|lack| lack.is_loss())?;
@@ -120,12 +119,12 @@ fn missing_disk(view: &NodeView) -> Option<Finding> {
 }
 
 pub(super) fn nothing_to_move(situation: &Situation<'_>) -> Vec<Finding> {
-    let Deploy { goal, recovery, .. } = situation.deploy();
+    let goal = situation.deploy().goal;
     if !situation.plan().initialize || goal.ensemble.leaving.is_empty() {
         return Vec::new();
     }
     let what = "none of the old nodes has data, so there is nothing to move";
-    let deploy = recovery.attempt().deploy_of_old_nodes().unwrap_or_else(|| zkctl!("deploy"));
+    let deploy = goal.request.deploy_of_old_nodes().unwrap_or_else(|| zkctl!("deploy"));
     vec![Finding::error(what, advice!("`{}` says how to begin a new ensemble", deploy))]
 }
 
@@ -149,15 +148,15 @@ pub(super) async fn founding_beside_a_cluster(situation: &Situation<'_>) -> Resu
     let is_deployed = |name: &String| views.iter().any(|view| view.node.name == *name && view.is_deployed());
     let is_asked_for =
         plan.steps.iter().any(|step| step.changes_databases() && step.nodes.iter().any(is_deployed));
-    let is_check = situation.invocation().verb == "check";
-    let warning = situation.ask().move_target().filter(|_| is_check);
-    Ok(Vec::from_iter(warning.or_else(|| situation.ask().against_founding(views, is_asked_for))))
+    let is_check = situation.deploy().verb == "check";
+    let warning = situation.inquiry.move_target().filter(|_| is_check);
+    Ok(Vec::from_iter(warning.or_else(|| situation.inquiry.against_founding(views, is_asked_for))))
 }
 
 pub(super) async fn adoption_against_the_pin(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
     let adoptions = || situation.plan().steps.iter().filter(|step| matches!(step.action, Action::Adopt));
     let is_adopted = |view: &&NodeView| adoptions().any(|step| step.nodes.contains(&view.node.name));
-    Ok(Vec::from_iter(situation.ask().against_adoption(situation.gathered.iter().filter(is_adopted))))
+    Ok(Vec::from_iter(situation.inquiry.against_adoption(situation.gathered.iter().filter(is_adopted))))
 }
 
 /// A new server joins before an old one leaves, so their ports must differ. No server starts with a list in which they do not.

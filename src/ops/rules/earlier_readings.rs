@@ -13,9 +13,9 @@ use crate::inventory::Rereading;
 /// A finding for each node that holds the earlier reading of a value.
 pub(super) async fn findings(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
     let mut out = Vec::new();
-    for rereading in situation.invocation().inventory.rereadings() {
+    for rereading in situation.deploy().inventory.rereadings() {
         for view in situation.gathered.iter().filter(|view| view.in_inventory) {
-            if holds(situation.ask(), view, &rereading).await {
+            if holds(situation.inquiry, view, &rereading).await {
                 out.push(describe(&rereading).on(&view.node.name));
             }
         }

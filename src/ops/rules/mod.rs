@@ -22,7 +22,7 @@ mod table;
 #[cfg(test)]
 pub(crate) mod trace;
 
-pub(crate) use situation::{Deploy, Invocation, Situation};
+pub(crate) use situation::{Deploy, Situation};
 
 use self::table::{RULES, Rank, Rule, Test};
 use crate::base::failure::Failure;
@@ -34,16 +34,15 @@ use crate::planner::Plan;
 pub(crate) enum Depth {
     /// Those that ask no host. They are applied again before each step.
     Facts,
-    /// All rules. The situation needs an inquiry.
+    /// All rules.
     Probes,
 }
 
 /// What the table says about a situation.
 pub(crate) struct Ruling {
-    /// The command's plan, with only the planner's own refusals. It is empty if the facts leave nothing to plan.
+    /// The command's plan, with the findings of the rules before the planner's own. It has no steps if the facts leave nothing to plan.
     pub(crate) plan: Plan,
-    pub(crate) verdict: Verdict,
-    /// The verdict names a cause. The findings of further checks would only follow from it.
+    /// The verdict names a cause. The findings of the planner and of further checks would only follow from it.
     pub(crate) has_cause: bool,
     /// What the command will leave undone, although no plan shows it.
     pub(crate) postponed: Vec<String>,
@@ -80,7 +79,11 @@ pub(crate) async fn apply(mut situation: Situation<'_>, depth: Depth) -> Result<
         let refuses = add(rule, findings, &mut verdict);
         has_cause |= refuses && rule.rank == Rank::Cause;
     }
-    Ok(Ruling { plan: situation.into_plan(), verdict, has_cause, postponed })
+    let plan = situation.into_plan();
+    if !has_cause {
+        verdict.append(plan.verdict);
+    }
+    Ok(Ruling { plan: Plan { verdict, ..plan }, has_cause, postponed })
 }
 
 /// Adds a rule's findings to the verdict, and returns whether one of them refuses the command.

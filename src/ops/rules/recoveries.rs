@@ -1,6 +1,6 @@
 //! The rules for a deploy that goes on without some servers or databases.
 
-use super::{Deploy, Invocation, Situation};
+use super::{Deploy, Situation};
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Finding;
@@ -13,11 +13,10 @@ use zkctl_proto::ids::Sid;
 /// Fails if a server is alive whose id or vote the command gives to another.
 pub(super) async fn living_servers(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
     if !situation.subjects().any(|view| view.judgement.standing == Standing::Misplaced) {
-        let Invocation { gone, new_node, .. } = situation.invocation();
+        let (gone, new_node) = (&situation.request().gone, situation.deploy().new_node);
         // `replace` stops the old server itself.
-        let moved =
-            situation.deploy().goal.allowed.moves.iter().filter(|name| Some(name.as_str()) != new_node);
-        situation.ask().refuse_living(&situation.views, gone, &moved.cloned().collect()).await?;
+        let moved = situation.request().moves.iter().filter(|name| Some(name.as_str()) != new_node);
+        situation.inquiry.refuse_living(&situation.views, gone, &moved.cloned().collect()).await?;
     }
     Ok(Vec::new())
 }
@@ -29,7 +28,7 @@ fn is_empty(views: &[NodeView]) -> bool {
 
 /// Fails if the new server of a `replace` would find no database to copy.
 pub(super) async fn replacement_without_source(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
-    let Invocation { verb, new_node, stops_old_server, .. } = situation.invocation();
+    let Deploy { verb, new_node, stops_old_server, .. } = *situation.deploy();
     let has_data = situation.views.iter().any(NodeView::has_data);
     let has_no_source = is_empty(&situation.views) || (!has_data && stops_old_server);
     let Some(name) = new_node.filter(|_| has_no_source && verb == "replace") else { return Ok(Vec::new()) };
@@ -47,7 +46,7 @@ pub(super) async fn data_on_other_servers(situation: &Situation<'_>) -> Result<V
 
 pub(super) async fn recovery_beside_an_ensemble(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
     let (plan, views) = (situation.plan(), &situation.views);
-    let has_losses = !situation.invocation().gone.is_empty() || !views.iter().any(NodeView::has_data);
+    let has_losses = !situation.request().gone.is_empty() || !views.iter().any(NodeView::has_data);
     let gives_up_writes = has_losses && (plan.may_lose_writes || plan.initialize) && !is_empty(views);
     // Only the databases of nodes that have left an ensemble would serve.
     let revives = !views.iter().any(NodeView::is_deployed)
@@ -56,15 +55,14 @@ pub(super) async fn recovery_beside_an_ensemble(situation: &Situation<'_>) -> Re
 }
 
 async fn against_recovery(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
-    let (gone, files) = (situation.invocation().gone, situation.files.expect("a deploy can read databases"));
-    let names_survivor = situation.deploy().recovery.choices.survivor.is_some();
-    let finding = situation.ask().against_recovery(&situation.views, gone, names_survivor, files).await?;
+    let files = situation.files.expect("a deploy can read databases");
+    let finding = situation.inquiry.against_recovery(&situation.views, situation.request(), files).await?;
     Ok(Vec::from_iter(finding))
 }
 
 /// Whether the command is a recovery, or declares a server lost that an earlier recovery has given up.
 fn is_recovery(situation: &Situation<'_>) -> bool {
-    let gone = situation.invocation().gone;
+    let gone = &situation.request().gone;
     let is_repeated = || {
         let history = MemberHistory::of(situation.cluster, &situation.views);
         history.lost.iter().any(|it| gone.contains(&Sid(it.id)))
@@ -77,14 +75,14 @@ pub(super) async fn recovery_beside_lost_servers(situation: &Situation<'_>) -> R
     if !is_recovery(situation) {
         return Ok(Vec::new());
     }
-    Ok(Vec::from_iter(situation.ask().second_ensemble(&situation.views).await))
+    Ok(Vec::from_iter(situation.inquiry.second_ensemble(&situation.views).await))
 }
 
 pub(super) async fn returned_lost_servers(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
     if is_recovery(situation) {
         return Ok(Vec::new());
     }
-    Ok(Vec::from_iter(situation.ask().second_ensemble(&situation.views).await))
+    Ok(Vec::from_iter(situation.inquiry.second_ensemble(&situation.views).await))
 }
 
 /// The ensemble may be healthy elsewhere, so the database of a removed node is no reason for a recovery.
@@ -92,7 +90,7 @@ pub(super) fn dead_end_of_removed_nodes(situation: &Situation<'_>) -> Vec<Findin
     if situation.plan().dead_end.is_none() {
         return Vec::new();
     }
-    attributes::retired_with_data(situation.deploy().goal.wanted(), &situation.views)
+    attributes::retired_with_data(situation.wanted(), &situation.views)
 }
 
 /// Scripts know an interrupted restore by the exit code that a node with another id has.
@@ -106,7 +104,7 @@ pub(super) fn unasked_survivors(situation: &Situation<'_>) -> Vec<Finding> {
         return Vec::new();
     }
     let Deploy { goal, .. } = situation.deploy();
-    Vec::from_iter(survivors::unasked(&goal.ensemble, &situation.views, &goal.allowed.gone))
+    Vec::from_iter(survivors::unasked(&goal.ensemble, &situation.views, &goal.request.gone))
 }
 
 /// The findings about nodes that would start from an outdated copy of their database, while no leader can bring it up to date.
@@ -118,7 +116,7 @@ pub(super) async fn stale_copies(situation: &Situation<'_>) -> Result<Vec<Findin
     for view in survivors(views) {
         let original = match view.whereabouts.left_behind.clone() {
             Some(paths) => Some(Node { paths, ..view.node.clone() }),
-            None => situation.ask().original_of(situation.gathered, view).await,
+            None => situation.inquiry.original_of(situation.gathered, view).await,
         };
         let Some(original) = original else { continue };
         let (new, Paths { data, txlog, .. }) = (view.database_dirs(), &original.paths);

@@ -14,27 +14,26 @@ pub(super) async fn running_elsewhere(situation: &Situation<'_>) -> Result<Vec<F
     // Other commands fail at a node that cannot be reached, after they have stopped the others.
     let is_taken_for_stopped = |view: &&NodeView| view.facts.is_ok() || situation.intent == Intent::Replace;
     let nodes: Vec<NodeView> = situation.subjects().filter(is_taken_for_stopped).cloned().collect();
-    Ok(situation.ask().running_elsewhere(&situation.views, &nodes).await)
+    Ok(situation.inquiry.running_elsewhere(&situation.views, &nodes).await)
 }
 
 pub(super) async fn unseen_on_former_hosts(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
     let nodes: Vec<&NodeView> = situation.subjects().collect();
-    Ok(situation.ask().unseen_on_former_hosts(&situation.views, &nodes).await)
+    Ok(situation.inquiry.unseen_on_former_hosts(&situation.views, &nodes).await)
 }
 
 /// Fails if a server that `replace` cannot reach is alive. Without a quorum, `replace` fails for that reason.
 pub(super) async fn replaced_server_lives(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
-    if acknowledges_writes(&situation.views) && situation.plan().refusals.is_empty() {
+    if acknowledges_writes(&situation.views) && !situation.plan().verdict.refuses() {
         for view in situation.subjects().filter(|view| view.facts.is_err()) {
-            situation.ask().refuse_if_alive(&situation.views, view).await?;
+            situation.inquiry.refuse_if_alive(&situation.views, view).await?;
         }
     }
     Ok(Vec::new())
 }
 
 pub(super) fn destroys_voters_of_another_list(situation: &Situation<'_>) -> Vec<Finding> {
-    let older = situation.inquiry.and_then(|inquiry| inquiry.refused_as_older(&situation.views));
-    let older = older.filter(|older| older.has_other_members);
+    let older = situation.inquiry.refused_as_older(&situation.views).filter(|older| older.has_other_members);
     let is_of_this_ensemble = |view: &&NodeView| view.in_inventory || !is_given_up(view);
     let own: Vec<NodeView> = situation.views.iter().filter(is_of_this_ensemble).cloned().collect();
     Vec::from_iter(voters_of_another_list(situation.cluster, older.as_ref(), &own))

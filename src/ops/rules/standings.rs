@@ -5,8 +5,7 @@ use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::hosts::facts::{NodeView, Service, Standing};
 use crate::identity::databases::{self, has_stray_logs};
-use crate::identity::{Intent, permits, unreadable};
-use crate::planner::DatabaseChoices;
+use crate::identity::{DeployRequest, Intent, permits, unreadable};
 use crate::planner::preparation::{is_given_up, why_not_adoptable};
 
 const KEEP_FOREIGN_DATA: &str = "leave out --data, or correct the inventory; before you delete those files by hand, check \
@@ -38,19 +37,19 @@ pub(super) fn unconfirmed_loss(situation: &Situation<'_>) -> Vec<Finding> {
 
 /// Like `unconfirmed_loss`, for a deploy with `--gone`. Scripts know a refused recovery by its own exit code.
 pub(super) fn unconfirmed_loss_in_recovery(situation: &Situation<'_>) -> Vec<Finding> {
-    if situation.deploy().goal.allowed.gone.is_empty() { Vec::new() } else { unconfirmed_loss(situation) }
+    if situation.request().gone.is_empty() { Vec::new() } else { unconfirmed_loss(situation) }
 }
 
 /// The findings about the nodes that a deploy may not act on, each with what a deploy can do about its node.
 pub(super) fn against_deploy(situation: &Situation<'_>) -> Vec<Finding> {
-    let (choices, views) = (&situation.deploy().recovery.choices, &*situation.views);
+    let (request, views) = (situation.request(), &*situation.views);
     let mut refused: Vec<NodeView> = forbidden(situation).cloned().collect();
     if refused.is_empty() {
         return Vec::new();
     }
     let adoption = match why_not_adoptable(views) {
         None => "; to start this cluster with that data, for example from copied disks or after a `destroy`, pass --adopt".to_owned(),
-        Some(why) if choices.adopt => format!("; --adopt cannot be used for these databases, because {why}"),
+        Some(why) if request.adopt => format!("; --adopt cannot be used for these databases, because {why}"),
         Some(_) => String::new(),
     };
     let of_inventory = |is_wanted: fn(&NodeView) -> bool| {
@@ -67,7 +66,7 @@ pub(super) fn against_deploy(situation: &Situation<'_>) -> Vec<Finding> {
             Standing::GivenUp if view.in_inventory => advice!(
                 "that database may have writes that the recovered ensemble lacks. To rename it and let the node join as a \
                  new server, {}",
-                again_with_set_aside(choices, &of_inventory(is_given_up))
+                again_with_set_aside(request, &of_inventory(is_given_up))
             ),
             Standing::GivenUp => format!(
                 "power its host off, and add --gone {}. To use the host again, list the node in the inventory",
@@ -77,7 +76,7 @@ pub(super) fn against_deploy(situation: &Situation<'_>) -> Vec<Finding> {
                 "if the wrong disk is mounted, mount the right one. If the directory belongs to another ensemble that is \
                  stopped, give this node a different directory in the inventory. To rename that database and start \
                  without it, {}{adoption}",
-                with_set_aside(choices, &of_inventory(|view| view.judgement.standing == Standing::ForeignDatabase))
+                with_set_aside(request, &of_inventory(|view| view.judgement.standing == Standing::ForeignDatabase))
             ),
             _ => continue,
         };
@@ -89,7 +88,7 @@ pub(super) fn against_deploy(situation: &Situation<'_>) -> Vec<Finding> {
 pub(super) fn unreadable_databases(situation: &Situation<'_>) -> Vec<Finding> {
     let views = &*situation.views;
     let is_recovery = situation.intent == Intent::Deploy
-        && !situation.deploy().goal.allowed.gone.is_empty()
+        && !situation.request().gone.is_empty()
         && !views.iter().any(NodeView::says_it_leads);
     let is_served = situation.intent == Intent::UseData && views.iter().any(NodeView::is_running);
     if is_served || (views.iter().any(NodeView::has_data) && !is_recovery) {
@@ -100,24 +99,24 @@ pub(super) fn unreadable_databases(situation: &Situation<'_>) -> Vec<Finding> {
 
 /// The nodes whose servers would refuse to start.
 pub(super) fn stray_logs(situation: &Situation<'_>) -> Vec<Finding> {
-    let choices = &situation.deploy().recovery.choices;
+    let request = situation.request();
     let nodes: Vec<&NodeView> = situation.listed().filter(|view| has_stray_logs(view)).collect();
-    nodes.iter().filter_map(|view| databases::stray_logs(view, with_set_aside(choices, &nodes))).collect()
+    nodes.iter().filter_map(|view| databases::stray_logs(view, with_set_aside(request, &nodes))).collect()
 }
 
 /// The advice to set the databases of these nodes aside.
-fn again_with_set_aside(choices: &DatabaseChoices, nodes: &[&NodeView]) -> Advice {
+fn again_with_set_aside(request: &DeployRequest, nodes: &[&NodeView]) -> Advice {
     let names = nodes.iter().map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(",");
     let deploy = zkctl!("deploy", "--set-aside", names);
-    match choices.set_aside {
+    match request.set_aside {
         Some(_) => deploy.worded(format!("run the command again with --set-aside {names}")),
         None => advice!("run `{}`", deploy),
     }
 }
 
 /// Like `again_with_set_aside`, but the servers that serve must be stopped first.
-fn with_set_aside(choices: &DatabaseChoices, nodes: &[&NodeView]) -> Advice {
-    let again = again_with_set_aside(choices, nodes);
+fn with_set_aside(request: &DeployRequest, nodes: &[&NodeView]) -> Advice {
+    let again = again_with_set_aside(request, nodes);
     let running: Vec<&str> = nodes
         .iter()
         .filter(|view| view.service() != Service::No)

@@ -111,7 +111,7 @@ pub(super) fn separate_quorums(situation: &Situation<'_>) -> Vec<Finding> {
 
 /// It also binds a recovery, which would otherwise go on from the outdated databases.
 pub(super) fn unrecovered_data(situation: &Situation<'_>) -> Option<Finding> {
-    let inquiry = situation.ask();
+    let inquiry = situation.inquiry;
     let finding = inquiry.project.against_unrecovered_data(inquiry.ensemble, situation.gathered)?;
     situation.plan().steps.iter().any(Step::starts).then_some(finding)
 }
@@ -122,7 +122,7 @@ pub(super) async fn beside_an_ensemble(situation: &Situation<'_>) -> Result<Vec<
     if plan.may_lose_writes || !plan.steps.iter().any(Step::starts) {
         return Ok(Vec::new());
     }
-    Ok(Vec::from_iter(situation.ask().against_start(situation.gathered).await))
+    Ok(Vec::from_iter(situation.inquiry.against_start(situation.gathered).await))
 }
 
 /// The findings about nodes whose databases a restore could not replace, or that would keep their old data.

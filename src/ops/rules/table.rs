@@ -1,5 +1,7 @@
 //! The rules in their order. The first refusal gives a command its exit code.
 
+use std::collections::BTreeSet;
+
 use super::{Situation, deploys, earlier_readings, recoveries, removals, standings, starts};
 use crate::base::failure::Failure;
 use crate::base::failure::exit::{FAILED, PARTIAL, PREFLIGHT, QUORUM};
@@ -77,7 +79,7 @@ pub(super) const RULES: &[Rule] = &[
     rule("a move is unfinished, or has given the votes to other servers", &[Stop, Start, Upgrade, Lead, Restore, Destroy, DestroyData], WARNS, Detail,
         Probe(|it| Box::pin(async { Ok(Vec::from_iter(unfinished_or_moved(it))) }))),
     rule("a node that ssh cannot reach leads beside another leader", &[UseData], &[PREFLIGHT], Cause,
-        Probe(|it| Box::pin(async { Ok(Vec::from_iter(it.ask().second_leader(&it.views).await)) }))),
+        Probe(|it| Box::pin(async { Ok(Vec::from_iter(it.inquiry.second_leader(&it.views).await)) }))),
     rule("a node is half restored", &[Start, Upgrade, Lead], &[PREFLIGHT], Cause,
         Facts(starts::half_restored)),
     rule("too few voters have a database to start", &[Start], &[FAILED], Cause,
@@ -131,9 +133,9 @@ pub(super) const RULES: &[Rule] = &[
     rule("two servers lead", &[Deploy], &[FAILED], Cause,
         Facts(|it| Vec::from_iter(deploys::two_leaders(&it.views)))),
     rule("the votes are with unlisted servers", &[Deploy], &[FAILED], Cause,
-        Facts(|it| Vec::from_iter(attributes::unknown_voters(&it.deploy().goal.allowed.gone, it.cluster, &it.views)))),
+        Facts(|it| Vec::from_iter(attributes::unknown_voters(&it.request().gone, it.cluster, &it.views)))),
     rule("stopped old nodes of a move have new addresses or directories", &[Deploy], &[FAILED], Cause,
-        Facts(|it| Vec::from_iter(attributes::displaced_old_nodes(it.wanted(), &it.deploy().recovery.attempt(), &it.views)))),
+        Facts(|it| Vec::from_iter(attributes::displaced_old_nodes(it.wanted(), &it.views)))),
     rule("a node's id was given to another server", &[Deploy], &[FAILED], Cause,
         Facts(|it| Vec::from_iter(attributes::id_of_a_successor(it.wanted(), &it.views)))),
     rule("all databases have vanished", &[Deploy], &[FAILED], Cause,
@@ -183,7 +185,7 @@ pub(super) const RULES: &[Rule] = &[
 
     // What would split the ensemble or lose writes, whatever else is wrong.
     rule("the leader has not noticed that its quorum is lost", &[Deploy], &[QUORUM], Always,
-        Probe(|it| Box::pin(async { Ok(Vec::from_iter(gone::leader_without_quorum(&it.views, it.invocation().gone))) }))),
+        Probe(|it| Box::pin(async { Ok(Vec::from_iter(gone::leader_without_quorum(&it.views, &it.request().gone))) }))),
     rule("a recovery would go on beside a quorum, or without newer data", &[Deploy], &[QUORUM, PARTIAL], Always,
         Probe(|it| Box::pin(recoveries::recovery_beside_an_ensemble(it)))),
     rule("a recovery finds servers running that were declared lost before", &[Deploy], &[QUORUM], Always,
@@ -199,10 +201,10 @@ pub(super) const RULES: &[Rule] = &[
 ];
 
 fn unknown_voters(situation: &Situation<'_>) -> Option<Finding> {
-    attributes::unknown_voters(&situation.ask().project.gone, situation.cluster, &situation.views)
+    attributes::unknown_voters(&BTreeSet::new(), situation.cluster, &situation.views)
 }
 
 fn unfinished_or_moved(situation: &Situation<'_>) -> Option<Finding> {
-    let inquiry = situation.ask();
+    let inquiry = situation.inquiry;
     unfinished_move::finding(inquiry.project, inquiry.ensemble).or_else(|| unknown_voters(situation))
 }

@@ -9,9 +9,7 @@ use crate::runner::event::Question;
 
 /// Fails unless the consent to `agreed` covers the whole of `plan`, which was made under the locks.
 pub(super) fn check_plan(agreed: &Plan, plan: &Plan) -> Result<(), Failure> {
-    if let Some(failure) = Failure::refused(&plan.refusals) {
-        return Err(failure);
-    }
+    plan.verdict.result()?;
     if let Some(step) = plan.steps.iter().find(|step| !agreed.allows(step)) {
         return Err(not_agreed(agreed, step, &[]).state("nothing was changed"));
     }

@@ -87,11 +87,6 @@ pub enum Approval {
 pub trait Approver: Send + Sync {
     fn approve(&self, question: &Question) -> Approval;
 
-    /// Whether an inventory may be deployed that is older than the ensemble (`--allow-older`).
-    fn allows_older_inventory(&self) -> bool {
-        false
-    }
-
     /// Whether a change of engine may lose the effect of this setting (`--accept-setting`).
     fn accepts_setting(&self, _key: &str) -> bool {
         false

@@ -9,6 +9,7 @@
 pub mod audit;
 mod bystanders;
 mod callbacks;
+mod checks;
 mod consent;
 mod engine_change;
 pub mod event;
@@ -21,23 +22,22 @@ pub(crate) mod other_users;
 pub(crate) mod restartable;
 mod steps;
 
+pub(crate) use checks::checked_plan;
 pub(crate) use consent::changed_since;
 pub(crate) use final_check::{runs, serves};
 pub(crate) use operation::{Facts, Operation, reachable_nodes};
-pub(crate) use steps::execute;
+pub(crate) use steps::{execute, plan};
 
 use std::sync::Arc;
 
 use self::other_users::Extent;
 use self::steps::Completion;
 use crate::base::failure::{Failure, exit};
-use crate::base::finding::Verdict;
-use crate::hosts::facts::NodeView;
 use crate::identity::Intent;
 use crate::planner::Plan;
 use crate::planner::causes::add_danger;
 use crate::planner::status::status;
-use crate::rules::{self, Depth, Ruling};
+use crate::rules::Ruling;
 use crate::runner::event::{Event, Question};
 use crate::runner::executor::Executor;
 use crate::runner::job::{Job, Outcome, confirm, program};
@@ -65,14 +65,18 @@ async fn stages<O: Operation>(
     goal: impl FnOnce(&O::Facts) -> Result<O, Failure>,
 ) -> Result<Outcome, Failure> {
     let executor = executor(job)?;
-    let facts = O::Facts::gather(&executor).await;
+    let mut facts = O::Facts::gather(&executor).await;
     let mut operation = goal(&facts)?;
-    operation.look_closer(&facts).await;
-    let (mut plan, unseen) = checked_plan(job, &operation, &facts).await?;
-
+    operation.look_closer(&mut facts).await;
+    let situation = steps::situation(&operation, &facts);
+    let intent = situation.intent;
+    let own_checks = async |plan: &Plan| operation.check(plan, &facts).await;
+    let Ruling { mut plan, postponed: unseen, .. } =
+        checked_plan(job, situation, Extent::Plan, own_checks).await?;
+    job.context.report_all(plan.verdict.warnings(), Event::Warning);
     plan.later.extend(unseen.iter().cloned());
 
-    let is_refused = !plan.refusals.is_empty();
+    let is_refused = plan.verdict.refuses();
     let question = if is_refused { None } else { operation.question(&plan, &facts) };
     if question.is_some() {
         job.context.reporter.report(&Event::Plan(&plan));
@@ -104,7 +108,7 @@ async fn stages<O: Operation>(
     completion.postponed.retain(|reason| !unseen.contains(reason));
     completion.postponed.extend(unseen);
     job.remember_recovery(&completion.views);
-    if operation.situation(&facts).intent() == Intent::Deploy {
+    if intent == Intent::Deploy {
         job.inquiry().note_content(&completion.views);
     }
     let mut status = status(&job.ensemble, &completion.views);
@@ -117,38 +121,6 @@ async fn stages<O: Operation>(
     })
 }
 
-/// The plan to show to the operator, with the refusals of all checks, and what the rules postpone. Reports the warnings.
-async fn checked_plan<O: Operation>(
-    job: &Job<'_>,
-    operation: &O,
-    facts: &O::Facts,
-) -> Result<(Plan, Vec<String>), Failure> {
-    let situation = steps::situation(operation, facts, job.inquiry());
-    // One host does not keep a command from the others, unless the command would found the ensemble.
-    let is_founding =
-        situation.intent() == Intent::Deploy && !facts.views().iter().any(NodeView::is_deployed);
-    let subjects: Vec<NodeView> = situation.subjects().cloned().collect();
-    if is_founding || subjects.iter().all(|view| view.facts.is_err()) {
-        let refusals = Verdict::refusing(exit::PREFLIGHT, other_users::occupied(&subjects)).refusals();
-        if !refusals.is_empty() {
-            return Ok((Plan { refusals, ..Plan::default() }, Vec::new()));
-        }
-    }
-    let Ruling { mut plan, mut verdict, has_cause, postponed } =
-        rules::apply(situation, Depth::Probes).await?;
-    if !has_cause {
-        verdict.append(operation.check(facts).await?);
-    }
-    if verdict.includes_planner || has_cause {
-        plan.refusals.clear();
-    }
-    verdict.append(restartable::check(job, &plan, facts.views()).await);
-    verdict.append(other_users::check(job, &plan, facts.views(), Extent::Plan).await);
-    plan.refusals.extend(verdict.refusals());
-    job.context.report_all(verdict.warnings(), Event::Warning);
-    Ok((plan, postponed))
-}
-
 /// The stages that run under the locks. `answered` is the question by which the operator agreed to the plan.
 async fn run_locked<O: Operation>(
     executor: Executor,
@@ -158,16 +130,16 @@ async fn run_locked<O: Operation>(
 ) -> Result<Completion, Failure> {
     // The facts from before the question and the locks may be minutes old.
     let facts = operation.observe(&executor).await;
-    let plan = steps::plan(operation, &facts, executor.inquiry());
+    let mut plan = plan(operation, &facts);
     consent::check_plan(agreed, &plan)?;
     consent::check_question(answered, operation.question(&plan, &facts).as_ref())?;
 
-    operation.begin(&facts)?;
+    operation.begin(&mut plan, &facts)?;
     if !plan.is_empty() {
         let executor = operation.equip(executor.clone());
         tokio::join!(executor.mark_directories(facts.views()), executor.index_directories(facts.views()));
     }
-    match execute(&executor, operation, agreed, facts).await {
+    match execute(&executor, operation, agreed, facts, plan).await {
         Ok(completion) => Ok(completion),
         Err(failure) => Err(operation.recover(operation.equip(executor), failure).await),
     }

@@ -51,22 +51,22 @@ pub(crate) trait Operation: Sync {
     fn verify(&self, facts: &Self::Facts) -> Result<(), Failure>;
 
     /// The checks of the hosts that need more than the planner's facts. A rule of identity or recovery belongs into `rules`.
-    async fn check(&self, _facts: &Self::Facts) -> Result<Verdict, Failure> {
-        Ok(Verdict::default())
+    async fn check(&self, _plan: &Plan, _facts: &Self::Facts) -> Verdict {
+        Verdict::default()
     }
 
     /// Shows a plan about which no question is asked.
     fn announce(&self, context: &Context, plan: &Plan) {
         let mut shown = plan.clone();
-        if !plan.refusals.is_empty() {
+        if plan.verdict.refuses() {
             // A refusal leads with its cause. `--dry-run` shows the differences too.
             shown.nodes.clear();
         }
         context.reporter.report(&Event::Plan(&shown));
     }
 
-    /// Finds out what the plan needs only in the situation that these facts show.
-    async fn look_closer(&mut self, _facts: &Self::Facts) {}
+    /// Finds out what the plan needs only in the situation that the first facts show.
+    async fn look_closer(&mut self, _facts: &mut Self::Facts) {}
 
     /// Gathers fresh facts.
     async fn observe(&mut self, executor: &Executor) -> Self::Facts {
@@ -83,8 +83,9 @@ pub(crate) trait Operation: Sync {
         executor
     }
 
-    /// Runs before the first step, with the facts that were gathered under the locks.
-    fn begin(&mut self, _facts: &Self::Facts) -> Result<(), Failure> {
+    /// Runs before the first step, with the facts that were gathered under the locks. It may refuse their plan, whose steps it must not
+    /// outdate.
+    fn begin(&mut self, _plan: &mut Plan, _facts: &Self::Facts) -> Result<(), Failure> {
         Ok(())
     }
 

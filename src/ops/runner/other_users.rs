@@ -127,8 +127,8 @@ fn judge(view: &NodeView, work: &Work, found: &OtherUsers, extent: Extent) -> Ve
 }
 
 /// The findings about the nodes in whose place a stranger has records or a server. They have no facts, and so get no step.
-pub(crate) fn occupied(views: &[NodeView]) -> impl Iterator<Item = Finding> {
-    let nodes = views.iter().filter(|view| view.in_inventory);
+pub(crate) fn occupied<'a>(views: impl Iterator<Item = &'a NodeView>) -> impl Iterator<Item = Finding> {
+    let nodes = views.filter(|view| view.in_inventory);
     nodes.filter_map(|view| Some(view.extra.stranger.as_ref()?.finding().on(&view.node.name)))
 }
 

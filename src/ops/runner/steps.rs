@@ -13,7 +13,7 @@ use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
 use crate::base::operator::operator_here;
 use crate::hosts::facts::{self, Contact, NodeView};
-use crate::identity::{self, Inquiry, MemberHistory};
+use crate::identity::{self, MemberHistory};
 use crate::inventory::Node;
 use crate::planner::goal::Goal;
 use crate::planner::preparation::is_given_up;
@@ -36,32 +36,29 @@ pub(crate) struct Completion {
     pub(super) views: Vec<NodeView>,
 }
 
-pub(super) fn situation<'a, O: Operation>(
-    operation: &'a O,
-    facts: &'a O::Facts,
-    inquiry: Inquiry<'a>,
-) -> Situation<'a> {
-    operation.situation(facts).with_inquiry(inquiry).planned_by(|| operation.plan(facts))
+pub(super) fn situation<'a, O: Operation>(operation: &'a O, facts: &'a O::Facts) -> Situation<'a> {
+    operation.situation(facts).planned_by(|| operation.plan(facts))
 }
 
 /// The operation's plan, refused if the facts break a rule, or if it would stop a server that it cannot start again.
-pub(super) fn plan<O: Operation>(operation: &O, facts: &O::Facts, inquiry: Inquiry<'_>) -> Plan {
-    let mut plan = plans::of(situation(operation, facts, inquiry));
-    plan.refusals.extend(restartable::by_facts(&plan, facts.views()).refusals());
+pub(crate) fn plan<O: Operation>(operation: &O, facts: &O::Facts) -> Plan {
+    let mut plan = plans::of(situation(operation, facts));
+    plan.verdict.append(restartable::by_facts(&plan, facts.views()));
     plan
 }
 
-/// Executes a plan that the operator agreed to, and makes the final check. `facts` must have been gathered under the locks.
+/// Executes a plan that the operator agreed to, and makes the final check. `facts` must have been gathered under the locks,
+/// and `plan` is the plan for these facts.
 pub(crate) async fn execute<O: Operation>(
     executor: &Executor,
     operation: &mut O,
     agreed: &Plan,
     mut facts: O::Facts,
+    mut plan: Plan,
 ) -> Result<Completion, Failure> {
     let mut run = Run::new(operation.equip(executor.clone()), agreed, facts.views());
     loop {
-        let plan = plan(operation, &facts, executor.inquiry());
-        if let Some(failure) = Failure::refused(&plan.refusals) {
+        if let Err(failure) = plan.verdict.result() {
             return Err(failure.state(run.describe_state(&plan).await).next(AGAIN));
         }
 
@@ -81,6 +78,7 @@ pub(crate) async fn execute<O: Operation>(
         }
 
         facts = operation.observe(&run.executor).await;
+        plan = self::plan(operation, &facts);
     }
 }
 
@@ -90,11 +88,11 @@ fn is_declared_lost(goal: &Goal, plan: &Plan, views: &[NodeView], sid: Sid, cont
     let is_replacement = |view: &NodeView| {
         let own_time = identity::joined(std::slice::from_ref(view)).remove(&sid);
         let is_same_member = view.is_deployed() && view.has_data() && own_time == view.node.joined;
-        let is_moved = goal.allowed.moves.contains(&view.node.name) && view.node.host != contact.host;
+        let is_moved = goal.request.moves.contains(&view.node.name) && view.node.host != contact.host;
         view.in_inventory && view.facts.is_ok() && view.node.sid == sid && is_moved && !is_same_member
     };
     let stops_old_server = plan.steps.iter().any(|step| matches!(step.action, Action::RetireReplaced(_)));
-    goal.allowed.gone.contains(&sid) || (views.iter().any(is_replacement) && !stops_old_server)
+    goal.request.gone.contains(&sid) || (views.iter().any(is_replacement) && !stops_old_server)
 }
 
 /// Leaves out the nodes that the plan takes from a second ensemble. Their records may look newer than this ensemble's.
@@ -133,12 +131,12 @@ impl<'a> Run<'a> {
             history.note_content(&executor.ensemble, views, operator_here(), utc_now());
             if agreed.may_lose_writes {
                 history.recoveries.push(facts::new_id());
-                history.recovered_without = goal.allowed.gone.iter().map(|sid| sid.0).collect();
+                history.recovered_without = goal.request.gone.iter().map(|sid| sid.0).collect();
             }
             if agreed.initialize {
                 history.founding = Some(facts::new_id());
             }
-            history.give_up_joining(&goal.allowed.gone, &executor.ensemble);
+            history.give_up_joining(&goal.request.gone, &executor.ensemble);
             history.note_losses(&executor.ensemble, views, agreed.may_lose_writes, |sid, contact| {
                 is_declared_lost(goal, agreed, views, sid, contact)
             });

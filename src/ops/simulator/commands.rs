@@ -21,12 +21,8 @@ use crate::features::backup::retention::purge_beside;
 use crate::features::backup::store::{Stage, pack_stage};
 use crate::features::backup::{Copied, backup, restore};
 use crate::features::check::{check, exit_code};
-use crate::features::{
-    self, Context, ControlOptions, ConvergeOptions, MemberChange, NewMember, Outcome, Verb,
-};
+use crate::features::{self, Context, ControlOptions, DeployRequest, MemberChange, NewMember, Outcome, Verb};
 use crate::inventory::Engine;
-use crate::planner::DatabaseChoices;
-use crate::planner::goal::AllowedChanges;
 use crate::planner::status::Status;
 use crate::runner::event::{Approval, Approver, Event, Question, Reporter};
 use zkctl_proto::config::Role;
@@ -87,7 +83,6 @@ impl Ran {
 #[derive(Default)]
 struct Terminal {
     ran: Mutex<Ran>,
-    allows_older: bool,
 }
 
 impl Terminal {
@@ -134,10 +129,6 @@ impl Approver for Terminal {
     fn approve(&self, question: &Question) -> Approval {
         self.print(&question.text);
         Approval::Yes
-    }
-
-    fn allows_older_inventory(&self) -> bool {
-        self.allows_older
     }
 }
 
@@ -210,7 +201,7 @@ pub(super) fn run(
     checkout.write_to(&directory);
     git::simulate(checkout.branch.to_string(), checkout.history(&line.inventory(checkout)));
     let session = Session::new(network.clone(), interruption);
-    let terminal = Arc::new(Terminal { allows_older: line.has("--allow-older"), ..Terminal::default() });
+    let terminal = Arc::new(Terminal::default());
     let context = Context {
         directory: directory.clone(),
         argument: Some(line.inventory(checkout).into()),
@@ -282,20 +273,21 @@ async fn execute(
 async fn change(line: &Line, context: &Context) -> Result<Outcome, Failure> {
     let from = line.values("--from").next().map(PathBuf::from);
     let gone: Vec<String> = line.values("--gone").filter(|value| !value.is_empty()).collect();
-    let gone = features::gone_ids(context, &gone, from.as_deref()).await?;
-    let (moves, keep_old) = (line.values("--allow-move").collect(), line.has("--keep-old"));
-    let allowed = AllowedChanges { moves, gone, keep_old };
-    let options = &ConvergeOptions { allowed, ..ConvergeOptions::default() };
-    let choices = &DatabaseChoices {
+    let request = &DeployRequest {
+        moves: line.values("--allow-move").collect(),
+        gone: features::gone_ids(context, &gone, from.as_deref()).await?,
+        survivor: line.values("--survivor").next(),
         set_aside: Some(line.values("--set-aside").collect()),
         adopt: line.has("--adopt"),
-        survivor: line.values("--survivor").next(),
+        allow_older: line.has("--allow-older"),
+        keep_old: line.has("--keep-old"),
+        ..DeployRequest::default()
     };
     let name = line.operands.first().cloned().unwrap_or_default();
     let host = line.values("--host").next().unwrap_or_default();
     let nodes = ControlOptions { nodes: line.operands.clone(), force: line.has("--force"), dry_run: false };
     let change = match line.verb.as_str() {
-        "deploy" => return features::deploy(context, options, choices).await,
+        "deploy" => return features::deploy(context, request).await,
         "start" => return features::control(context, Verb::Start, &nodes).await,
         "stop" => return features::control(context, Verb::Stop, &nodes).await,
         "restart" => return features::control(context, Verb::Restart, &nodes).await,
@@ -306,9 +298,9 @@ async fn change(line: &Line, context: &Context) -> Result<Outcome, Failure> {
         "migrate" => {
             let engine =
                 if line.values("--to").any(|to| to == "apache") { Engine::Apache } else { Engine::Zkctl };
-            return features::migrate(context, options, engine, &line.operands).await;
+            return features::migrate(context, request, engine, &line.operands).await;
         }
-        "move" => return features::move_ensemble(context, options, choices, &from.unwrap()).await,
+        "move" => return features::move_ensemble(context, request, &from.unwrap()).await,
         "add" => MemberChange::Add {
             new: NewMember { name, host, ..NewMember::default() },
             role: Role::Participant,
@@ -319,7 +311,7 @@ async fn change(line: &Line, context: &Context) -> Result<Outcome, Failure> {
         "replace" => MemberChange::Replace { name, host, address: None, ports: [None; 3] },
         other => panic!("the simulator has no command {other}"),
     };
-    features::change_members(context, options, choices, &change).await
+    features::change_members(context, request, &change).await
 }
 
 /// A file that counts as another zkctl binary.

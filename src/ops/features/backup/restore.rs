@@ -126,8 +126,8 @@ impl Operation for Restore<'_> {
 
     fn situation<'a>(&'a self, views: &'a Vec<NodeView>) -> Situation<'a> {
         match self.progress {
-            Progress::Replaced => Situation::of_control(&self.wanted, views),
-            _ => Situation::of_restore(&self.wanted, views),
+            Progress::Replaced => Situation::of_control(self.job.inquiry(), &self.wanted, views),
+            _ => Situation::of_restore(self.job.inquiry(), &self.wanted, views),
         }
     }
 
@@ -147,15 +147,15 @@ impl Operation for Restore<'_> {
         plan
     }
 
-    async fn check(&self, views: &Vec<NodeView>) -> Result<Verdict, Failure> {
-        Ok(Verdict::refusing(exit::PREFLIGHT, lacking_room(views, &self.manifest.contents)))
+    async fn check(&self, _: &Plan, views: &Vec<NodeView>) -> Verdict {
+        Verdict::refusing(exit::PREFLIGHT, lacking_room(views, &self.manifest.contents))
     }
 
     fn question(&self, _: &Plan, views: &Vec<NodeView>) -> Option<Question> {
         Some(question(&self.job.ensemble.name, views))
     }
 
-    fn begin(&mut self, views: &Vec<NodeView>) -> Result<(), Failure> {
+    fn begin(&mut self, _: &mut Plan, views: &Vec<NodeView>) -> Result<(), Failure> {
         self.wanted
             .nodes
             .retain(|name| views.iter().any(|view| view.node.name == *name && view.facts.is_ok()));

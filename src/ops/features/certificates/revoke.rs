@@ -160,7 +160,7 @@ impl Operation for Revocation<'_> {
     const FINAL_WAIT: Duration = Duration::from_secs(60);
 
     fn situation<'a>(&'a self, survey: &'a Survey) -> Situation<'a> {
-        Situation::new(self.rollout.cluster(), Intent::Stop, &survey.views)
+        Situation::new(self.rollout.job.inquiry(), Intent::Stop, &survey.views)
     }
 
     fn plan(&self, survey: &Survey) -> Plan {
@@ -173,8 +173,8 @@ impl Operation for Revocation<'_> {
         Some(Question::plain(&self.question))
     }
 
-    fn begin(&mut self, survey: &Survey) -> Result<(), Failure> {
-        self.rollout.begin(survey)
+    fn begin(&mut self, plan: &mut Plan, survey: &Survey) -> Result<(), Failure> {
+        self.rollout.begin(plan, survey)
     }
 
     fn before_step(&mut self, step: &Step, _: &Survey) -> Result<(), Failure> {

@@ -9,7 +9,7 @@ use super::in_use;
 use super::trust::Trust;
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
-use crate::base::finding::{Finding, Refusal};
+use crate::base::finding::Finding;
 use crate::base::pem::certificates_in;
 use crate::hosts::agent::protocol::{NodeSpec, Request, Response};
 use crate::hosts::facts::{NodeView, live_members};
@@ -178,7 +178,7 @@ impl Stage {
 
 /// The stages of one command.
 pub(super) struct Rollout<'a> {
-    job: &'a Job<'a>,
+    pub(super) job: &'a Job<'a>,
     stages: Vec<Stage>,
     /// How many of them are done. `None` until the rollout begins.
     done: Option<usize>,
@@ -201,23 +201,18 @@ impl<'a> Rollout<'a> {
         &self.stages[self.done.unwrap_or(0)..]
     }
 
-    pub(super) fn cluster(&self) -> &str {
-        &self.job.ensemble.name
-    }
-
     /// The steps that are left. Taking the survey has made zkctl's servers read their files.
     pub(super) fn plan(&self, survey: &Survey) -> Plan {
         let mut plan = Plan::default();
         if self.has_begun() {
-            let refusal = |what| Refusal::new(exit::PARTIAL, Finding::error(what, ""));
-            plan.refusals.extend(self.unsettled(survey).into_iter().map(refusal));
+            self.refuse_unsettled(&mut plan, survey);
         }
         let restart = |plan: &mut Plan, is_due: &dyn Fn(&Server) -> bool| {
             if !self.restarts {
                 return;
             }
             let Some(wanted) = survey.restart(self.job, is_due) else { return };
-            let Plan { steps, notes, refusals, .. } = control(&wanted, &survey.views);
+            let Plan { steps, notes, verdict, .. } = control(self.job.inquiry(), &wanted, &survey.views);
             let due = survey.servers.iter().filter(|server| is_due(server));
             let why = due.filter_map(|server| {
                 Some(format!("{} restarts to read its files: {}", server.node.name, server.silence()?))
@@ -225,8 +220,8 @@ impl<'a> Rollout<'a> {
             let notes: Vec<String> = why.chain(notes).filter(|note| !plan.notes.contains(note)).collect();
             plan.notes.extend(notes);
             plan.steps.extend(steps);
-            if plan.refusals.is_empty() {
-                plan.refusals = refusals;
+            if !plan.verdict.refuses() {
+                plan.verdict = verdict;
             }
         };
         restart(&mut plan, &Server::needs_restart);
@@ -240,8 +235,8 @@ impl<'a> Rollout<'a> {
         plan
     }
 
-    /// Why no further step may begin: a server does not use its files, or that is not known.
-    fn unsettled(&self, survey: &Survey) -> Vec<String> {
+    /// No further step may begin if a server does not use its files, or if that is not known.
+    fn refuse_unsettled(&self, plan: &mut Plan, survey: &Survey) {
         // A server that has reported before may just be slow. It is not restarted, and nothing is concluded about it.
         let was_silent = |server: &&Server| {
             self.before.iter().any(|then| then.node.sid == server.node.sid && then.silence().is_some())
@@ -253,13 +248,14 @@ impl<'a> Rollout<'a> {
             reasons.extend(survey.unreachable());
             reasons.extend(silent);
         }
-        reasons
+        plan.verdict.refuse(exit::PARTIAL, reasons.into_iter().map(|what| Finding::error(what, "")));
     }
 
     /// Fails if the hosts' files have changed since the stages were made.
-    pub(super) fn begin(&mut self, survey: &Survey) -> Result<(), Failure> {
+    pub(super) fn begin(&mut self, plan: &mut Plan, survey: &Survey) -> Result<(), Failure> {
         let files = |server: &Server| (server.node.sid, server.trust.clone(), server.certificate.clone());
         self.done = Some(0);
+        self.refuse_unsettled(plan, survey);
         if survey.servers.iter().map(files).eq(self.before.iter().map(files)) {
             Ok(())
         } else {

@@ -21,7 +21,7 @@ use super::{base, hosts, invalid, issue_to, outdated, own_place};
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::clock::unix_seconds;
 use crate::base::failure::{Failure, exit};
-use crate::base::finding::{Finding, Refusal};
+use crate::base::finding::Finding;
 use crate::base::git_ignore;
 use crate::base::pem::NEXT_AUTHORITY;
 use crate::identity::Intent;
@@ -133,7 +133,7 @@ impl Operation for Rotating<'_> {
     type Facts = Survey;
 
     fn situation<'a>(&'a self, survey: &'a Survey) -> Situation<'a> {
-        Situation::new(self.rollout.cluster(), Intent::Stop, &survey.views)
+        Situation::new(self.rollout.job.inquiry(), Intent::Stop, &survey.views)
     }
 
     fn plan(&self, survey: &Survey) -> Plan {
@@ -148,8 +148,7 @@ impl Operation for Rotating<'_> {
             if !options.force && !clients.is_empty() {
                 let force = zkctl!("tls", "rotate", "--finish", "--force").worded("add --force");
                 let fix = advice!("{}; or {} to drop the old CA anyway", renew_clients(), force);
-                plan.refusals
-                    .push(Refusal::new(exit::PREFLIGHT, Finding::error(clients.join("\n") + "\n", fix)));
+                plan.verdict.refuse(exit::PREFLIGHT, [Finding::error(clients.join("\n") + "\n", fix)]);
             }
             if options.force {
                 plan.notes.extend(clients);
@@ -167,8 +166,8 @@ impl Operation for Rotating<'_> {
         (!plan.is_empty()).then(|| Question::plain(&self.question))
     }
 
-    fn begin(&mut self, survey: &Survey) -> Result<(), Failure> {
-        self.rollout.begin(survey)?;
+    fn begin(&mut self, plan: &mut Plan, survey: &Survey) -> Result<(), Failure> {
+        self.rollout.begin(plan, survey)?;
         self.written.as_ref().map_or(Ok(()), |file| self.rotation.prepare(file, self.stored.as_deref()))
     }
 

@@ -21,12 +21,13 @@ use std::path::Path;
 pub use crate::hosts::facts::host_report::{
     CheckedDirectory, Dial, HostReport, Listener, Reach, clock, dial, disks, read, ways,
 };
-pub(crate) use preflight::Preflight;
+pub(crate) use preflight::{Preflight, name_port_holders};
 pub use run::{Checked, check};
 
 use conditions::Conditions;
 
 use crate::base::advice::{Advice, advice, zkctl};
+use crate::base::finding::Verdict;
 pub use crate::base::finding::{Finding, Severity};
 use crate::hosts::facts::{NodeView, Service};
 use crate::inventory::{Become, Node};
@@ -77,12 +78,16 @@ enum Blocks {
 /// Collects findings, and merges identical ones from several hosts.
 struct Findings<'a> {
     goal: &'a Goal,
-    all: Vec<Finding>,
+    all: Verdict,
     /// With the index of the finding in `all`.
     blocked: Vec<(usize, Blocks)>,
 }
 
 impl Findings<'_> {
+    fn new(goal: &Goal) -> Findings<'_> {
+        Findings { goal, all: Verdict::default(), blocked: Vec::new() }
+    }
+
     /// Whether a node's unit hides this file from its server.
     fn hides(&self, view: &NodeView, path: &str) -> bool {
         let is_in_tmp = ["/tmp", "/var/tmp"].iter().any(|tmp| Path::new(path).starts_with(tmp));
@@ -111,20 +116,8 @@ impl Findings<'_> {
 
     /// Adds a finding about `nodes`, and returns its index. `new` names no nodes itself.
     fn merge(&mut self, nodes: &[String], new: Finding) -> usize {
-        let at = self.all.iter().position(|known| known.is_like(&new)).unwrap_or(self.all.len());
-        if at == self.all.len() {
-            self.all.push(new);
-        }
-        let finding = &mut self.all[at];
-        for node in nodes.iter().filter_map(|name| self.goal.ensemble.node(name)) {
-            if !finding.nodes.contains(&node.name) {
-                finding.nodes.push(node.name.clone());
-            }
-            if !finding.hosts.contains(&node.host) {
-                finding.hosts.push(node.host.clone());
-            }
-        }
-        at
+        let nodes = nodes.iter().filter(|name| self.goal.ensemble.node(name).is_some()).cloned().collect();
+        self.all.add(Finding { nodes, ..new }, None)
     }
 }
 

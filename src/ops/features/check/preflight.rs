@@ -5,6 +5,7 @@
 //! changing an ensemble.
 
 use std::collections::BTreeSet;
+use std::slice;
 use std::sync::Arc;
 
 use super::run::ask_all;
@@ -12,11 +13,11 @@ use super::{Blocks, CheckedHost, Findings, of_hosts};
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Verdict};
 use crate::features::check::other_engine;
-use crate::features::deploy_goal::DeployGoal;
-use crate::hosts::facts::live_members;
-use crate::hosts::facts::{NodeView, named_files};
+use crate::hosts::facts::host_report::{HostReport, inspect, read};
+use crate::hosts::facts::{NodeView, live_members, named_files};
 use crate::inventory::{Connection, Ensemble, Inventory, Node};
-use crate::planner::converge::{JudgedPlan, obstacles};
+use crate::planner::converge::obstacles;
+use crate::planner::goal::Goal;
 use crate::planner::preparation::prepare;
 use crate::planner::{Plan, Step, service_user};
 use crate::runner::job::Job;
@@ -26,26 +27,21 @@ use zkctl_proto::config::Role;
 pub(crate) struct Preflight<'a> {
     pub(crate) job: &'a Job<'a>,
     pub(crate) inventory: &'a Inventory,
-    pub(crate) goal: &'a DeployGoal,
+    pub(crate) goal: &'a Goal,
     /// For `zkctl check`: says why hosts cannot be asked, and times each disk by writing a file, which nothing else may do before
     /// consent.
     pub(crate) is_check: bool,
 }
 
 impl Preflight<'_> {
-    pub(crate) async fn verdict(&self, views: &[NodeView]) -> Verdict {
-        let Preflight { job, inventory, .. } = *self;
-        let goal = &*self.goal.state;
-        let mut verdict = Verdict::default();
-        verdict.includes_planner = true;
+    pub(crate) async fn verdict(&self, plan: &Plan, views: &[NodeView]) -> Verdict {
+        let Preflight { job, inventory, goal, .. } = *self;
         let new_users = service_user::to_create(inventory, views);
-        let views = service_user::as_if_created(inventory, views);
-        let (mut hosts, mut conditions) = self.ask(&views).await;
+        let views = &service_user::as_if_created(inventory, views);
+        let (mut hosts, mut conditions) = self.ask(views).await;
         conditions.new_users.clone_from(&new_users);
-        let views = &with_port_holders(&views, &hosts);
-        let JudgedPlan { plan, verdict: of_planner, .. } = self.goal.plan(inventory, views, None);
-        verdict.append(of_planner);
-        verdict.warn(obstacles(goal, &prepare(goal, &self.goal.recovery.choices, views).views));
+        let mut verdict = Verdict::default();
+        verdict.warn(obstacles(goal, &prepare(goal, views).views));
 
         let touched = plan.touched();
         let is_touched = |finding: &Finding| finding.nodes.iter().any(|node| touched.contains(node.as_str()));
@@ -53,9 +49,9 @@ impl Preflight<'_> {
         verdict.refuse(exit::PREFLIGHT, fatal);
         verdict.warn(others);
 
-        let needs = Needs::of(&job.ensemble, views, &plan);
+        let needs = Needs::of(&job.ensemble, views, plan);
         let sort = |hosts: &[CheckedHost], conditions: &_| {
-            let mut out = Findings { goal, all: Vec::new(), blocked: Vec::new() };
+            let mut out = Findings::new(goal);
             of_hosts(&mut out, views, hosts, conditions);
             needs.sort(out)
         };
@@ -78,7 +74,7 @@ impl Preflight<'_> {
         let Preflight { job, goal, .. } = *self;
         let mut found =
             named_files::look(&job.fleet, &job.ensemble, &reachable(&job.ensemble, views).nodes).await;
-        found.extend(other_engine::prove(job, &goal.state.renderer, views, &found).await);
+        found.extend(other_engine::prove(job, &goal.renderer, views, &found).await);
         found
     }
 
@@ -105,18 +101,21 @@ fn reachable(ensemble: &Ensemble, views: &[NodeView]) -> Ensemble {
     reachable
 }
 
-/// A copy of the facts that names the process on each taken port, which those of a host without an agent do not.
-fn with_port_holders(views: &[NodeView], hosts: &[CheckedHost]) -> Vec<NodeView> {
-    let mut views = views.to_vec();
-    for view in &mut views {
-        let home = hosts.iter().find(|host| host.has(&view.node));
-        let Some(Ok(report)) = home.map(|host| &host.report) else { continue };
-        for taken in view.facts.iter_mut().flat_map(|facts| &mut facts.taken_ports) {
+/// Names the process on each taken port, which the facts of a host without an agent do not.
+pub(crate) async fn name_port_holders(job: &Job<'_>, views: &mut [NodeView]) {
+    for NodeView { node, facts, .. } in views.iter_mut().filter(|view| view.in_inventory) {
+        let Ok(facts) = facts else { continue };
+        if facts.taken_ports.iter().all(|taken| taken.by.is_some()) {
+            continue;
+        }
+        let output = job.fleet.run(&job.ensemble, node, inspect(slice::from_ref(node), false)).await;
+        let mut report = HostReport::default();
+        read(&mut report, &String::from_utf8_lossy(&output.map(|output| output.stdout).unwrap_or_default()));
+        for taken in &mut facts.taken_ports {
             let listener = report.listeners.iter().find(|listener| listener.port == taken.port);
             taken.by = taken.by.take().or_else(|| listener?.by.clone());
         }
     }
-    views
 }
 
 /// What a plan needs in order to succeed.
@@ -161,7 +160,7 @@ impl<'a> Needs<'a> {
     /// Splits the findings into those that make the plan fail, and the others.
     pub(super) fn sort(&self, found: Findings<'_>) -> (Vec<Finding>, Vec<Finding>) {
         let (mut fatal, mut others) = (Vec::new(), Vec::new());
-        for (at, finding) in found.all.into_iter().enumerate() {
+        for (at, finding) in found.all.into_findings().enumerate() {
             let is_fatal = found.blocked.iter().any(|(of, blocks)| *of == at && self.includes(blocks));
             if is_fatal { &mut fatal } else { &mut others }.push(finding);
         }

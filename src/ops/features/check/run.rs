@@ -9,22 +9,21 @@ use tokio::task::JoinSet;
 use super::conditions::Conditions;
 use super::kerberos_script::{self, KerberosReport};
 use super::{
-    CheckedHost, HostReport, Preflight, Reach, Trouble, admin_port, clock, lacks_quorum, read,
-    readable_secrets, watchdogs, ways,
+    CheckedHost, HostReport, Preflight, Reach, Trouble, admin_port, clock, lacks_quorum, name_port_holders,
+    read, readable_secrets, watchdogs, ways,
 };
 use crate::base::failure::{Failure, exit};
-use crate::base::finding::{Finding, Severity, Verdict};
+use crate::base::finding::{Finding, Severity};
 use crate::features::deploy_goal::GoalInputs;
 use crate::hosts::facts::host_report::inspect;
 use crate::hosts::transport::{Command, Fleet, Output, by_host};
+use crate::identity::DeployRequest;
 use crate::inventory::{Ensemble, Node};
 use crate::planner::Plan;
-use crate::planner::goal::AllowedChanges;
-use crate::rules::{self, Depth, Invocation, Ruling};
+use crate::runner::checked_plan;
 use crate::runner::event::Event;
 use crate::runner::job::{Context, chosen, in_order};
 use crate::runner::other_users::{self, Extent};
-use crate::runner::restartable;
 
 #[derive(Clone, Debug)]
 pub struct Checked {
@@ -41,8 +40,9 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     let (_, inventory) = context.inventory()?;
     context.warn(&inventory.warnings);
     let nodes = chosen(&inventory.ensemble, names)?;
+    let request = &DeployRequest::default();
     let inputs =
-        GoalInputs::load(context, &inventory, inventory.ensemble.clone(), None, BTreeSet::new()).await?;
+        GoalInputs::load(context, &inventory, inventory.ensemble.clone(), request, BTreeSet::new()).await?;
     let job = &inputs.job;
     let cluster = job.ensemble.name.clone();
     let text = "asking its hosts".to_owned();
@@ -52,31 +52,20 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
         // It may have been an election.
         views = job.settled_facts().await;
     }
-    let mut goal = inputs.goal(AllowedChanges::default(), &views);
-    goal.recovery.allows_older = context.approver.allows_older_inventory();
+    name_port_holders(job, &mut views).await;
+    let goal = inputs.goal(&views);
     let mut findings = Vec::from_iter(goal.certificate_failure.as_ref().map(Finding::of_ensemble));
-    let invocation = Invocation {
-        verb: "check",
-        inventory: &inventory,
-        origin: &job.ensemble.members(),
-        gone: &BTreeSet::new(),
-        new_node: None,
-        stops_old_server: false,
-    };
-    let situation = goal.situation(invocation, &views).with_inquiry(job.inquiry()).with_files(job);
-    let situation = situation.planned_by(|| goal.plan(&inventory, &views, None).plan);
-    let (plan, mut verdict) = match rules::apply(situation, Depth::Probes).await {
-        Ok(Ruling { plan, verdict, has_cause: true, .. }) => (plan, verdict),
-        Ok(Ruling { plan, mut verdict, has_cause: false, .. }) => {
-            let preflight = Preflight { job, inventory: &inventory, goal: &goal, is_check: true };
-            verdict.append(preflight.verdict(&views).await);
-            (plan, verdict)
+    let situation = goal.trial(job.inquiry(), &inventory, &views).with_files(job);
+    let preflight = Preflight { job, inventory: &inventory, goal: &goal.state, is_check: true };
+    let own_checks = async |plan: &Plan| preflight.verdict(plan, &views).await;
+    let mut verdict = match checked_plan(job, situation, Extent::Everything, own_checks).await {
+        Ok(ruling) => ruling.plan.verdict,
+        Err(failure) => {
+            findings.push(Finding::of_ensemble(&failure));
+            other_users::check(job, &Plan::default(), &views, Extent::Everything).await
         }
-        Err(failure) => (Plan::default(), Verdict::refusing(exit::FAILED, [Finding::of_ensemble(&failure)])),
     };
-    verdict.append(restartable::check(job, &plan, &views).await);
-    verdict.append(other_users::check(job, &plan, &views, Extent::Everything).await);
-    verdict.refuse(exit::PREFLIGHT, other_users::occupied(&views));
+    verdict.refuse(exit::PREFLIGHT, other_users::occupied(views.iter()));
     // `deploy` does not repeat these warnings: no step depends on them.
     let (ports, secrets, jobs) = tokio::join!(
         admin_port::warnings(job, &views),
@@ -99,10 +88,7 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     findings.retain(|f| names.is_empty() || f.nodes.iter().chain(&f.from).any(is_chosen));
     findings.sort_by_key(|finding| finding.severity);
     for finding in &mut findings {
-        let (mut known, nodes) =
-            (BTreeSet::new(), finding.nodes.iter().filter_map(|name| job.ensemble.node(name)));
-        finding.hosts =
-            nodes.map(|node| node.host.clone()).filter(|host| known.insert(host.clone())).collect();
+        finding.name_hosts(|name| Some(&job.ensemble.node(name)?.host));
     }
     Ok(Checked { cluster, hosts: by_host(&job.ensemble, &job.ensemble.nodes).len(), findings })
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::hosts::agent::protocol::{HostFacts, NodeFacts, ProcessFacts, TakenPort};
-use crate::planner::tests::goal;
+use crate::planner::tests::{converge, goal};
 
 /// Three hosts that address each other by name.
 const NAMES: &str = "\
@@ -72,18 +72,17 @@ impl World {
         World { hosts: hosts.collect(), views: goal.ensemble.nodes.iter().map(view).collect(), goal }
     }
 
-    /// The findings of the planner and of the hosts, most severe first.
+    /// The findings of the rules, of the planner and of the hosts, most severe first.
     fn findings(&self) -> Vec<Finding> {
-        let mut out = Findings { goal: &self.goal, all: Vec::new(), blocked: Vec::new() };
-        let of_identities = crate::identity::attributes::other_identities(self.goal.wanted(), &self.views);
-        let of_planner = crate::planner::converge::obstacles(&self.goal, &self.views);
-        for mut obstacle in of_identities.into_iter().chain(of_planner) {
-            let nodes = std::mem::take(&mut obstacle.nodes);
-            out.merge(&nodes, obstacle);
-        }
+        let mut out = Findings {
+            goal: &self.goal,
+            all: converge(&self.goal, &self.views).verdict,
+            blocked: Vec::new(),
+        };
         of_hosts(&mut out, &self.views, &self.hosts, &Conditions::default());
-        out.all.sort_by_key(|finding| finding.severity);
-        out.all
+        let mut findings = Vec::from_iter(out.all.into_findings());
+        findings.sort_by_key(|finding| finding.severity);
+        findings
     }
 
     fn shown(&self) -> Vec<String> {
@@ -219,7 +218,7 @@ fn a_deploy_is_refused_only_for_what_its_plan_needs() {
         let world = World::new(NAMES, &[("name zk3 10.0.0.3 ", &format!("name zk3 10.0.0.3\n{said}"))]);
         let mut conditions = Conditions::default();
         conditions.read(&world.hosts[1].nodes, said);
-        let mut found = Findings { goal: &world.goal, all: Vec::new(), blocked: Vec::new() };
+        let mut found = Findings::new(&world.goal);
         of_hosts(&mut found, &world.views, &world.hosts, &conditions);
         let steps = vec![Step::new(
             Action::Start(Default::default()),
@@ -344,9 +343,9 @@ fn a_server_that_listens_on_its_old_address_is_behind_no_firewall() {
             Some(ProcessFacts { members, ..ProcessFacts::example() });
         let mut conditions = Conditions::default();
         conditions.read(&world.hosts[1].nodes, &format!("condition bound {bound}:0886"));
-        let mut found = Findings { goal: &world.goal, all: Vec::new(), blocked: Vec::new() };
+        let mut found = Findings::new(&world.goal);
         network::ports(&mut found, &world.hosts, &world.views, &conditions);
-        let found: Vec<&str> = found.all.iter().map(|finding| finding.what.as_str()).collect();
+        let found: Vec<String> = found.all.into_findings().map(|finding| finding.what).collect();
         assert_eq!(found, Vec::from_iter(expected), "{bound}, {known_address}");
     }
 }

@@ -12,41 +12,27 @@ use std::sync::atomic::Ordering;
 
 use self::old_server::OldServer;
 use self::secret_file::SecretFile;
-use crate::base::advice::{Arguments, advice};
+use crate::base::advice::advice;
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Verdict;
 use crate::features::certificates::{self, RetiredKeys};
-use crate::features::check::Preflight;
+use crate::features::check::{Preflight, name_port_holders};
 use crate::features::deploy_goal::{DeployGoal, GoalInputs};
 use crate::hosts::agent::Mode;
 use crate::hosts::facts::{NodeView, Service};
 use crate::hosts::transport::unoptimized;
-use crate::identity::{founding, gone, unfinished_move};
+use crate::identity::{DeployRequest, founding, unfinished_move};
 use crate::inventory::session_key::{KEY_FROM, KEY_OPTIONAL, Passwords};
 use crate::inventory::{Engine, Ensemble, Inventory, Node, deployed_host, remember, replace_file};
-use crate::planner::goal::AllowedChanges;
 use crate::planner::preparation::prepare;
 use crate::planner::step::PasswordSwitch;
-use crate::planner::{Action, DatabaseChoices, Plan, Step};
-use crate::rules::{Invocation, Situation};
+use crate::planner::{Action, Plan, Step};
+use crate::rules::{Deploy, Situation};
 use crate::runner::event::Question;
 use crate::runner::executor::{AGAIN, Executor, keeps_locks};
 use crate::runner::job::{Context, Job, Outcome, read};
 use crate::runner::{self, Operation, reachable_nodes};
 use zkctl_proto::config::{MemberList, Role};
-use zkctl_proto::ids::Sid;
-
-/// Options of `deploy` and the commands built on it.
-#[derive(Clone, Debug, Default)]
-pub struct ConvergeOptions {
-    /// Only show the plan.
-    pub dry_run: bool,
-    /// The binary, release archive or directory of them for nodes that have none. If absent, the inventory's, or the running one.
-    pub binary: Option<PathBuf>,
-    /// Templates to use instead of the embedded ones.
-    pub template_dir: Option<PathBuf>,
-    pub allowed: AllowedChanges,
-}
 
 /// An inventory to apply, and what the calling command adds to a plain `deploy`.
 pub(super) struct Deployment {
@@ -70,9 +56,6 @@ pub(super) struct Deployment {
     /// The passwords to which a second rolling restart switches, once all servers run with the inventory.
     pub(super) then_passwords: Option<Passwords>,
     pub(super) after_put_back: Option<EngineCorrection>,
-    pub(super) choices: DatabaseChoices,
-    /// For `move`: the arguments that complete it if it is interrupted.
-    pub(super) move_arguments: Option<Arguments>,
 }
 
 /// Given the inventory and the facts after a failed step, returns the text of the inventory that names the engines which run.
@@ -80,73 +63,50 @@ pub(super) struct Deployment {
 pub(super) type EngineCorrection =
     Box<dyn Fn(&Inventory, &[NodeView]) -> Result<Option<String>, Failure> + Send + Sync>;
 
-pub async fn deploy(
-    context: &Context,
-    options: &ConvergeOptions,
-    choices: &DatabaseChoices,
-) -> Result<Outcome, Failure> {
+pub async fn deploy(context: &Context, request: &DeployRequest) -> Result<Outcome, Failure> {
     let (path, inventory) = context.inventory()?;
     context.warn(&inventory.warnings);
-    let deployment = Deployment { choices: choices.clone(), ..Deployment::new("deploy", path, inventory) };
-    converge(context, options, deployment).await
+    converge(context, request, Deployment::new("deploy", path, inventory)).await
 }
 
 pub(super) async fn converge(
     context: &Context,
-    options: &ConvergeOptions,
+    request: &DeployRequest,
     deployment: Deployment,
 ) -> Result<Outcome, Failure> {
     let mut ensemble = deployment.inventory.ensemble.clone();
-    if let Some(name) = options.allowed.moves.iter().find(|name| ensemble.node(name).is_none()) {
+    if let Some(name) = request.moves.iter().find(|name| ensemble.node(name).is_none()) {
         return Err(Failure::new(exit::USAGE, format!("--allow-move {name}: there is no such node")));
     }
-    if let Some(name) =
-        deployment.choices.set_aside.iter().flatten().find(|name| ensemble.node(name).is_none())
-    {
+    if let Some(name) = request.set_aside.iter().flatten().find(|name| ensemble.node(name).is_none()) {
         return Err(Failure::new(exit::USAGE, format!("--set-aside {name}: there is no such node")));
     }
     deployment.secret_files.iter().for_each(|file| file.resolve(&mut ensemble));
-    ensemble.binary = options.binary.clone().or(ensemble.binary);
-    let mut inputs = GoalInputs::load(
-        context,
-        &deployment.inventory,
-        ensemble,
-        options.template_dir.as_deref(),
-        deployment.secrets.clone(),
-    )
-    .await?;
-    let project = Arc::make_mut(&mut inputs.job.project);
-    (project.gone, project.moves) = (options.allowed.gone.clone(), options.allowed.moves.clone());
+    let inputs =
+        GoalInputs::load(context, &deployment.inventory, ensemble, request, deployment.secrets.clone())
+            .await?;
     let (is_edited, mut cluster_id) = (deployment.before.is_some(), String::new());
     let job = &inputs.job;
     let path = deployment.path.clone();
     let mut retired = None;
-    let outcome = runner::run(job, deployment.verb, options.dry_run, |views: &Vec<NodeView>| {
-        let mut gone = options.allowed.gone.clone();
-        for Node { name, sid, .. } in gone::rejoined(&job.ensemble.name, views, &options.allowed.gone) {
-            context.note(format!("--gone {sid} is ignored, because {name} serves in the recovered ensemble"));
-            gone.remove(sid);
-        }
-        let mut goal = inputs.goal(AllowedChanges { gone: gone.clone(), ..options.allowed.clone() }, views);
+    let outcome = runner::run(job, deployment.verb, request.dry_run, |views: &Vec<NodeView>| {
+        let mut goal = inputs.goal(views);
         if let Some(failure) = goal.certificate_failure {
             return Err(failure);
         }
         cluster_id.clone_from(&goal.state.cluster_id);
-        let replaced = on_new_hosts(job, &deployment, &options.allowed);
-        retired = Some(RetiredKeys::of(&job.ensemble, views, replaced, options.allowed.keep_old));
-        goal.recovery.choices = deployment.choices.clone();
-        goal.recovery.move_arguments.clone_from(&deployment.move_arguments);
-        goal.recovery.allows_older = context.approver.allows_older_inventory();
+        let replaced = on_new_hosts(job, &deployment, request);
+        retired = Some(RetiredKeys::of(&job.ensemble, views, replaced, request.keep_old));
         if let Some(to) = deployment.then_passwords {
             let text = deployment.inventory.text.clone();
             goal.password_switch = Some(PasswordSwitch { to, inventory: path.clone(), text });
         }
-        Ok(Converge { job, gone, deployment, ensemble: Arc::clone(&job.ensemble), goal, has_begun: false })
+        Ok(Converge { job, deployment, ensemble: Arc::clone(&job.ensemble), goal, has_begun: false })
     });
     let outcome = outcome.await;
     // After a failure too: the next run may not know the nodes that have left.
     let has_run = match &outcome {
-        Ok(outcome) => !options.dry_run && outcome.refused.is_none(),
+        Ok(outcome) => !request.dry_run && outcome.refused.is_none(),
         Err(_) => context.changes.load(Ordering::Relaxed),
     };
     if let Some(retired) = retired.filter(|_| has_run) {
@@ -155,7 +115,7 @@ pub(super) async fn converge(
         let _ = retired.remember(&context.directory, &job.ensemble.name);
     }
     let outcome = outcome?;
-    if !options.dry_run && outcome.refused.is_none() {
+    if !request.dry_run && outcome.refused.is_none() {
         make_default(job, &path, &cluster_id, is_edited);
         if outcome.plan.later.is_empty() {
             unfinished_move::end(&job.project, &job.ensemble);
@@ -168,12 +128,12 @@ pub(super) async fn converge(
 }
 
 /// The names of the nodes that may move, without those that are known to stay on their host.
-fn on_new_hosts(job: &Job<'_>, deployment: &Deployment, allowed: &AllowedChanges) -> Vec<String> {
+fn on_new_hosts(job: &Job<'_>, deployment: &Deployment, request: &DeployRequest) -> Vec<String> {
     let stays = |node: &Node| {
         deployment.new_node.as_ref() != Some(&node.name)
             && deployed_host(&job.context.directory, &job.ensemble.name, node).as_ref() == Some(&node.host)
     };
-    let moved = job.ensemble.nodes.iter().filter(|node| allowed.moves.contains(&node.name) && !stays(node));
+    let moved = job.ensemble.nodes.iter().filter(|node| request.moves.contains(&node.name) && !stays(node));
     moved.map(|node| node.name.clone()).collect()
 }
 
@@ -206,8 +166,6 @@ impl Deployment {
             secret_files: Vec::new(),
             then_passwords: None,
             after_put_back: None,
-            choices: DatabaseChoices::default(),
-            move_arguments: None,
         }
     }
 }
@@ -220,8 +178,6 @@ fn lacks_server(view: &NodeView) -> bool {
 /// A deployment under way.
 struct Converge<'a> {
     job: &'a Job<'a>,
-    /// The servers of `--gone` that have not rejoined.
-    gone: BTreeSet<Sid>,
     deployment: Deployment,
     /// The job's ensemble, with the settings that steps have written into the inventory since.
     ensemble: Arc<Ensemble>,
@@ -230,6 +186,13 @@ struct Converge<'a> {
 }
 
 impl Converge<'_> {
+    /// A deploy that declares servers lost may have to choose among the survivors' databases.
+    async fn read_histories(&mut self, views: &[NodeView]) {
+        if !self.goal.state.request.gone.is_empty() {
+            self.goal.histories = histories::read(self.job, &prepare(&self.goal.state, views).views).await;
+        }
+    }
+
     /// Writes the inventory's new text, unless that is done. From here on, any later `deploy` completes the change.
     fn save_inventory(&mut self, views: &[NodeView]) -> Result<(), Failure> {
         let Deployment { path, inventory, before: Some(before), secret_files, .. } = &self.deployment else {
@@ -287,21 +250,22 @@ impl Operation for Converge<'_> {
 
     fn situation<'a>(&'a self, views: &'a Vec<NodeView>) -> Situation<'a> {
         let Deployment { verb, inventory, origin, new_node, old_server, .. } = &self.deployment;
-        let invocation = Invocation {
+        let deploy = Deploy {
             verb,
+            goal: &self.goal.state,
             inventory,
-            origin,
-            gone: &self.gone,
+            origin: origin.clone(),
             new_node: new_node.as_deref(),
             stops_old_server: old_server.is_some(),
         };
-        self.goal.situation(invocation, views).with_files(self.job)
+        Situation::of_deploy(self.job.inquiry(), deploy, views).with_files(self.job)
     }
 
     fn plan(&self, views: &Vec<NodeView>) -> Plan {
-        let mut on_old_host = self.deployment.old_server.as_ref().map(OldServer::plan).unwrap_or_default();
-        let mut plan = self.goal.plan(&self.deployment.inventory, views, on_old_host.steps.pop()).into_plan();
-        plan.refusals.extend(on_old_host.refusals);
+        let old_server = self.deployment.old_server.as_ref();
+        let mut on_old_host = old_server.map(|server| server.plan(self.job)).unwrap_or_default();
+        let mut plan = self.goal.plan(&self.deployment.inventory, views, on_old_host.steps.pop());
+        plan.verdict.append(on_old_host.verdict);
         plan
     }
 
@@ -313,15 +277,13 @@ impl Operation for Converge<'_> {
             }
         }
         let views = executor.facts().await;
-        self.look_closer(&views).await;
+        self.read_histories(&views).await;
         views
     }
 
-    async fn look_closer(&mut self, views: &Vec<NodeView>) {
-        if !self.gone.is_empty() {
-            let prepared = prepare(&self.goal.state, &self.goal.recovery.choices, views);
-            self.goal.recovery.histories = histories::read(self.job, &prepared.views).await;
-        }
+    async fn look_closer(&mut self, views: &mut Vec<NodeView>) {
+        name_port_holders(self.job, views).await;
+        self.read_histories(views).await;
     }
 
     fn nodes_to_lock(&self, views: &Vec<NodeView>) -> Vec<Node> {
@@ -330,7 +292,7 @@ impl Operation for Converge<'_> {
         nodes
     }
 
-    async fn check(&self, views: &Vec<NodeView>) -> Result<Verdict, Failure> {
+    async fn check(&self, plan: &Plan, views: &Vec<NodeView>) -> Verdict {
         let job = self.job;
         let Deployment { inventory, old_server, .. } = &self.deployment;
         if views.iter().any(|view| view.in_inventory && lacks_server(view))
@@ -338,12 +300,12 @@ impl Operation for Converge<'_> {
         {
             job.context.warning(text);
         }
-        let preflight = Preflight { job, inventory, goal: &self.goal, is_check: false };
-        let mut verdict = preflight.verdict(views).await;
+        let preflight = Preflight { job, inventory, goal: &self.goal.state, is_check: false };
+        let mut verdict = preflight.verdict(plan, views).await;
         if let Some(old_server) = old_server {
             verdict.append(old_server.check(job).await);
         }
-        Ok(verdict)
+        verdict
     }
 
     /// A possible loss requires typing the cluster's name.
@@ -376,9 +338,9 @@ impl Operation for Converge<'_> {
         }
     }
 
-    fn begin(&mut self, views: &Vec<NodeView>) -> Result<(), Failure> {
+    fn begin(&mut self, _: &mut Plan, views: &Vec<NodeView>) -> Result<(), Failure> {
         self.has_begun = true;
-        if let Some(arguments) = &self.deployment.move_arguments
+        if let Some(arguments) = &self.goal.state.request.move_arguments()
             && let Err(error) = unfinished_move::begin(&self.job.project, &self.ensemble, arguments)
         {
             self.job.context.warning(format!(
@@ -440,10 +402,10 @@ impl Operation for Converge<'_> {
                 return Err(Failure::new(exit::FAILED, what).next(AGAIN));
             }
         }
-        if self.goal.state.allowed.keep_old {
+        if self.goal.state.request.keep_old {
             for kept in views.iter().filter(|view| !view.in_inventory && view.is_running()) {
                 runner::serves(kept, views).map_err(|failure| {
-                    let without = self.goal.recovery.without_keep_old().command();
+                    let without = self.goal.state.request.command_without_keep_old();
                     let next = advice!("{}, or stop the old servers with `{}`", failure.advice(), without);
                     failure.advise(next)
                 })?;

@@ -8,8 +8,9 @@ use tokio::time::{Instant, sleep};
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Verdict};
 use crate::hosts::facts::NodeView;
+use crate::identity::Inquiry;
 use crate::inventory::{Ensemble, Node};
-use crate::planner::{Action, Plan, Step, refusals};
+use crate::planner::{Action, Plan, Step};
 use crate::rules::plans;
 use crate::runner::job::Job;
 use crate::runner::restartable;
@@ -59,12 +60,11 @@ impl OldServer {
     }
 
     /// The one step that stops the server, or the reasons why its successor must not start.
-    pub(crate) fn plan(&self) -> Plan {
+    pub(crate) fn plan(&self, job: &Job<'_>) -> Plan {
         let view = self.view();
         let Node { name, host, .. } = &view.node;
-        let refuse = |code, what: String, fix: &str| Plan {
-            refusals: refusals([Finding::error(what, fix).on(name)], code),
-            ..Plan::default()
+        let refuse = |code, what: String, fix: &str| {
+            Plan::refused(Verdict::refusing(code, [Finding::error(what, fix).on(name)]))
         };
         if let Err(why) = &view.facts {
             let what = format!("its old server on {host} may still run, and {why}");
@@ -74,18 +74,19 @@ impl OldServer {
             let what = format!("its old server on {host} was stopped, but is running again");
             return refuse(exit::FAILED, what, "find out what restarts the old server, such as a supervisor");
         }
-        let leaving = self.leaving();
+        let leaving = self.leaving(job);
         let step = Step::new(Action::RetireReplaced(Box::new(view.clone())), vec![name.clone()]);
         Plan { steps: vec![Step { writes: leaving.worst(), ..step }], ..leaving }
     }
 
     /// Finds out what else would stop with the server.
     pub(crate) async fn check(&self, job: &Job<'_>) -> Verdict {
-        restartable::check(&job.with_ensemble(self.ensemble.clone()), &self.leaving(), &self.views).await
+        restartable::check(&job.with_ensemble(self.ensemble.clone()), &self.leaving(job), &self.views).await
     }
 
     /// The server's permanent stop, as a plan for the old inventory.
-    fn leaving(&self) -> Plan {
-        plans::of(plans::leaving(&self.ensemble.name, &self.node().name, &self.views))
+    fn leaving(&self, job: &Job<'_>) -> Plan {
+        let inquiry = Inquiry { ensemble: &self.ensemble, ..job.inquiry() };
+        plans::of(plans::leaving(inquiry, &self.node().name, &self.views))
     }
 }

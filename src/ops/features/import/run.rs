@@ -16,14 +16,14 @@ use super::{
 };
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Finding;
+use crate::features::deploy_goal::DeployGoal;
 use crate::hosts::facts::NodeView;
 use crate::hosts::transport::{Fleet, Output, Target};
 use crate::inventory::{Become, Destination, InventoryError, Ssh, of_text};
-use crate::planner::goal::AllowedChanges;
 use crate::planner::model::Effect;
 use crate::planner::step::Update;
 use crate::planner::{Action, Plan, Step};
-use crate::rules::plans::converge;
+use crate::rules::plans;
 use crate::runner::event::Event;
 use crate::runner::job::{Context, Job, goal, in_order, program, renderer};
 use crate::runner::other_users::{self, Extent};
@@ -123,8 +123,9 @@ async fn try_out(
     let mut job = Job::for_ensemble(context, &inventory, ensemble);
     job.fleet = Arc::clone(fleet);
     let views = job.facts().await;
-    let goal = goal(&job, Arc::new(renderer), program(None)?, AllowedChanges::default(), &views);
-    Ok(Trial { plan: converge(&goal, &views), obstacles: obstacles_to_restarts(&job, &views).await })
+    let goal = DeployGoal::new(goal(&job, Arc::new(renderer), program(None)?, Arc::default(), &views));
+    let plan = plans::of(goal.trial(job.inquiry(), &inventory, &views));
+    Ok(Trial { plan, obstacles: obstacles_to_restarts(&job, &views).await })
 }
 
 /// The refusals of the checks that every restart goes through.

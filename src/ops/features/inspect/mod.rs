@@ -50,13 +50,6 @@ pub async fn examine(context: &Context, names: &[String]) -> Result<Examination,
     status
 }
 
-/// The facts of the inventory's nodes, as the hosts alone show them.
-pub async fn facts_without_project(fleet: &Arc<Fleet>, ensemble: &Ensemble) -> Vec<NodeView> {
-    Inquiry { fleet, ensemble, project: &Project::default() }
-        .gather(true, FactsTimeout::ForAnswers(facts::ANSWER))
-        .await
-}
-
 /// The status of `examine`, over connections that stay open.
 pub async fn show_through(
     context: &Context,

@@ -45,7 +45,7 @@ impl Operation for Controlling<'_> {
     type Facts = Vec<NodeView>;
 
     fn situation<'a>(&'a self, views: &'a Vec<NodeView>) -> Situation<'a> {
-        Situation::of_control(&self.wanted, views).with_files(self.job)
+        Situation::of_control(self.job.inquiry(), &self.wanted, views).with_files(self.job)
     }
 
     fn plan(&self, views: &Vec<NodeView>) -> Plan {
@@ -94,14 +94,14 @@ impl Operation for Controlling<'_> {
         };
         if plan.has_nothing_to_do() {
             context.note(format!("nothing to do: {why}"));
-        } else if plan.refusals.is_empty() {
+        } else if !plan.verdict.refuses() {
             context.report_all(plan.notes.iter().cloned(), Event::Warning);
         }
     }
 
-    fn begin(&mut self, views: &Vec<NodeView>) -> Result<(), Failure> {
+    fn begin(&mut self, plan: &mut Plan, views: &Vec<NodeView>) -> Result<(), Failure> {
         if self.wanted.verb == Verb::Restart {
-            self.skipped = plan_for(&self.wanted, views).later;
+            self.skipped.clone_from(&plan.later);
             self.wanted.before = Some(Control::pids(views));
         }
         Ok(())
@@ -125,7 +125,7 @@ impl Operation for Controlling<'_> {
             return failure;
         }
         let views = executor.facts().await;
-        let plan = plans::control(&self.wanted, &views);
+        let plan = plans::control(self.job.inquiry(), &self.wanted, &views);
         let silent =
             views.iter().filter(|view| view.facts.is_err() && self.wanted.nodes.contains(&view.node.name));
         let mut left = plan.touched();

@@ -68,7 +68,7 @@ impl Operation for Destroy<'_> {
 
     fn situation<'a>(&'a self, views: &'a Vec<NodeView>) -> Situation<'a> {
         let intent = if self.data { Intent::DestroyData } else { Intent::Destroy };
-        Situation::new(&self.job.ensemble.name, intent, views)
+        Situation::new(self.job.inquiry(), intent, views)
     }
 
     fn plan(&self, views: &Vec<NodeView>) -> Plan {
@@ -95,8 +95,8 @@ impl Operation for Destroy<'_> {
         }
     }
 
-    fn begin(&mut self, views: &Vec<NodeView>) -> Result<(), Failure> {
-        self.pending = self.plan(views).steps.pop().map(|removal| removal.nodes).unwrap_or_default();
+    fn begin(&mut self, plan: &mut Plan, _: &Vec<NodeView>) -> Result<(), Failure> {
+        self.pending = plan.steps.last().map(|removal| removal.nodes.clone()).unwrap_or_default();
         Ok(())
     }
 

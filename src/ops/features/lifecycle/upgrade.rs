@@ -232,14 +232,14 @@ impl Operation for Upgrade<'_> {
     type Facts = Vec<NodeView>;
 
     fn situation<'a>(&'a self, views: &'a Vec<NodeView>) -> Situation<'a> {
-        Situation::of_control(&self.wanted, views).with_files(self.job)
+        Situation::of_control(self.job.inquiry(), &self.wanted, views).with_files(self.job)
     }
 
     fn plan(&self, views: &Vec<NodeView>) -> Plan {
         plan_for(&self.wanted, views)
     }
 
-    async fn check(&self, views: &Vec<NodeView>) -> Result<Verdict, Failure> {
+    async fn check(&self, _: &Plan, views: &Vec<NodeView>) -> Verdict {
         let chosen =
             views.iter().filter(|view| view.facts.is_ok() && self.wanted.nodes.contains(&view.node.name));
         let unfit = chosen.filter_map(|view| {
@@ -266,7 +266,7 @@ impl Operation for Upgrade<'_> {
         }
         verdict
             .warn(views.iter().filter_map(|view| Some(view.extra.full_tree?.finding().on(&view.node.name))));
-        Ok(verdict)
+        verdict
     }
 
     fn question(&self, plan: &Plan, _: &Vec<NodeView>) -> Option<Question> {
@@ -279,7 +279,7 @@ impl Operation for Upgrade<'_> {
         Executor { program: program.unwrap_or(executor.program), archive, ..executor }
     }
 
-    fn begin(&mut self, views: &Vec<NodeView>) -> Result<(), Failure> {
+    fn begin(&mut self, _: &mut Plan, views: &Vec<NodeView>) -> Result<(), Failure> {
         let release =
             |view: &NodeView| Some((view.node.name.clone(), view.facts.as_ref().ok()?.release.clone()?));
         self.before = views.iter().filter_map(release).collect();
@@ -310,7 +310,8 @@ impl Operation for Upgrade<'_> {
         let text =
             format!("{node} did not come back with the new release: rolling it back to release {release}");
         executor.reporter.report(&Event::Warning(text));
-        failure.state(match runner::execute(&executor, self, &plan, views).await {
+        let checked = runner::plan(self, &views);
+        failure.state(match runner::execute(&executor, self, &plan, views, checked).await {
             Ok(_) => {
                 format!(
                     "{node} is back on release {release} and serves clients; no further nodes were changed"

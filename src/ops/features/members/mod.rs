@@ -5,19 +5,18 @@ pub(crate) mod relocate;
 use std::path::{Path, PathBuf};
 
 use super::deploy::old_server::OldServer;
-use super::deploy::{ConvergeOptions, Deployment, converge};
+use super::deploy::{Deployment, converge};
 use crate::base::advice::{advice, zkctl};
 use crate::base::claim::Claim;
 use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
 use crate::hosts::facts::{NodeView, acknowledges_writes};
-use crate::identity::{MemberHistory, known_elsewhere};
+use crate::identity::{DeployRequest, MemberHistory, gone_flags, known_elsewhere};
 use crate::inventory::node_names::name_for_new_node;
 use crate::inventory::{
     Connection, Destination, EditError, Engine, Ensemble, Inventory, NewNode, Node, add_node, base_of,
     of_text, remove_node, set_host, set_joined, set_role,
 };
-use crate::planner::DatabaseChoices;
 use crate::rules::plans;
 use crate::runner::job::{Context, Job, Outcome, no_such_node, stem};
 use zkctl_proto::config::Role;
@@ -67,8 +66,7 @@ pub enum MemberChange {
 
 pub async fn change_members(
     context: &Context,
-    options: &ConvergeOptions,
-    choices: &DatabaseChoices,
+    request: &DeployRequest,
     change: &MemberChange,
 ) -> Result<Outcome, Failure> {
     let (path, inventory) = context.inventory()?;
@@ -77,7 +75,7 @@ pub async fn change_members(
     if let MemberChange::Remove { name, gone } = change
         && inventory.ensemble.node(name).is_none()
     {
-        return resume_removal(context, options, choices, (path, inventory), name, *gone).await;
+        return resume_removal(context, request, (path, inventory), name, *gone).await;
     }
     let mut edited = edit(context, &inventory, change, &file, &base)?;
     let old = inventory.clone();
@@ -102,10 +100,9 @@ pub async fn change_members(
             of_text(&path, text, &base).map_err(|e| Failure::new(exit::INVALID, e.to_string()))?
         }
     };
-    let mut options = options.clone();
+    let mut request = request.clone();
     let mut deployment = Deployment {
         before,
-        choices: choices.clone(),
         origin: old.ensemble.members(),
         question: Some(edited.question),
         subject: Some(match change {
@@ -119,14 +116,14 @@ pub async fn change_members(
     match change {
         MemberChange::Remove { name, gone: true } => {
             refuse_without_majority(context, &old, name).await?;
-            options.allowed.gone.extend(old.ensemble.node(name).map(|node| node.sid));
+            request.gone.extend(old.ensemble.node(name).map(|node| node.sid));
         }
         MemberChange::Remove { name, gone: false } => {
             deployment.inventory.ensemble.removed.extend(old.ensemble.node(name).cloned());
         }
         MemberChange::Add { new, .. } => deployment.new_node = Some(new.name.clone()),
         MemberChange::Replace { name, .. } => {
-            options.allowed.moves.insert(name.clone());
+            request.moves.insert(name.clone());
             deployment.new_node = Some(name.clone());
             if let Some(from) = from {
                 deployment.old_server = old_server(Job::for_ensemble(context, &old, from), name).await?;
@@ -137,14 +134,13 @@ pub async fn change_members(
         }
         _ => {}
     }
-    converge(context, &options, deployment).await
+    converge(context, &request, deployment).await
 }
 
 /// Resumes a removal that was interrupted after the inventory was edited.
 async fn resume_removal(
     context: &Context,
-    options: &ConvergeOptions,
-    choices: &DatabaseChoices,
+    request: &DeployRequest,
     (path, mut inventory): (PathBuf, Inventory),
     name: &str,
     gone: bool,
@@ -160,16 +156,12 @@ async fn resume_removal(
     let text =
         format!("{name} is not in the inventory any more, but its server has not left the ensemble yet");
     context.note(text);
-    let mut options = options.clone();
-    options.allowed.gone.extend(gone.then_some(left.sid));
+    let mut request = request.clone();
+    request.gone.extend(gone.then_some(left.sid));
     let question = Some(format!("Go on removing {name} from cluster {}?", inventory.ensemble.name));
-    let deployment = Deployment {
-        question,
-        choices: choices.clone(),
-        subject: Some(Vec::new()),
-        ..Deployment::new("remove", path, inventory)
-    };
-    converge(context, &options, deployment).await
+    let deployment =
+        Deployment { question, subject: Some(Vec::new()), ..Deployment::new("remove", path, inventory) };
+    converge(context, &request, deployment).await
 }
 
 /// The inventory's new text, if it changes, and what the operator is asked.
@@ -355,7 +347,7 @@ fn with_new_time(
 async fn old_server(job: Job<'_>, name: &str) -> Result<Option<OldServer>, Failure> {
     let views = job.settled_facts().await;
     let old = async {
-        let plan = job.permitted_plan(plans::leaving(&job.ensemble.name, name, &views)).await?;
+        let plan = job.permitted_plan(plans::leaving(job.inquiry(), name, &views)).await?;
         let Some(view) = views.iter().find(|view| view.node.name == name) else { return Ok(None) };
         if view.facts.is_err() {
             if !acknowledges_writes(&views) {
@@ -400,7 +392,7 @@ fn no_majority(views: &[NodeView], so: &str) -> Failure {
         let failure = Failure::new(exit::PARTIAL, format!("no {hosts} can be reached, so {so}"));
         return failure.state("nothing was changed").advise(advice!("`{}` shows the cause", zkctl!("check")));
     }
-    let flags = gone.iter().flat_map(|view| ["--gone".to_owned(), view.node.sid.to_string()]);
+    let flags = gone_flags(gone.iter().map(|view| view.node.sid));
     let left = names(&left);
     let what =
         Claim::NoQuorum.worded(format!("the ensemble has no quorum without {}, so {so}", names(&gone)));

@@ -4,16 +4,15 @@ use std::path::Path;
 
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Finding;
-use crate::features::deploy::{ConvergeOptions, Deployment, converge};
+use crate::features::deploy::{Deployment, converge};
+use crate::identity::DeployRequest;
 use crate::inventory::{Ensemble, Node, secrets};
-use crate::planner::DatabaseChoices;
 use crate::runner::job::{Context, Outcome, read, stem};
 
 /// Moves the ensemble of the inventory `from` to the nodes of the present one.
 pub async fn move_ensemble(
     context: &Context,
-    options: &ConvergeOptions,
-    choices: &DatabaseChoices,
+    request: &DeployRequest,
     from: &Path,
 ) -> Result<Outcome, Failure> {
     let (path, mut inventory) = context.inventory()?;
@@ -34,7 +33,7 @@ pub async fn move_ensemble(
     let mut question = format!("Move cluster {} to {}", new.name, names(&new.nodes));
     if !leaving.is_empty() {
         let old = names(&leaving);
-        question += &if options.allowed.keep_old {
+        question += &if request.keep_old {
             format!(", and let {old} continue to serve clients without voting")
         } else {
             format!(", and stop {old} permanently")
@@ -43,17 +42,15 @@ pub async fn move_ensemble(
     question.push('?');
     inventory.ensemble.leaving = leaving;
     let shown = |file: &Path| file.strip_prefix(&context.directory).unwrap_or(file).display().to_string();
-    let mut arguments = vec![shown(&path), "--from".to_owned(), shown(from)];
-    arguments.extend(options.allowed.keep_old.then(|| "--keep-old".to_owned()));
+    let move_inventories = (!inventory.ensemble.leaving.is_empty()).then(|| [shown(&path), shown(from)]);
+    let request = &DeployRequest { move_inventories, ..request.clone() };
     let deployment = Deployment {
-        choices: choices.clone(),
-        move_arguments: (!inventory.ensemble.leaving.is_empty()).then_some(arguments),
         question: Some(question),
         secrets,
         origin: old.members(),
         ..Deployment::new("move", path, inventory)
     };
-    converge(context, options, deployment).await
+    converge(context, request, deployment).await
 }
 
 /// The old nodes that are not among the new ones. Fails with a problem of the new inventory and its fix.

@@ -6,17 +6,16 @@ use super::observed::settings_of;
 use super::session_key::KeyRollout;
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::failure::{Failure, exit};
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, Verdict};
 use crate::base::support::keyed_lines;
 use crate::features::check::other_engine::host_files::HostFiles;
 use crate::features::check::other_engine::named_files::kerberos_logins;
-use crate::features::deploy::ConvergeOptions;
 use crate::hosts::facts::named_files::named;
 use crate::hosts::transport::{Command, Target};
+use crate::identity::DeployRequest;
 use crate::inventory::edited::edited;
 use crate::inventory::kerberos::{JAAS, KEYTAB};
 use crate::inventory::{Engine, Inventory, Node, StartMethod, forget_apache, reset_logs};
-use crate::planner::refusals;
 use crate::runner::job::{Context, Job, Outcome};
 
 /// The data directory of Debian's package.
@@ -26,7 +25,7 @@ const DEBIAN: &str = "/var/lib/zookeeper";
 /// cluster's key.
 pub async fn finish_migration(
     context: &Context,
-    options: &ConvergeOptions,
+    request: &DeployRequest,
     names: &[String],
 ) -> Result<Outcome, Failure> {
     if let Some(name) = names.first() {
@@ -57,7 +56,7 @@ pub async fn finish_migration(
         "the settings that start Apache's servers are removed from the inventory, and new sessions get passwords derived from \
          a key. Every server restarts twice",
     );
-    let key_rollout = KeyRollout { context, options, path: &path, current: &inventory };
+    let key_rollout = KeyRollout { context, request, path: &path, current: &inventory };
     let outcome = key_rollout.enable(finished).await?;
     if !key_rollout.is_complete(&outcome) {
         return Ok(outcome);
@@ -115,8 +114,8 @@ impl<'a> Survey<'a> {
                 ));
             }
         }
-        let refused = Failure::refused(&refusals(survey.obstacles.clone(), exit::PREFLIGHT));
-        job.end(refused.map_or(Ok(survey), Err)).await
+        let verdict = Verdict::refusing(exit::PREFLIGHT, survey.obstacles.clone());
+        job.end(verdict.result().map(|()| survey)).await
     }
 
     /// Fails if the node's host does not answer.

@@ -10,22 +10,23 @@ use std::path::{Path, PathBuf};
 use self::carry::Carried;
 use self::session_key::KeyRollout;
 use super::deploy::secret_file::{SecretFile, reference};
-use super::deploy::{ConvergeOptions, Deployment, converge};
+use super::deploy::{Deployment, converge};
 use crate::base::failure::{Failure, exit};
+use crate::base::finding::Verdict;
 use crate::engine::JVM_OPTIONS;
 use crate::features::check::other_engine;
 use crate::hosts::agent::protocol::ProcessFacts;
 use crate::hosts::facts::NodeView;
+use crate::identity::DeployRequest;
 use crate::inventory::edited::edited;
 use crate::inventory::jvm_settings;
 use crate::inventory::{Engine, Inventory, Node, StartMethod, secrets, set_engine};
-use crate::planner::refusals;
 use crate::runner::job::{Context, Job, Outcome, chosen, renderer};
 
 /// Switches these nodes, or all, to `engine`.
 pub async fn migrate(
     context: &Context,
-    options: &ConvergeOptions,
+    request: &DeployRequest,
     engine: Engine,
     names: &[String],
 ) -> Result<Outcome, Failure> {
@@ -36,9 +37,9 @@ pub async fn migrate(
     let others_stay = !names.is_empty();
     let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
     let needs_key_off = engine == Engine::Apache && nodes.iter().any(session_key::has_key);
-    let key_rollout = KeyRollout { context, options, path: &path, current: &inventory };
+    let key_rollout = KeyRollout { context, request, path: &path, current: &inventory };
     if needs_key_off && !session_key::is_disabled(&inventory) {
-        prove_early(context, options, &with_engine(&path, &inventory, &names, engine)?).await?;
+        prove_early(context, request, &with_engine(&path, &inventory, &names, engine)?).await?;
         return key_rollout.disable().await;
     }
     let job = Job::new(context, &inventory);
@@ -81,7 +82,7 @@ pub async fn migrate(
         after_put_back: Some(Box::new(move |inventory, views| start.after_put_back(inventory, views))),
         ..Deployment::new("migrate", path, inventory)
     };
-    converge(context, options, deployment).await
+    converge(context, request, deployment).await
 }
 
 /// The inventory with these settings. `source` begins the note about each. Files for secrets are added to `secret_files`.
@@ -190,16 +191,12 @@ fn with_engine(
 }
 
 /// Refuses now what would be refused only after the restarts that disable the session key.
-async fn prove_early(
-    context: &Context,
-    options: &ConvergeOptions,
-    wanted: &Inventory,
-) -> Result<(), Failure> {
+async fn prove_early(context: &Context, request: &DeployRequest, wanted: &Inventory) -> Result<(), Failure> {
     let mut ensemble = wanted.ensemble.clone();
-    let renderer = renderer(&mut ensemble, options.template_dir.as_deref())?;
+    let renderer = renderer(&mut ensemble, request.template_dir.as_deref())?;
     let job = Job::for_ensemble(context, wanted, ensemble);
     let found = other_engine::prove(&job, &renderer, &job.facts().await, &[]).await;
-    job.end(Failure::refused(&refusals(found, exit::PREFLIGHT)).map_or(Ok(()), Err)).await
+    job.end(Verdict::refusing(exit::PREFLIGHT, found).result()).await
 }
 
 /// The inventory with every other node set to the engine that it runs. An interrupted migration of all nodes has already

@@ -8,8 +8,9 @@ use std::path::Path;
 use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
 use crate::features::deploy::secret_file::{SecretFile, reference};
-use crate::features::deploy::{ConvergeOptions, Deployment, converge};
+use crate::features::deploy::{Deployment, converge};
 use crate::hosts::facts::{Fact, NodeView};
+use crate::identity::DeployRequest;
 use crate::inventory::session_key::{
     KEY, KEY_FILE, KEY_FROM, KEY_OPTIONAL, NEVER, Passwords, switched, with_config,
 };
@@ -20,7 +21,7 @@ use crate::runner::job::{Context, Outcome};
 /// A change of the session key's settings.
 pub(super) struct KeyRollout<'a> {
     pub(super) context: &'a Context,
-    pub(super) options: &'a ConvergeOptions,
+    pub(super) request: &'a DeployRequest,
     /// The inventory's file.
     pub(super) path: &'a Path,
     /// The inventory as that file has it.
@@ -76,7 +77,7 @@ impl KeyRollout<'_> {
     }
 
     fn has_run(&self, outcome: &Outcome) -> bool {
-        outcome.refused.is_none() && !self.options.dry_run
+        outcome.refused.is_none() && !self.request.dry_run
     }
 
     async fn deploy(
@@ -96,7 +97,7 @@ impl KeyRollout<'_> {
             then_passwords,
             ..Deployment::new("migrate", self.path.to_owned(), inventory)
         };
-        let outcome = converge(self.context, self.options, deployment).await?;
+        let outcome = converge(self.context, self.request, deployment).await?;
         if self.has_run(&outcome) && !outcome.plan.later.is_empty() {
             self.context.note(
                 "not every server has completed this step, so the next step cannot begin. Run the command again when \

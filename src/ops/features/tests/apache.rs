@@ -97,8 +97,8 @@ fn a_migration_of_one_node_leaves_the_others_as_they_run() {
     world.run(&Invocation::Migrate(Engine::Apache)).unwrap();
     world.write(&inventory("zk1 zk2 zk3", INSTALLED));
     let only = |name: &str, engine| {
-        let (context, options, names) = (world.context(), ConvergeOptions::default(), [name.to_owned()]);
-        world.block_on(migrate(&context, &options, engine, &names)).unwrap();
+        let (context, request, names) = (world.context(), DeployRequest::default(), [name.to_owned()]);
+        world.block_on(migrate(&context, &request, engine, &names)).unwrap();
         world.shown()
     };
     assert_eq!(only("zk2", Engine::Zkctl), "zk1/3 of Apache zk2/3 zk3/3 of Apache");

@@ -97,8 +97,8 @@ fn the_flag_wins_over_the_inventory() {
     world.write(&inventory("zk1 zk2 zk3", "binary: missing\n"));
     world.refuses(&Invocation::Deploy, "inventories/missing: there is no such file");
     let expected = [OWN_ARCH, OTHER_ARCH].map(|arch| release(&dir, VERSION, arch));
-    let options = ConvergeOptions { binary: Some(dir.clone()), ..ConvergeOptions::default() };
-    assert!(world.block_on(deploy(&world.context(), &options, &DatabaseChoices::default())).unwrap().done);
+    let request = DeployRequest { binary: Some(dir.clone()), ..DeployRequest::default() };
+    assert!(world.block_on(deploy(&world.context(), &request)).unwrap().done);
     assert_eq!(["zk1", "zk3"].map(|node| runs(&world, node)), expected);
     let expected = [OWN_ARCH, OTHER_ARCH].map(|arch| release(&dir, "99.0.0", arch));
     world.run(&Invocation::Upgrade(Some(dir))).unwrap();

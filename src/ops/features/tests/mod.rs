@@ -29,8 +29,6 @@ use crate::hosts::agent::Mode;
 use crate::hosts::agent::protocol::Answer;
 use crate::hosts::transport::{Command, Output, Program};
 use crate::inventory::Engine;
-use crate::planner::DatabaseChoices;
-use crate::planner::goal::AllowedChanges;
 use crate::runner::event::{Approval, Approver, Event, Question, Reporter};
 use crate::runner::job::read;
 use crate::simulator::{Fault, Hosts};
@@ -177,6 +175,8 @@ impl World {
 /// A command with its arguments.
 enum Invocation {
     Deploy,
+    /// With `--allow-older`.
+    DeployOlder,
     /// With `--gone`.
     DeployWithout(&'static [i64]),
     Destroy,
@@ -203,7 +203,7 @@ impl Invocation {
     }
 
     async fn run_as(&self, context: &Context, dry_run: bool) -> Result<Outcome, Failure> {
-        let options = ConvergeOptions { dry_run, ..ConvergeOptions::default() };
+        let request = DeployRequest { dry_run, ..DeployRequest::default() };
         match self {
             Invocation::Restore => {
                 let snapshot = context.directory.join("snapshot.1");
@@ -218,16 +218,14 @@ impl Invocation {
                 rotate(context, RotateOptions { finish: *finish, force: false, dry_run }).await
             }
             Invocation::Revoke => revoke(context, "app", dry_run).await,
-            Invocation::Deploy => deploy(context, &options, &DatabaseChoices::default()).await,
+            Invocation::Deploy => deploy(context, &request).await,
+            Invocation::DeployOlder => deploy(context, &DeployRequest { allow_older: true, ..request }).await,
             Invocation::DeployWithout(gone) => {
                 let gone = gone.iter().map(|id| Sid(*id)).collect();
-                let allowed = AllowedChanges { gone, ..AllowedChanges::default() };
-                deploy(context, &ConvergeOptions { allowed, ..options }, &DatabaseChoices::default()).await
+                deploy(context, &DeployRequest { gone, ..request }).await
             }
             Invocation::Destroy => destroy(context, false, dry_run).await,
-            Invocation::Members(change) => {
-                change_members(context, &options, &DatabaseChoices::default(), change).await
-            }
+            Invocation::Members(change) => change_members(context, &request, change).await,
             Invocation::Control(verb, nodes) => {
                 control(context, *verb, &ControlOptions { nodes: owned(nodes), dry_run, force: false }).await
             }
@@ -237,12 +235,11 @@ impl Invocation {
             }
             Invocation::RollbackNodes(nodes) => rollback(context, &owned(nodes), dry_run).await,
             Invocation::Rollback => rollback(context, &[], dry_run).await,
-            Invocation::Migrate(engine) => migrate(context, &options, *engine, &[]).await,
-            Invocation::FinishMigration => finish_migration(context, &options, &[]).await,
+            Invocation::Migrate(engine) => migrate(context, &request, *engine, &[]).await,
+            Invocation::FinishMigration => finish_migration(context, &request, &[]).await,
             Invocation::Move(keep_old) => {
-                let allowed = AllowedChanges { keep_old: *keep_old, ..AllowedChanges::default() };
-                let options = ConvergeOptions { allowed, ..options };
-                move_ensemble(context, &options, &DatabaseChoices::default(), Path::new("old.yaml")).await
+                let request = DeployRequest { keep_old: *keep_old, ..request };
+                move_ensemble(context, &request, Path::new("old.yaml")).await
             }
         }
     }

@@ -2,19 +2,12 @@
 
 use super::*;
 
-/// Answers every question alike.
-pub(super) struct Answers {
-    pub(super) approval: fn() -> Approval,
-    pub(super) allows_older: bool,
-}
+/// Declines every question.
+pub(super) struct Declining;
 
-impl Approver for Answers {
+impl Approver for Declining {
     fn approve(&self, _: &Question) -> Approval {
-        (self.approval)()
-    }
-
-    fn allows_older_inventory(&self) -> bool {
-        self.allows_older
+        Approval::No
     }
 }
 
@@ -23,14 +16,8 @@ impl World {
         std::fs::read_to_string(self.file()).unwrap()
     }
 
-    fn run_with(&self, verb: &Invocation, answers: Answers) -> Result<Outcome, Failure> {
-        self.block_on(verb.run(&Context { approver: Arc::new(answers), ..self.context() }))
-    }
-
-    /// Deploys with `--allow-older`.
     pub(super) fn deploy_older(&self) {
-        let answers = Answers { approval: || Approval::Yes, allows_older: true };
-        assert!(self.run_with(&Invocation::Deploy, answers).unwrap().done);
+        assert!(self.run(&Invocation::DeployOlder).unwrap().done);
     }
 }
 
@@ -59,7 +46,8 @@ fn the_inventory_changes_only_after_consent() {
             replace("zk3", "10.0.0.9"),
             Invocation::FinishMigration,
         ] {
-            let outcome = world.run_with(&verb, Answers { approval: || Approval::No, allows_older: false });
+            let outcome =
+                world.block_on(verb.run(&Context { approver: Arc::new(Declining), ..world.context() }));
             assert!(outcome.is_err() || outcome.is_ok_and(|outcome| outcome.refused.is_some()), "{host}");
             assert_eq!(world.text(), before, "{host}");
             assert_eq!(std::fs::read_dir(world.place.join("inventories")).unwrap().count(), 1, "{host}");

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use super::older::{Answers, remove};
+use super::older::remove;
 use super::*;
 use crate::base::git::tests::git;
 use crate::base::operator::operator_here;
@@ -148,8 +148,7 @@ fn an_unpulled_checkout_does_not_bring_removed_voters_back() {
     unpulled.is_refused(&[IS_OLDER, &change, &commit, "get the current inventory", "--allow-older"]);
     assert_has(&unpulled.status(), &[IS_OLDER, &change]);
 
-    let approver = Arc::new(Answers { approval: || Approval::Yes, allows_older: true });
-    world.run_in(&Context { approver, ..unpulled.context() }, &Invocation::Deploy).unwrap();
+    world.run_in(&unpulled.context(), &Invocation::DeployOlder).unwrap();
     assert_has(&world.told(), &["this undoes the change of", &change]);
     assert_eq!(world.shown(), "zk1/5 zk2/5 zk3/5 zk4/5 zk5/5");
 }
@@ -242,8 +241,7 @@ fn a_deploy_from_a_shallow_clone_tells_older_branches_from_current_ones() {
     // The job cannot see that the file has had its content before this commit.
     first.commit_all();
     let job = first.shallow_clone("job");
-    let approver = Arc::new(Answers { approval: || Approval::Yes, allows_older: true });
-    world.run_in(&Context { approver, ..job.context() }, &Invocation::Deploy).unwrap();
+    world.run_in(&job.context(), &Invocation::DeployOlder).unwrap();
 
     stale.is_refused(&[IS_OLDER, "removed zk4"]);
     current.edit(FOUR, "");

@@ -221,7 +221,7 @@ impl Row {
         let before = world.contents();
         world.told();
         let plan = world.block_on(verb.run_as(&world.context(), true)).unwrap().plan;
-        assert!(!plan.is_empty() && plan.refusals.is_empty() && world.contents() == before, "{plan:?}");
+        assert!(!plan.is_empty() && !plan.verdict.refuses() && world.contents() == before, "{plan:?}");
         (world, verb, plan)
     }
 }
@@ -234,7 +234,7 @@ fn nothing_changes_without_consent_or_the_locks(row: &Row) {
     let (world, verb, _) = row.fresh();
     let (before, of_dry_run) = (world.contents(), world.told());
     world.hosts.lock_for_another();
-    let approver = Arc::new(older::Answers { approval: || Approval::No, allows_older: false });
+    let approver = Arc::new(older::Declining);
     let failure = world.run_in(&Context { approver, ..world.context() }, &verb).unwrap_err();
     assert_eq!(failure.exit, if row.asks { exit::DECLINED } else { exit::LOCKED });
     let told = world.told();
@@ -371,7 +371,7 @@ fn a_bad_zoo_cfg_refuses_a_restart_also_if_it_names_a_dynamic_file() {
         let settings = without(files.zoo_cfg.as_ref().unwrap(), names_members);
         files.zoo_cfg = Some(settings + "\ndynamicConfigFile=/zoo.cfg.dynamic\n");
     });
-    assert_eq!(world.block_on(restart.run_as(&world.context(), true)).unwrap().plan.refusals, []);
+    assert_eq!(world.block_on(restart.run_as(&world.context(), true)).unwrap().plan.verdict.refusals(), []);
 
     world.hosts.change("zk1", |files| files.zoo_cfg.as_mut().unwrap().push_str("maxSessionTimeout=long\n"));
     world.refuses(&restart, "maxSessionTimeout");
@@ -400,7 +400,7 @@ fn a_server_without_a_known_start_is_stopped_only_after_a_warning() {
     assert!(world.told().starts_with("zk1: zkctl cannot start its server again once it is stopped"));
     let follower = if world.hosts.leader() == Some(Sid(2)) { &["zk3"] } else { &["zk2"] };
     let plan = world.block_on(Control(Verb::Lead, follower).run_as(&world.context(), true)).unwrap().plan;
-    assert!(plan.refusals[0].message().contains("takes no admin commands"), "{plan:?}");
+    assert!(plan.verdict.refusals()[0].0.to_string().contains("takes no admin commands"), "{plan:?}");
 }
 
 #[test]

@@ -55,7 +55,7 @@ pub(crate) struct Executor {
 }
 
 impl Executor {
-    pub(super) fn inquiry(&self) -> Inquiry<'_> {
+    fn inquiry(&self) -> Inquiry<'_> {
         Inquiry { fleet: &self.fleet, ensemble: &self.ensemble, project: &self.project }
     }
 

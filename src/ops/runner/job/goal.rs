@@ -7,9 +7,9 @@ use super::{Context, Job, apache_archive};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::facts::{self, NodeView};
 use crate::hosts::transport::{Program, binaries};
-use crate::identity::cluster_id;
+use crate::identity::{DeployRequest, cluster_id};
 use crate::inventory::{Ensemble, secrets};
-use crate::planner::goal::{AllowedChanges, Goal};
+use crate::planner::goal::Goal;
 use crate::planner::render::{RenderError, Renderer};
 
 /// Loads templates and secrets, and checks that every node's files render.
@@ -31,7 +31,7 @@ pub(crate) fn goal(
     job: &Job<'_>,
     renderer: Arc<Renderer>,
     program: Arc<Program>,
-    allowed: AllowedChanges,
+    request: Arc<DeployRequest>,
     views: &[NodeView],
 ) -> Goal {
     Goal {
@@ -45,7 +45,7 @@ pub(crate) fn goal(
         renderer,
         program,
         archive: None,
-        allowed,
+        request,
         certificates: BTreeMap::new(),
         adopted: BTreeMap::new(),
     }

@@ -20,7 +20,7 @@ use crate::identity::{self, Inquiry, Intent, MemberHistory, Project};
 use crate::inventory::{self, Ensemble, Inventory, InventoryError, InventoryProblem, Node, locate};
 use crate::planner::Plan;
 use crate::planner::status::Status;
-use crate::rules::{self, Depth, Ruling, Situation, plans};
+use crate::rules::{self, Depth, Situation, plans};
 use zkctl_proto::config::nearest;
 
 /// The environment of a command.
@@ -59,7 +59,7 @@ pub struct Outcome {
 impl Outcome {
     /// The outcome of a plan that was refused, or only shown.
     pub(crate) fn not_run(plan: &Plan) -> Outcome {
-        Outcome { refused: Failure::refused(&plan.refusals), plan: plan.clone(), done: false, status: None }
+        Outcome { refused: plan.verdict.result().err(), plan: plan.clone(), done: false, status: None }
     }
 }
 
@@ -233,9 +233,9 @@ impl Job<'_> {
         let is_fatal = |view: &NodeView| {
             !is_any_left || is_needed(view) || view.judgement.standing == Standing::OtherCluster
         };
-        let situation = Situation::new(&self.ensemble.name, Intent::UseData, views)
+        let situation = Situation::new(self.inquiry(), Intent::UseData, views)
             .acting_on(|view| view.in_inventory && is_fatal(view));
-        if let Some(failure) = Failure::refused(&plans::of(situation).refusals) {
+        if let Err(failure) = plans::of(situation).verdict.result() {
             return self.end(Err(failure)).await;
         }
         for view in others.iter().filter(|view| view.in_inventory) {
@@ -255,7 +255,7 @@ impl Job<'_> {
 
     /// Fails, and closes the connections, if a node that ssh cannot reach answers on its client port as a second leader.
     pub(crate) async fn refuse_second_leader(&self, views: &[NodeView]) -> Result<(), Failure> {
-        let situation = Situation::new(&self.ensemble.name, Intent::UseData, views).acting_on(|_| false);
+        let situation = Situation::new(self.inquiry(), Intent::UseData, views).acting_on(|_| false);
         match self.permitted_plan(situation).await {
             Err(failure) => self.end(Err(failure)).await,
             Ok(_) => Ok(()),
@@ -264,10 +264,8 @@ impl Job<'_> {
 
     /// For a situation outside the runner: its plan, unless the planner or a rule refuses it.
     pub(crate) async fn permitted_plan(&self, situation: Situation<'_>) -> Result<Plan, Failure> {
-        let Ruling { plan, verdict, .. } =
-            rules::apply(situation.with_inquiry(self.inquiry()), Depth::Probes).await?;
-        let refusal = Failure::refused(&plan.refusals).or_else(|| Failure::refused(&verdict.refusals()));
-        refusal.map_or(Ok(plan), Err)
+        let plan = rules::apply(situation, Depth::Probes).await?.plan;
+        plan.verdict.result().map(|()| plan)
     }
 
     /// Gives the project the record of the last recovery that these facts show.
