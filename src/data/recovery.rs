@@ -10,7 +10,6 @@ use zkctl_ops::base::advice::Advice;
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::base::finding::Finding;
 use zkctl_ops::features::Context;
-use zkctl_ops::features::backup::command::pasteable;
 use zkctl_ops::features::backup::history::time_text;
 use zkctl_ops::features::backup::recent::last_overwrites;
 
@@ -89,7 +88,7 @@ pub async fn advise_recovery(context: &Context, top: &str, failure: Failure) -> 
         text += &format!("\n    overwritten at {time}: {}", advice.take_commands(command));
     }
     let [list, dump] = [&["recover"][..], &["txnlog", "dump", "--path", top]]
-        .map(|words| advice.take_commands(pasteable(context, words)));
+        .map(|words| advice.take_commands(Advice::pasteable(words, context.argument.as_deref())));
     text += &format!(
         "\n  `{list}` lists the recent deletions, and `{dump}` lists all changes. For a state that the hosts no longer have, \
          name a backup as the source of `zkctl data copy`"

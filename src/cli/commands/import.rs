@@ -164,9 +164,11 @@ fn others(import: &import::Import) -> String {
     out
 }
 
-fn finding_json(Finding { severity, nodes, what, fix, .. }: &Finding) -> serde_json::Value {
-    let weight = if *severity == Severity::Error { "danger" } else { "advice" };
-    json!({ "weight": weight, "nodes": nodes, "what": what, "fix": fix })
+/// A finding as `check` prints it, and its `weight`.
+fn finding_json(finding: &Finding) -> serde_json::Value {
+    let mut keys = json!(finding);
+    keys["weight"] = json!(if finding.severity == Severity::Error { "danger" } else { "advice" });
+    keys
 }
 
 /// The findings, the most serious first.

@@ -1,6 +1,7 @@
 //! What a message tells the operator to do. Each zkctl command in the advice is held as its arguments, so that a test can run it.
 
 use std::fmt;
+use std::path::Path;
 
 use serde::{Serialize, Serializer};
 
@@ -43,6 +44,14 @@ impl Advice {
     pub fn command(printed: &[&dyn fmt::Display], implied: &[&dyn fmt::Display]) -> Advice {
         let arguments: Arguments = printed.iter().chain(implied).map(ToString::to_string).collect();
         Advice { text: format!("zkctl {}", arguments[..printed.len()].join(" ")), commands: vec![arguments] }
+    }
+
+    /// A command for the operator to paste. Its words are quoted for a shell, and it names the `inventory`.
+    pub fn pasteable(words: &[&str], inventory: Option<&Path>) -> Advice {
+        let inventory = inventory.map(Path::to_string_lossy);
+        let flag = inventory.iter().flat_map(|file| ["-i", file]);
+        let arguments: Arguments = words.iter().copied().chain(flag).map(str::to_owned).collect();
+        Advice { text: format!("zkctl {}", shell_words::join(&arguments)), commands: vec![arguments] }
     }
 
     /// Appends arguments to the result of `zkctl!`.

@@ -12,7 +12,7 @@ use super::{DeployRequest, gone_flags};
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::engine::base_of;
-use crate::hosts::facts::{NodeView, Service, Standing, live_members, newest_members};
+use crate::hosts::facts::{NodeView, Service, Standing, leader_members, live_members, newest_members};
 use crate::inventory::{Ensemble, LISTEN_ON_ALL, Node, is_wildcard};
 use zkctl_proto::config::{Member, my_id_from_text};
 use zkctl_proto::format::files::RESTORING;
@@ -178,14 +178,18 @@ pub(crate) fn other_id(view: &NodeView) -> Option<Finding> {
     Some(Finding::error(what, fix))
 }
 
+/// Whether the node has left an ensemble, and still has its database.
+pub(crate) fn is_retired_with_data(view: &NodeView) -> bool {
+    view.facts.as_ref().is_ok_and(|facts| facts.retired && facts.has_data)
+}
+
 /// Servers that were removed from an ensemble must not found a new one: clients would see their stale data.
 pub(crate) fn retired_with_data(goal: Wanted<'_>, views: &[NodeView]) -> Vec<Finding> {
     if views.iter().any(|view| view.is_running() || view.is_deployed()) {
         return Vec::new();
     }
     let has_left = |view: &&NodeView| {
-        let left = view.facts.as_ref().is_ok_and(|facts| facts.retired && facts.has_data);
-        view.in_inventory && left && !goal.request.moves.contains(&view.node.name)
+        view.in_inventory && is_retired_with_data(view) && !goal.request.moves.contains(&view.node.name)
     };
     let obstacle = |view: &NodeView| {
         let name = &view.node.name;
@@ -256,7 +260,7 @@ fn deploy_without(goal: Wanted<'_>, lost: Sid) -> Advice {
 fn known_members(views: &[NodeView]) -> BTreeMap<Sid, Member> {
     let mut out = BTreeMap::new();
     // The new server of a change that is given up lists the other new servers, which never were members.
-    let of_leader = views.iter().find(|view| view.says_it_leads()).and_then(NodeView::members);
+    let of_leader = leader_members(views);
     let is_abandoned = |view: &NodeView| {
         !view.in_inventory && of_leader.as_ref().is_some_and(|list| list.get(view.node.sid).is_none())
     };
@@ -351,8 +355,7 @@ fn unlisted(goal: Wanted<'_>, sid: Sid, member: &Member, views: &[NodeView]) -> 
 
 /// Whether a reconfig has removed the server. Only outdated lists still have it then.
 fn has_left_by_reconfig(sid: Sid, views: &[NodeView]) -> bool {
-    let of_leader = views.iter().find(|view| view.says_it_leads()).and_then(NodeView::members);
-    of_leader.is_some_and(|list| list.is_from_reconfig() && list.get(sid).is_none())
+    leader_members(views).is_some_and(|list| list.is_from_reconfig() && list.get(sid).is_none())
 }
 
 /// The finding if a node would start with an id that the running servers keep for its successor. No file shows that while a

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::earlier::replaces;
 use super::records::MemberHistory;
-use crate::hosts::facts::{NodeView, Service};
+use crate::hosts::facts::{NodeView, Service, leader_members};
 use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
 
@@ -33,8 +33,7 @@ pub(crate) fn waiting_for_lost_voters(views: &[NodeView]) -> BTreeSet<Sid> {
 /// The idle servers that have stored the list of an earlier reconfig than the leader's last. Such a server refuses to start with a
 /// zoo.cfg that has the current members.
 pub(crate) fn with_superseded_list(views: &[NodeView]) -> BTreeSet<Sid> {
-    let of_leader = views.iter().find(|view| view.says_it_leads()).and_then(NodeView::members);
-    let current = of_leader.map_or(0, |list| list.version);
+    let current = leader_members(views).map_or(0, |list| list.version);
     let has_earlier =
         |view: &&NodeView| view.storage().is_some_and(|it| (1..current).contains(&it.data.members_version));
     views

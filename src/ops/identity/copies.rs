@@ -83,6 +83,33 @@ impl Inquiry<'_> {
         same.map(|it| it.dir.clone()).filter(is_within_reach).chain(recorded).collect()
     }
 
+    /// The facts that the node has at other paths on its host.
+    async fn survey_at(self, view: &NodeView, paths: Paths, timeout: FactsTimeout) -> Option<NodeView> {
+        self.survey(&[Node { paths, ..view.node.clone() }], false, timeout).await.pop()
+    }
+
+    /// The other directories of the node's host in which the same member of the cluster is deployed, each with its facts.
+    async fn deployed_copies(
+        self,
+        view: &NodeView,
+        cluster_id: &str,
+        is_wanted: impl Fn(&String) -> bool,
+        timeout: FactsTimeout,
+    ) -> Vec<(FoundNode, NodeView)> {
+        let mut copies = Vec::new();
+        for found in &view.whereabouts.neighbours {
+            let is_same_member = found.cluster_id == cluster_id
+                && found.sid == view.node.sid
+                && found.joined >= view.node.joined;
+            if is_same_member && is_wanted(&found.spec.dir) {
+                copies.extend(
+                    self.survey_at(view, found.paths(), timeout).await.map(|copy| (found.clone(), copy)),
+                );
+            }
+        }
+        copies
+    }
+
     /// The facts of a node on a host that the inventory no longer names. The record of its paths may be older than a change of
     /// directory there, so among the directories that have this member of the cluster, the one with the most evidence is chosen.
     pub(super) async fn survey_former_host(self, old: Node, cluster_id: Option<&str>) -> Option<NodeView> {
@@ -91,14 +118,12 @@ impl Inquiry<'_> {
         let Some(id) = cluster_id else { return Some(recorded) };
         self.search_hosts(slice::from_mut(&mut recorded), &[]).await;
 
-        let old = &recorded.node;
-        let is_same_member =
-            |found: &&FoundNode| found.cluster_id == id && found.sid == old.sid && found.joined >= old.joined;
-        let deployed = recorded.whereabouts.neighbours.iter().filter(is_same_member).map(FoundNode::paths);
-        let mut copies = Vec::new();
+        let mut copies = Vec::from_iter(
+            self.deployed_copies(&recorded, id, |_| true, timeout).await.into_iter().map(|(_, copy)| copy),
+        );
         // `destroy` leaves only the database of the new directory.
-        for paths in deployed.chain(moved_to(&recorded)) {
-            copies.extend(self.survey(&[Node { paths, ..old.clone() }], false, timeout).await);
+        if let Some(paths) = moved_to(&recorded) {
+            copies.extend(self.survey_at(&recorded, paths, timeout).await);
         }
         let is_present = |view: &NodeView| {
             let of_file = view.cluster_file().map(|file| file.id);
@@ -115,9 +140,8 @@ impl Inquiry<'_> {
     pub(super) async fn drop_outdated_claims(self, view: &mut NodeView, timeout: FactsTimeout) {
         let (mut claims, mut left_behind) = (Vec::new(), Vec::new());
         for found in std::mem::take(&mut view.whereabouts.claims) {
-            let node = Node { paths: found.paths(), ..view.node.clone() };
             let old = if found.host == view.node.host {
-                self.survey(&[node], false, timeout).await.pop()
+                self.survey_at(view, found.paths(), timeout).await
             } else {
                 None
             };
@@ -139,15 +163,10 @@ impl Inquiry<'_> {
     pub(super) async fn weigh_copies(self, view: &mut NodeView, timeout: FactsTimeout) {
         let dirs = self.other_directories(view);
         let own_id = view.cluster_file().map(|file| file.id);
-        let is_copy = |found: &&FoundNode| {
-            let is_same_member = found.sid == view.node.sid && found.joined >= view.node.joined;
-            dirs.contains(&found.spec.dir) && Some(&found.cluster_id) == own_id.as_ref() && is_same_member
+        let mut copies = match &own_id {
+            Some(id) => self.deployed_copies(view, id, |dir| dirs.contains(dir), timeout).await,
+            None => Vec::new(),
         };
-        let mut copies = Vec::new();
-        for found in view.whereabouts.neighbours.iter().filter(is_copy) {
-            let node = Node { paths: found.paths(), ..view.node.clone() };
-            copies.extend(self.survey(&[node], false, timeout).await.pop().map(|copy| (found.clone(), copy)));
-        }
         let own = Weight::of(view);
         let best = copies.iter().map(|(_, copy)| Weight::of(copy)).max();
         if let Some(best) = best.filter(|best| *best > own) {
@@ -161,10 +180,8 @@ impl Inquiry<'_> {
         let is_unseen =
             |paths: &Paths| !view.is_running() && others.iter().all(|copy| copy.node.paths.dir != paths.dir);
         if let Some(paths) = moved_to(view).filter(is_unseen) {
-            let found = self.survey(&[Node { paths, ..view.node.clone() }], false, timeout).await;
-            others.extend(
-                found.into_iter().filter(|copy| owner(copy).map(|it| &it.cluster_id) == own_id.as_ref()),
-            );
+            let found = self.survey_at(view, paths, timeout).await;
+            others.extend(found.filter(|copy| owner(copy).map(|it| &it.cluster_id) == own_id.as_ref()));
         }
         // A standalone server keeps its epoch.
         let may_be_newer = |copy: &&NodeView| {

@@ -124,50 +124,50 @@ impl Inquiry<'_> {
         self.refuse_unless_silent(views, &gone.node).await
     }
 
-    /// The facts of the node on the host where the other members know it, if the inventory names another host. `None` if that host
-    /// shows that it does not have the node.
-    async fn twin(self, views: &[NodeView], moved: &NodeView) -> Option<NodeView> {
-        let old = known_elsewhere(self.ensemble, views, &moved.node.name)
-            .filter(|old| !moved.whereabouts.addresses.contains(&old.address))?;
-        let id = cluster_id(&self.ensemble.name, views);
+    /// The node on the host where the other members know it, if the inventory names another host.
+    fn on_known_host(self, views: &[NodeView], moved: &NodeView) -> Option<Node> {
+        known_elsewhere(self.ensemble, views, &moved.node.name)
+            .filter(|old| !moved.whereabouts.addresses.contains(&old.address))
+    }
+
+    /// The facts of the `moved` node on its `old` host. `None` if that host shows that it does not have this member of the cluster.
+    /// Without the cluster's `id`, only the file of a cluster with another name shows that.
+    async fn twin(self, moved: &NodeView, old: Node, id: Option<String>) -> Option<NodeView> {
         let twin = self.survey_former_host(old, id.as_deref()).await?;
-        let is_member = twin.cluster_file().map(|file| file.id) == id;
+        let is_member = match id {
+            Some(id) => twin.cluster_file().is_some_and(|file| file.id == id),
+            None => twin.cluster_file().is_none_or(|file| file.name == self.ensemble.name),
+        };
         (twin.facts.is_err() || (is_member && !is_same_process(&twin, moved))).then_some(twin)
     }
 
     /// The node on its former host, if the command allows it to move, and that host still has a database of it.
     pub(crate) async fn original_of(self, views: &[NodeView], moved: &NodeView) -> Option<Node> {
         let name = Some(&moved.node.name).filter(|name| self.project.request.moves.contains(*name))?;
-        let old = known_elsewhere(self.ensemble, views, name)
-            .filter(|old| !moved.whereabouts.addresses.contains(&old.address))?;
-        let id = cluster_id(&self.ensemble.name, views)?;
+        let (old, id) = (self.on_known_host(views, moved)?, cluster_id(&self.ensemble.name, views)?);
         let original = self.survey_former_host(old, Some(&id)).await?;
         let owner = original.storage()?.data.owner.as_ref()?;
         let is_own = owner.node == *name && owner.cluster_id == id;
         (is_own && has_database(&original)).then_some(original.node)
     }
 
-    /// Like `twin`, if no reachable node belongs to an ensemble, so that only the project knows the earlier host.
-    async fn twin_in_project(self, node: &Node) -> Option<NodeView> {
-        let old = self.project.deployed_elsewhere(self.ensemble, node)?;
+    /// The node on its former host, as the other nodes know it. If none of them belongs to an ensemble, as the project knows it.
+    async fn former(self, views: &[NodeView], view: &NodeView) -> Option<NodeView> {
+        let Inquiry { ensemble, project, .. } = self;
+        if let Some(old) = self.on_known_host(views, view)
+            && let Some(twin) = self.twin(view, old, cluster_id(&ensemble.name, views)).await
+        {
+            return Some(twin);
+        }
+        let old = project
+            .deployed_elsewhere(ensemble, &view.node)
+            .filter(|_| cluster_files(ensemble, views).is_empty())?;
         // A project that an earlier release has deployed knows its hosts, but not the cluster's id.
-        let id = match self.project.id_of_any_deploy(self.ensemble) {
-            Some(_) => Some(self.project.deployed_id(self.ensemble)?),
+        let id = match project.id_of_any_deploy(ensemble) {
+            Some(_) => Some(project.deployed_id(ensemble)?),
             None => None,
         };
-        let twin = self.survey_former_host(old, id.as_deref()).await?;
-        let is_member = twin
-            .cluster_file()
-            .is_some_and(|file| file.name == self.ensemble.name && id.is_none_or(|id| id == file.id));
-        (twin.facts.is_err() || is_member).then_some(twin)
-    }
-
-    /// The node on its former host, as the other nodes know it, or else as the project does.
-    async fn former(self, views: &[NodeView], view: &NodeView) -> Option<NodeView> {
-        match self.twin(views, view).await {
-            None if cluster_files(self.ensemble, views).is_empty() => self.twin_in_project(&view.node).await,
-            twin => twin,
-        }
+        self.twin(view, old, id).await
     }
 
     /// The findings about those `nodes` that are not on the inventory's host, while their former host cannot be asked.
@@ -215,7 +215,10 @@ impl Inquiry<'_> {
     /// Fails if the node's old host still answers as that node.
     async fn refuse_twin(self, views: &[NodeView], moved: &NodeView, is_gone: bool) -> Result<(), Failure> {
         let Node { name, host, .. } = &moved.node;
-        let Some(twin) = self.twin(views, moved).await else { return Ok(()) };
+        let Some(old) = self.on_known_host(views, moved) else { return Ok(()) };
+        let Some(twin) = self.twin(moved, old, cluster_id(&self.ensemble.name, views)).await else {
+            return Ok(());
+        };
         let old = &twin.node;
         if twin.facts.is_err() {
             // Hosts may have swapped their addresses.

@@ -49,8 +49,8 @@ pub(super) async fn recovery_beside_an_ensemble(situation: &Situation<'_>) -> Re
     let has_losses = !situation.request().gone.is_empty() || !views.iter().any(NodeView::has_data);
     let gives_up_writes = has_losses && (plan.may_lose_writes || plan.initialize) && !is_empty(views);
     // Only the databases of nodes that have left an ensemble would serve.
-    let revives = !views.iter().any(NodeView::is_deployed)
-        && views.iter().any(|view| view.facts.as_ref().is_ok_and(|facts| facts.retired && facts.has_data));
+    let revives =
+        !views.iter().any(NodeView::is_deployed) && views.iter().any(attributes::is_retired_with_data);
     if gives_up_writes || revives { against_recovery(situation).await } else { Ok(Vec::new()) }
 }
 

@@ -8,6 +8,7 @@ use crate::cli::commands::prelude::*;
 use crate::cli::output::prompt::Prompt;
 use zkctl_client::ServerList;
 use zkctl_data::{Action, Location, Plan, PlanOptions, Reading, Recovery, Servers, Undo, counted};
+use zkctl_ops::base::advice::Advice;
 use zkctl_ops::features::check::Severity;
 use zkctl_ops::features::confirm;
 use zkctl_ops::inventory;
@@ -257,12 +258,11 @@ fn undo_command(context: &Context, undo: &Undo, target: &str, uses_inventory: bo
     let located = inventory::locate(directory, argument.as_deref(), environment.as_deref())
         .ok()
         .filter(|_| uses_inventory);
-    let inventory = located.map(|(file, _)| directory.join(file).to_string_lossy().into_owned());
+    let inventory = located.map(|(file, _)| directory.join(file));
     let file = undo.file.to_string_lossy();
-    let mut words = vec!["zkctl", "data", "import", &file, "--to", target, "--prune"];
+    let mut words = vec!["data", "import", &file, "--to", target, "--prune"];
     words.extend(undo.is_partial.then_some("--keep-unreadable"));
-    words.extend(inventory.iter().flat_map(|file| ["-i", file]));
-    shell_words::join(words)
+    Advice::pasteable(&words, inventory.as_deref()).to_string()
 }
 
 fn name(target: &Location, top: &str) -> String {

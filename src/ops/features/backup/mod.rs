@@ -3,7 +3,6 @@
 //! This crate cannot read a database: the caller passes functions that read and write one.
 
 pub mod archive;
-pub mod command;
 pub mod fetch;
 pub mod history;
 mod local;

@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 
-use super::command::pasteable;
 use super::history::{
     History, first_zxid, longest_first, no_log, of_any_node, time_text, with_current_nodes,
 };
@@ -61,7 +60,7 @@ impl RecentDeletion {
             znodes: *znodes,
             time: time_text(first.time),
             session: format!("{:#x}", first.session.0),
-            command: pasteable(context, &[&["recover", path], exact].concat()),
+            command: Advice::pasteable(&[&["recover", path], exact].concat(), context.argument.as_deref()),
         }
     }
 }
@@ -140,7 +139,11 @@ pub async fn last_overwrites(context: &Context, top: &str) -> Result<Vec<(String
         Ok(found)
     };
     let (_, found) = of_any_node(context, "the txn logs", Advice::default(), read).await?;
-    let undo =
-        |path: &str, zxid| pasteable(context, &["recover", path, "--to-zxid", &before(zxid).to_string()]);
+    let undo = |path: &str, zxid| {
+        Advice::pasteable(
+            &["recover", path, "--to-zxid", &before(zxid).to_string()],
+            context.argument.as_deref(),
+        )
+    };
     Ok(found.iter().map(|(header, path)| (time_text(header.time), undo(path, header.zxid))).collect())
 }

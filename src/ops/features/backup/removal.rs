@@ -5,6 +5,7 @@ use super::history::{History, Moment, Rebuild, Rebuilt, first_zxid, of_any_node}
 use super::scan::Scan;
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::Failure;
+use crate::features::files::deletions::parent_of;
 use crate::features::files::snapshot_file::{self, Snapshot};
 use crate::features::files::subtree_changes::{Removal, RemovalSearch};
 use crate::runner::job::Context;
@@ -85,12 +86,10 @@ fn may_have_earlier_deletes(database: &Rebuilt, top: &str, removal: Removal) -> 
 
 /// Whether a child of the parent of `path` was ever deleted. That child may have had the same name.
 fn has_lost_sibling(snapshot: &Snapshot<'_>, path: &str) -> bool {
-    fn parent_of(path: &str) -> Option<&str> {
-        Some(path.rsplit_once('/')?.0)
-    }
     let parent = parent_of(path);
-    // The root has /zookeeper from the start.
-    let is_sibling = |other: &&&str| parent_of(other) == parent && **other != "/zookeeper";
-    let created = parent.and_then(|parent| usize::try_from(snapshot.znodes.get(parent)?.stat.cversion).ok());
+    // The root, whose path in a snapshot is empty, has /zookeeper from the start.
+    let is_sibling = |other: &&&str| parent_of(other) == parent && !["", "/zookeeper"].contains(other);
+    let stored = snapshot.znodes.get(parent.trim_end_matches('/'));
+    let created = stored.and_then(|parent| usize::try_from(parent.stat.cversion).ok());
     created != Some(snapshot.znodes.keys().filter(is_sibling).count())
 }

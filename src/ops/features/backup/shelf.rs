@@ -4,10 +4,9 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use super::archive::manifest_of;
-use super::command::pasteable;
 use super::history::database_dir;
 use super::manifest::Manifest;
-use crate::base::advice::advice;
+use crate::base::advice::{Advice, advice};
 use crate::base::failure::{Failure, exit};
 use crate::base::support::names_in;
 use crate::runner::job::Context;
@@ -41,6 +40,6 @@ pub fn refuse_directory_of_backups(context: &Context, dir: &Path, flags: &[Strin
     let words: Vec<&str> = ["restore", &file].into_iter().chain(flags.iter().map(String::as_str)).collect();
     Err(failure.advise(advice!(
         "the newest backup of cluster {cluster} was taken at {taken}. To restore it, run:\n  {}",
-        pasteable(context, &words)
+        Advice::pasteable(&words, context.argument.as_deref())
     )))
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use super::host_checks::Checked;
 use super::{Found, Imported, Server, member_lines, most_frequent};
 use crate::base::advice::{advice, zkctl};
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, Verdict};
 use crate::engine::{Engine, release_numbers};
 use crate::hosts::agent::Srvr;
 use crate::hosts::agent::protocol::Answer;
@@ -27,27 +27,19 @@ const HEAP_PER_SNAPSHOT: u64 = 4;
 const CLOCK_SKEW_S: u64 = 2;
 
 /// All findings, merged across nodes, most severe first.
-pub fn findings(imported: &Imported) -> Vec<Finding> {
-    findings_with(imported, Checked::default())
-}
-
-/// Like `findings`, with what the hosts have shown since.
-pub(super) fn findings_with(imported: &Imported, checked: Checked) -> Vec<Finding> {
-    let mut all = Vec::new();
+pub(super) fn findings(imported: &Imported, checked: Checked) -> Vec<Finding> {
+    let mut all = Verdict::default();
     for (found, server) in imported.servers() {
         let is_supervised = checked.supervised.contains_key(&found.name);
         let of_server = [of_settings(server), of_directories(server), of_process(server, is_supervised)];
-        all.extend(of_server.into_iter().flatten().map(|finding| finding.on(&found.name)));
+        all.warn(of_server.into_iter().flatten().map(|finding| finding.on(&found.name)));
     }
-    all.extend(unequal(imported));
-    all.extend(checked.findings);
-    all.extend(of_all(imported));
-    let mut merged: Vec<Finding> = Vec::new();
-    for finding in all {
-        match merged.iter_mut().find(|known| known.is_like(&finding)) {
-            Some(known) => known.nodes.extend(finding.nodes),
-            None => merged.push(finding),
-        }
+    all.warn(unequal(imported));
+    all.warn(checked.findings);
+    all.warn(of_all(imported));
+    let mut merged = Vec::from_iter(all.into_findings());
+    for finding in &mut merged {
+        finding.name_hosts(|name| Some(&imported.members.iter().find(|found| found.name == name)?.host));
     }
     merged.sort_by_key(|finding| finding.severity);
     merged
@@ -291,7 +283,7 @@ mod tests {
             host(2, "b", vec![second]),
             host(3, "c", vec![apache(3, THREE)]),
         ];
-        let findings = findings(&assemble(&asked, None).unwrap().0);
+        let findings = findings(&assemble(&asked, None).unwrap().0, Checked::default());
         findings
             .into_iter()
             .map(|finding| (finding.severity, finding.nodes.join(" "), finding.what))

@@ -40,12 +40,7 @@ struct Node<'a> {
 }
 
 /// Writes the inventory. `file` is the path under which it will be saved.
-pub fn text(imported: &Imported, cluster: &str, file: &str, login: &Login) -> String {
-    text_with(imported, cluster, file, login, &Checked::default())
-}
-
-/// Like `text`, with what the hosts have shown since.
-pub(super) fn text_with(
+pub(super) fn inventory_text(
     imported: &Imported,
     cluster: &str,
     file: &str,
@@ -529,7 +524,7 @@ mod tests {
 
     fn written(asked: &[Asked], login: &Login) -> String {
         let (imported, _) = assemble(asked, None).unwrap();
-        text(&imported, "prod", "inventories/prod.yaml", login)
+        inventory_text(&imported, "prod", "inventories/prod.yaml", login, &Checked::default())
     }
 
     const THREE_NODES: &str = "\

@@ -11,11 +11,11 @@ mod run;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-pub use findings::{findings, version};
+pub use findings::version;
 pub use host_scripts::{
     Files, HostReport, Process, ServerDirectory, Wanted, files, read_files, read_servers, servers,
 };
-pub use inventory_text::{Login, has_secrets, text};
+pub use inventory_text::{Login, has_secrets};
 pub use run::{Import, ImportOptions, import};
 
 use crate::hosts::agent::protocol::Answer;
@@ -582,7 +582,7 @@ pub(super) mod tests {
             let addresses = imported.members.iter().map(|found| found.member.address().host.as_str());
             assert_eq!(Vec::from_iter(addresses), ["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
             assert!(unasked.is_empty() && imported.servers().count() == 3);
-            let all = findings(&imported);
+            let all = findings::findings(&imported, Default::default());
             assert!(all.iter().all(|finding| !finding.what.contains("member list")), "{all:?}");
         }
     }

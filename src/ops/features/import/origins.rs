@@ -51,8 +51,9 @@ fn line_of(found: &Found, server: &Server, key: &str) -> String {
 mod tests {
     use std::path::Path;
 
+    use super::super::inventory_text::inventory_text;
     use super::super::tests::{THREE, apache, host};
-    use super::super::{Login, assemble, text};
+    use super::super::{Login, assemble};
     use super::*;
     use crate::inventory::parse;
 
@@ -71,7 +72,7 @@ mod tests {
                 host(2, "b", vec![apache(2, &format!("{THREE}{more}"))]),
             ];
             let (imported, _) = assemble(&asked, None).unwrap();
-            let text = text(&imported, "prod", "prod.yaml", &Login::default());
+            let text = inventory_text(&imported, "prod", "prod.yaml", &Login::default(), &Default::default());
             let problems = parse("prod.yaml", &text, Path::new("/")).unwrap_err();
             let said = &failure(&imported, &text, &problems).what;
             assert!(said.contains(&expected) && !said.contains("prod.yaml"), "{said}");

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
-use super::findings::findings_with;
+use super::findings::findings;
 use super::host_scripts::read_listeners;
-use super::inventory_text::text_with;
+use super::inventory_text::inventory_text;
 use super::{
     Asked, Imported, Login, Seen, Server, assemble, client_port, files, host_checks, origins, read_files,
     read_servers, servers, shared_by_all, wanted,
@@ -78,7 +78,7 @@ pub async fn import(context: &Context, options: &ImportOptions) -> Result<Import
     let file = options.file.clone().unwrap_or_else(|| format!("{dir}{cluster}.yaml").into());
     let mut checked =
         host_checks::check(&fleet, &imported, &asked, |host| target(host, &options.login)).await;
-    let text = text_with(&imported, &cluster, &file.display().to_string(), &options.login, &checked);
+    let text = inventory_text(&imported, &cluster, &file.display().to_string(), &options.login, &checked);
     working("comparing the inventory with the hosts".into());
     let trial = try_out(context, &fleet, &imported, &file, &text).await;
     fleet.close().await;
@@ -86,7 +86,7 @@ pub async fn import(context: &Context, options: &ImportOptions) -> Result<Import
     let Trial { plan, mut obstacles } = trial?;
     obstacles.retain(|finding| !finding.nodes.iter().all(|node| checked.inoperable.contains(node)));
     checked.findings.extend(obstacles);
-    let findings = findings_with(&imported, checked);
+    let findings = findings(&imported, checked);
     Ok(Import { cluster, imported, findings, file, text, plan })
 }
 

@@ -32,7 +32,7 @@ pub(crate) async fn settings(
         // Without an answer nothing is carried, and the plan says what that changes.
         let Ok(seen) = surface::ask(&job.fleet, &job.ensemble, view).await else { continue };
         let mut found = of_monitoring(node, view, &seen);
-        found.extend(of_release(node, view, release::of_apache(job, view).await));
+        found.extend(of_release(node, view, release::of_apache(job, view, &[]).await.release));
         if let Some(directory) = &seen.directory {
             found.extend(of_paths(node, directory));
             found.extend(of_jaas(job, node, directory).await);

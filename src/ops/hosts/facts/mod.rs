@@ -411,10 +411,14 @@ pub(crate) fn newest_members<'v>(views: impl IntoIterator<Item = &'v NodeView>) 
     views.into_iter().filter_map(NodeView::members).max_by_key(|list| list.version)
 }
 
+/// The member list of the server that says that it leads.
+pub(crate) fn leader_members(views: &[NodeView]) -> Option<MemberList> {
+    views.iter().find(|view| view.says_it_leads()).and_then(NodeView::members)
+}
+
 /// The ensemble's current member list: the leader's, else the newest of a running server.
 pub fn live_members(views: &[NodeView]) -> Option<MemberList> {
-    let of_leader = views.iter().find(|view| view.says_it_leads()).and_then(NodeView::members);
-    of_leader.or_else(|| newest_members(views.iter().filter(|view| view.is_running())))
+    leader_members(views).or_else(|| newest_members(views.iter().filter(|view| view.is_running())))
 }
 
 /// Whether a write was acknowledged just now.

@@ -1,6 +1,6 @@
 //! Settings that need a Java class or a release that a node's Apache ZooKeeper lacks. Apache's server would exit, or ignore them.
 
-use super::release::{self, Release};
+use super::release::{Contents, Release};
 use super::settings::{Settings, in_effect};
 use crate::base::finding::Finding;
 use crate::hosts::facts::NodeView;
@@ -52,7 +52,7 @@ fn since(key: &str, value: &str) -> Option<[u32; 3]> {
 }
 
 /// Parts of the names of the entries that some jar must have for this setting.
-fn entries(key: &str, value: &str, all: &Settings) -> Vec<String> {
+pub(super) fn entries(key: &str, value: &str, all: &Settings) -> Vec<String> {
     let names_class = match key {
         METRICS | "serverCnxnFactory" | "watchManagerName" => true,
         "audit.impl.class" => {
@@ -76,10 +76,15 @@ fn dotted([major, minor, patch]: [u32; 3]) -> String {
     format!("{major}.{minor}.{patch}")
 }
 
-/// The errors for a node that is to run Apache ZooKeeper. If Apache's server runs there already, only new settings are examined.
-pub(super) async fn findings(job: &Job<'_>, view: &NodeView) -> Vec<Finding> {
+/// The settings that need a release or a class, if the node is to run Apache ZooKeeper. If Apache's server runs there already, only
+/// new settings count.
+pub(super) fn demanding_settings<'v>(job: &Job<'_>, view: &'v NodeView) -> Vec<(&'v str, &'v str)> {
     let all = &view.node.config;
     let is_migration = super::changes_engine(view);
+    // Only a running server shows which of its settings are new.
+    if !view.node.engine.profile().runs_on_jvm || !(is_migration || view.runs_apache()) {
+        return Vec::new();
+    }
     let known = if is_migration { Settings::new() } else { in_effect(view) };
     let is_new = |(key, value): &(&str, &str)| {
         known.get(*key).is_none_or(|old| old.trim() != *value) && !job.context.approver.accepts_setting(key)
@@ -87,17 +92,20 @@ pub(super) async fn findings(job: &Job<'_>, view: &NodeView) -> Vec<Finding> {
     let has_needs =
         |(key, value): &(&str, &str)| since(key, value).is_some() || !entries(key, value, all).is_empty();
     let settings = all.iter().map(|(key, value)| (key.as_str(), value.trim()));
-    let settings = Vec::from_iter(settings.filter(has_needs).filter(is_new));
-    if settings.is_empty() {
-        return Vec::new();
-    }
-    let release = release::of_apache(job, view).await;
-    let wanted = Vec::from_iter(settings.iter().flat_map(|(key, value)| entries(key, value, all)));
-    let lacking = release::lacking(job, view, &Vec::from_iter(wanted.iter().map(String::as_str))).await;
-    let finding = |(key, value): (&str, &str)| {
+    settings.filter(has_needs).filter(is_new).collect()
+}
+
+/// The errors for those `settings` whose needs the installation does not meet.
+pub(super) fn findings(
+    view: &NodeView,
+    settings: &[(&str, &str)],
+    Contents { release, lacking }: &Contents,
+) -> Vec<Finding> {
+    let (all, is_migration) = (&view.node.config, super::changes_engine(view));
+    let finding = |&(key, value): &(&str, &str)| {
         let missing = entries(key, value, all).into_iter().find(|entry| lacking.contains(entry));
         let (why, install) =
-            too_new(key, value, release).or_else(|| missing.map(|entry| not_installed(&entry)))?;
+            too_new(key, value, *release).or_else(|| missing.map(|entry| not_installed(&entry)))?;
         let name = match key {
             METRICS if value.ends_with(PROMETHEUS) => format!("`metrics_port` (or `{key}` below `config:`)"),
             "admin.enableServer" => format!("`admin_port` (or `{key}` below `config:`)"),
@@ -111,7 +119,7 @@ pub(super) async fn findings(job: &Job<'_>, view: &NodeView) -> Vec<Finding> {
         );
         Some(Finding::error(format!("{key}: {why}"), fix))
     };
-    settings.into_iter().filter_map(finding).collect()
+    settings.iter().filter_map(finding).collect()
 }
 
 /// The problem and what to install, if the release is older than the setting.

@@ -38,17 +38,22 @@ pub(crate) async fn prove(
     for view in views.iter().filter(|view| view.in_inventory && view.facts.is_ok()) {
         let name = &view.node.name;
         let has_files = !missing.iter().any(|finding| finding.nodes.contains(name));
+        let demanding = installation::demanding_settings(job, view);
+        let entries =
+            demanding.iter().flat_map(|(key, value)| installation::entries(key, value, &view.node.config));
+        let installed = if changes_engine(view) || !demanding.is_empty() {
+            release::of_apache(job, view, &Vec::from_iter(entries)).await
+        } else {
+            release::Contents::default()
+        };
         let mut findings = if changes_engine(view) {
-            of_new_engine(job, renderer, view, has_files).await
+            of_new_engine(job, renderer, view, installed.release, has_files).await
         } else if has_files {
             unusable_files(job, renderer, view).await.unwrap_or_default()
         } else {
             Vec::new()
         };
-        // Only a running server shows which of its settings are new.
-        if view.node.engine.profile().runs_on_jvm && (changes_engine(view) || view.runs_apache()) {
-            findings.extend(installation::findings(job, view).await);
-        }
+        findings.extend(installation::findings(view, &demanding, &installed));
         let findings = findings.into_iter().chain(quorum_mechanism::finding(job, view).await);
         found.extend(findings.map(|finding| finding.on(name)));
     }
@@ -128,12 +133,17 @@ async fn of_launcher(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> R
     Ok(out)
 }
 
-async fn of_new_engine(job: &Job<'_>, renderer: &Renderer, view: &NodeView, has_files: bool) -> Vec<Finding> {
+async fn of_new_engine(
+    job: &Job<'_>,
+    renderer: &Renderer,
+    view: &NodeView,
+    release: release::Release,
+    has_files: bool,
+) -> Vec<Finding> {
     let Some(config) = future_config(job, renderer, view) else { return Vec::new() };
     let (node, title) = (view.node.name.clone(), view.node.engine.profile().title);
     let text = format!("checking that {title} can start there");
     job.context.reporter.report(&Event::Working { node: node.clone(), text });
-    let release = release::of_apache(job, view).await;
     let mut findings = settings::findings(job, view, &config, release);
     match of_files(job, view, &config, has_files).await {
         Ok(found) => findings.extend(found),

@@ -16,33 +16,37 @@ pub(crate) fn is_from_3_10(release: Release) -> bool {
     release.is_some_and(|release| release >= [3, 10, 0])
 }
 
-pub(crate) async fn of_apache(job: &Job<'_>, view: &NodeView) -> Release {
-    if let Some(srvr) = view.srvr().filter(|_| view.runs_apache()) {
-        return release_numbers(&srvr.version);
-    }
-    if view.node.service.start_method().is_none() {
-        return release_in_name(view.node.apache.archive.as_deref()?);
-    }
-    let said = describe(job, view, &[]).await?;
-    let of_kind = |kind: &str| -> BTreeSet<_> {
-        keyed_lines(&said)
-            .filter(|(key, _)| *key == kind)
-            .filter_map(|(_, jar)| release_in_name(jar))
-            .collect()
-    };
-    let releases = Some(of_kind("jar")).filter(|near| !near.is_empty()).unwrap_or_else(|| of_kind("named"));
-    releases.first().copied().filter(|_| releases.len() == 1)
+/// What a node's Apache ZooKeeper has.
+#[derive(Default)]
+pub(crate) struct Contents {
+    pub(crate) release: Release,
+    /// The wanted entries that are in no jar of the installation. Empty if its jars were not found.
+    pub(super) lacking: BTreeSet<String>,
 }
 
-/// Those of `entries` that are in no jar of the node's installation. None, if its jars were not found.
-pub(super) async fn lacking(job: &Job<'_>, view: &NodeView, entries: &[&str]) -> BTreeSet<String> {
-    let said = if entries.is_empty() { None } else { describe(job, view, entries).await };
+/// Asks the host at most once, and only for what the facts and the inventory do not say.
+pub(crate) async fn of_apache(job: &Job<'_>, view: &NodeView, entries: &[String]) -> Contents {
+    let running = view.srvr().filter(|_| view.runs_apache());
+    let said =
+        if running.is_some() && entries.is_empty() { None } else { describe(job, view, entries).await };
     let said = said.unwrap_or_default();
-    keyed_lines(&said).filter(|(key, _)| *key == "lack").map(|(_, entry)| entry.to_owned()).collect()
+    let values =
+        |kind: &'static str| keyed_lines(&said).filter(move |(key, _)| *key == kind).map(|(_, value)| value);
+    let release = if let Some(srvr) = running {
+        release_numbers(&srvr.version)
+    } else if view.node.service.start_method().is_none() {
+        view.node.apache.archive.as_deref().and_then(release_in_name)
+    } else {
+        let of_kind = |kind| BTreeSet::from_iter(values(kind).filter_map(release_in_name));
+        let releases =
+            Some(of_kind("jar")).filter(|near| !near.is_empty()).unwrap_or_else(|| of_kind("named"));
+        releases.first().copied().filter(|_| releases.len() == 1)
+    };
+    Contents { release, lacking: values("lack").map(str::to_owned).collect() }
 }
 
 /// The output of `release.sh`, for an installation that zkctl did not make.
-async fn describe(job: &Job<'_>, view: &NodeView, entries: &[&str]) -> Option<String> {
+async fn describe(job: &Job<'_>, view: &NodeView, entries: &[String]) -> Option<String> {
     let node = &view.node;
     let (unit, command) = match node.service.start_method()? {
         StartMethod::Unit(unit) => (unit, String::new()),
@@ -54,7 +58,7 @@ async fn describe(job: &Job<'_>, view: &NodeView, entries: &[&str]) -> Option<St
     let directory = zoo_cfg.rsplit_once('/').map_or("", |(directory, _)| directory);
     let pid = view.process().filter(|_| view.runs_apache()).map(|process| process.pid.to_string());
     let values = [unit, command, pid.unwrap_or_default(), directory.to_owned()];
-    let values = values.into_iter().chain(entries.iter().map(|entry| (*entry).to_owned()));
+    let values = values.into_iter().chain(entries.iter().cloned());
     let script = Command::host_script(include_str!("release.sh"), values);
     job.fleet.run_on(&Target::of(&job.ensemble, node), script).await.ok()?.into_text().ok()
 }
