@@ -14,7 +14,7 @@ use zkctl_ops::inventory::locate_if_any;
 use zkctl_proto::container;
 
 /// How often keys and the terminal's size are read.
-const POLL: Duration = Duration::from_millis(50);
+const KEY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 const KEYS: &str = "q quit  < > sort  r reverse  p c o s one list  a all  - + depth";
 /// `-` begins at this depth, and `+` leads from it to whole paths.
 const DEEPEST: usize = 4;
@@ -160,7 +160,7 @@ impl Top {
                 }
                 tokio::select! {
                     next = &mut next => break json!(next?),
-                    () = sleep(POLL) => {}
+                    () = sleep(KEY_POLL_INTERVAL) => {}
                 }
             };
         }

@@ -18,7 +18,7 @@ use zkctl_client::shell::HardQuotas;
 use zkctl_client::{EnsembleCheck, Route, Tls, dial_directly, mismatch};
 
 /// How long a client port has to accept a direct connection before ssh is tried.
-const DIRECT: Duration = Duration::from_secs(1);
+const DIRECT_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The client ports of an ensemble. Clients in this process can connect to `servers` until this is dropped.
 pub struct ClientPorts {
@@ -156,7 +156,9 @@ fn on_its_host(node: &Node) -> (String, u16) {
 async fn any_accepts(servers: Vec<(String, u16)>) -> bool {
     let mut tasks = JoinSet::new();
     for (host, port) in servers {
-        tasks.spawn(async move { matches!(timeout(DIRECT, dial_directly(&host, port, 0)).await, Ok(Ok(_))) });
+        tasks.spawn(async move {
+            matches!(timeout(DIRECT_CONNECT_TIMEOUT, dial_directly(&host, port, 0)).await, Ok(Ok(_)))
+        });
     }
     while let Some(accepts) = tasks.join_next().await {
         if matches!(accepts, Ok(true)) {

@@ -26,7 +26,7 @@ pub use deploy::deploy;
 pub use deploy::gone_names::gone_ids;
 pub use inspect::audit::audit;
 pub use inspect::fan_out::{LogFilter, LogLine, connections, exec, logs, order, words};
-pub(crate) use inspect::fan_out::{WITH_UPLOAD, glance, lag_of};
+pub(crate) use inspect::fan_out::{UPLOAD_TIMEOUT, glance, lag_of};
 pub use inspect::{
     Builds, Examination, Linted, Rendering, examine, lint, render, render_monitoring, show_through,
 };

@@ -24,7 +24,7 @@ use zkctl_proto::ids::Sid;
 /// How many of the members' hosts try the lost servers' ports.
 const WITNESSES_MAX: usize = 3;
 /// How long a lost server has to answer, as in `ports.sh`. A host that stays away delays each command by this time.
-const PATIENCE: Duration = Duration::from_secs(1);
+const LOST_SERVER_TIMEOUT: Duration = Duration::from_secs(1);
 
 const DECIDE: &str = "decide which ensemble to keep, because each may have writes that the other lacks";
 
@@ -52,7 +52,7 @@ impl Inquiry<'_> {
         let nodes: Vec<Node> = suspects.iter().filter_map(|server| server.node(self.ensemble)).collect();
         let (reports, answers) = tokio::join!(
             self.try_quorum_ports(views, &nodes),
-            ClientPorts::leaders(self.fleet, &nodes, PATIENCE)
+            ClientPorts::leaders(self.fleet, &nodes, LOST_SERVER_TIMEOUT)
         );
         for (server, node) in suspects.iter().zip(&nodes) {
             let open = format!("open {} {}", node.address, node.quorum_port);

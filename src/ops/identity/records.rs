@@ -14,7 +14,7 @@ use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
 
 /// Number of lists that are kept. An inventory from before the oldest is not recognised as older.
-const KEPT: usize = 100;
+const KEPT_RECORDS_MAX: usize = 100;
 
 impl RecordedServer {
     pub(crate) fn of(ensemble: &Ensemble, node: &Node) -> RecordedServer {
@@ -119,7 +119,7 @@ impl MemberHistory {
         records
     }
 
-    /// The reachable nodes of this cluster, each with its own record. That of an earlier release is empty.
+    /// The reachable nodes of this cluster, each with its own record. An earlier release's record is empty.
     pub(crate) fn of_each<'a>(cluster: &str, views: &'a [NodeView]) -> Vec<(&'a NodeView, MemberHistory)> {
         let id = cluster_id(cluster, views);
         let own = views.iter().filter(|view| view.cluster_file().is_some_and(|file| Some(file.id) == id));
@@ -263,7 +263,7 @@ impl MemberHistory {
         };
         self.lost
             .retain(|lost| ensemble.nodes.iter().filter(|node| has_place(lost, node)).all(is_still_lost));
-        self.lost.drain(..self.lost.len().saturating_sub(KEPT));
+        self.lost.drain(..self.lost.len().saturating_sub(KEPT_RECORDS_MAX));
     }
 
     fn push(&mut self, list: &MemberList, name: &dyn Fn(Sid) -> String, by: String, at: String) {
@@ -274,7 +274,7 @@ impl MemberHistory {
         let number = current.map_or(1, |current| current.number.saturating_add(1));
         let change = difference(&current.and_then(DeployedList::members).unwrap_or_default(), list, name);
         self.deployed.push(DeployedList { number, members: list.to_dynamic_text(), change, by, at });
-        self.deployed.drain(..self.deployed.len().saturating_sub(KEPT));
+        self.deployed.drain(..self.deployed.len().saturating_sub(KEPT_RECORDS_MAX));
     }
 
     /// The text of a cluster file with this record. Earlier releases ignore the additional keys.

@@ -176,7 +176,7 @@ pub enum Effect {
 }
 
 #[derive(Clone, Debug)]
-struct Server {
+struct ServerState {
     list: Arc<List>,
     life: Life,
 }
@@ -184,7 +184,7 @@ struct Server {
 /// The list and state of each server. A server that was never `set` has no configuration.
 #[derive(Clone, Debug)]
 pub struct Model {
-    servers: Vec<Option<Server>>,
+    servers: Vec<Option<ServerState>>,
 }
 
 impl Model {
@@ -193,7 +193,7 @@ impl Model {
     }
 
     pub fn set(&mut self, server: usize, list: Arc<List>, life: Life) {
-        self.servers[server] = Some(Server { list, life });
+        self.servers[server] = Some(ServerState { list, life });
     }
 
     pub fn forget(&mut self, server: usize) {
@@ -210,7 +210,7 @@ impl Model {
     }
 
     /// The configured servers that satisfy a predicate.
-    fn matching(&self, holds: impl Fn(usize, &Server) -> bool) -> Set {
+    fn matching(&self, holds: impl Fn(usize, &ServerState) -> bool) -> Set {
         let found = self.servers.iter().enumerate().filter(|(i, s)| s.as_ref().is_some_and(|s| holds(*i, s)));
         set_of(found.map(|(i, _)| i))
     }

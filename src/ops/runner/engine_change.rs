@@ -1,5 +1,5 @@
 //! The step in which a node's running server gives way to one of the other engine. What others will see differently is announced
-//! before, and compared afterwards. If the new server does not come up, the previous one is put back.
+//! before, and compared afterwards. If the new server does not come up, the previous one is restored.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::runner::executor::Executor;
 use crate::runner::job::Job;
 
 /// Longest wait for a server that serves clients to open its other ports.
-const OPENING: Duration = Duration::from_secs(10);
+const OPEN_PORTS_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn changes(view: &NodeView, step: &Step) -> bool {
     let has_other = view.process().is_some_and(|process| process.engine != view.node.engine);
@@ -189,7 +189,7 @@ async fn compare(
             return Err(failure.state(put_back(executor, old, true).await.unwrap_or_default()));
         }
         if let Some(port) = before.unproven_by(now.as_ref().unwrap_or(&Surface::default())) {
-            if begun.elapsed() < OPENING {
+            if begun.elapsed() < OPEN_PORTS_TIMEOUT {
                 tokio::time::sleep(Duration::from_millis(500)).await;
                 continue;
             }
@@ -213,7 +213,7 @@ async fn compare(
             executor.reporter.report(&Event::Warning(format!("{name}: with {title}, {found}")));
             return Ok(());
         }
-        if begun.elapsed() > OPENING {
+        if begun.elapsed() > OPEN_PORTS_TIMEOUT {
             let what =
                 format!("{name} runs {title} and serves, but its behavior differs from the plan: {found}");
             let next = advice!(

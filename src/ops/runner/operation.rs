@@ -35,7 +35,7 @@ pub(crate) trait Operation: Sync {
     type Facts: Facts;
 
     /// Longest wait after the last step for the final check to pass.
-    const FINAL_WAIT: Duration = Duration::from_secs(10);
+    const FINAL_CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
     /// What the command wants, and on which nodes it acts. The rules say by this what it may not do.
     fn situation<'a>(&'a self, facts: &'a Self::Facts) -> Situation<'a>;

@@ -1,5 +1,5 @@
-//! Refuses a plan that would run a stranger's file or write through a stranger's link, and warns of directories that other users can
-//! change.
+//! Refuses a plan that would run a file of an untrusted user, or write through such a user's link. Warns of directories that other
+//! users can change.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -126,7 +126,7 @@ fn judge(view: &NodeView, work: &Work, found: &OtherUsers, extent: Extent) -> Ve
     verdict
 }
 
-/// The findings about the nodes in whose place a stranger has records or a server. They have no facts, and so get no step.
+/// The findings about the nodes in whose place an untrusted user has records or a server. They have no facts, and so get no step.
 pub(crate) fn occupied<'a>(views: impl Iterator<Item = &'a NodeView>) -> impl Iterator<Item = Finding> {
     let nodes = views.filter(|view| view.in_inventory);
     nodes.filter_map(|view| Some(view.extra.stranger.as_ref()?.finding().on(&view.node.name)))

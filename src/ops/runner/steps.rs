@@ -231,7 +231,7 @@ impl<'a> Run<'a> {
         let goal_is_reached = final_check::goal_is_reached(operation, facts, &self.done);
         if hosts_answer.is_err() || goal_is_reached.is_err() {
             let waited = self.failing_since.get_or_insert_with(Instant::now).elapsed();
-            if waited <= O::FINAL_WAIT && !self.is_interrupted() {
+            if waited <= O::FINAL_CHECK_TIMEOUT && !self.is_interrupted() {
                 return Ok(None);
             }
         }

@@ -1,6 +1,6 @@
 //! What the agent of a modelled host reports, and how it carries out requests.
 
-use super::machine::{Machine, Server, State, pid_file, unit_file, working_directory};
+use super::machine::{Machine, ServerProcess, State, pid_file, unit_file, working_directory};
 use super::network::Network;
 use super::scripts::INDEX;
 use crate::base::pem::certificates_in;
@@ -145,7 +145,7 @@ pub(super) fn answer_on(network: &Network, at: usize, port: u16) -> Answer {
     Answer::Serving(Srvr { version, zxid, connections, znodes: 100, ..Srvr::example(mode) })
 }
 
-fn process_facts(server: &Server) -> ProcessFacts {
+fn process_facts(server: &ServerProcess) -> ProcessFacts {
     ProcessFacts {
         pid: server.pid,
         up_ms: 3_600_000,
@@ -192,7 +192,7 @@ fn directory(machine: &Machine, spec: &NodeSpec, path: &str) -> Directory {
         let names_it = |other: NodeSpec| other.data == path || other.txlog == path;
         owner.node_dir != spec.dir && machine.node_file(&owner.node_dir).is_some_and(names_it)
     };
-    let is_own = |server: &Server| {
+    let is_own = |server: &ServerProcess| {
         let own = machine.server_of(spec).or(machine.attempt_of(spec));
         own.is_some_and(|own| own.pid == server.pid)
             || machine.text(&pid_file(&spec.dir)) == Some(&server.pid.to_string())

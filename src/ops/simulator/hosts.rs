@@ -7,7 +7,7 @@ use super::agent;
 use super::faults::{Distortion, Fault, Faults};
 use super::formats::encode_snapshot;
 use super::locks::Locks;
-use super::machine::{Machine, Server, State, unit_file};
+use super::machine::{Machine, ServerProcess, State, unit_file};
 use super::network::Network;
 use super::transport::{Session, SimulatedSsh};
 use crate::base::support::locked;
@@ -96,7 +96,7 @@ impl Hosts {
             Some((server, Life::Down))
         });
         // A running server takes the place of a stopped one with its id.
-        let servers: Vec<(Server, Life)> = stopped.chain(running).collect();
+        let servers: Vec<(ServerProcess, Life)> = stopped.chain(running).collect();
         let lists = servers.iter().map(|(server, _)| &*server.members);
         let mut registry = Registry::new(lists, servers.iter().map(|(server, _)| server.sid));
         let mut model = Model::new(registry.sids.len());

@@ -79,7 +79,7 @@ pub(super) enum State {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Server {
+pub(super) struct ServerProcess {
     /// Unique in a story.
     pub(super) pid: i32,
     pub(super) sid: Sid,
@@ -99,7 +99,7 @@ pub(super) struct Server {
     pub(super) clients: u64,
 }
 
-impl Server {
+impl ServerProcess {
     pub(super) fn votes(&self) -> bool {
         self.members.get(self.sid).is_some_and(Member::votes)
     }
@@ -133,7 +133,7 @@ pub(super) struct Machine {
     pub(super) files: Files,
     /// By mount point: the files of the disks that are not mounted.
     pub(super) unmounted: BTreeMap<String, Files>,
-    pub(super) servers: Vec<Server>,
+    pub(super) servers: Vec<ServerProcess>,
     /// The node directories whose servers start at boot.
     pub(super) enabled: BTreeSet<String>,
     /// The node directories whose servers systemd keeps starting.
@@ -142,7 +142,7 @@ pub(super) struct Machine {
     pub(super) shows_attempts: bool,
     /// The processes of crash loops. Each has written its state file and locked its directories, and waits for an address that the
     /// host lacks. It listens on no port, and will exit.
-    pub(super) attempts: Vec<Server>,
+    pub(super) attempts: Vec<ServerProcess>,
     /// The host's clock, by which attempts begin and end.
     pub(super) seconds: usize,
 }
@@ -156,9 +156,9 @@ pub(super) fn unit_file(spec: &NodeSpec) -> String {
 }
 
 /// An agent knows a node's process by its directory, and that of an imported Apache server by its zoo.cfg.
-fn find_process<'a>(processes: &'a [Server], node: &NodeSpec) -> Option<&'a Server> {
+fn find_process<'a>(processes: &'a [ServerProcess], node: &NodeSpec) -> Option<&'a ServerProcess> {
     let has_zoo_cfg =
-        |it: &&Server| node.is_foreign() && it.spec.is_foreign() && it.spec.zoo_cfg == node.zoo_cfg;
+        |it: &&ServerProcess| node.is_foreign() && it.spec.is_foreign() && it.spec.zoo_cfg == node.zoo_cfg;
     processes.iter().find(|it| it.spec.dir == node.dir).or_else(|| processes.iter().find(has_zoo_cfg))
 }
 
@@ -279,17 +279,17 @@ impl Machine {
         dirs.map(str::to_owned).collect()
     }
 
-    pub(super) fn server_in(&self, dir: &str) -> Option<&Server> {
+    pub(super) fn server_in(&self, dir: &str) -> Option<&ServerProcess> {
         self.servers.iter().find(|server| server.spec.dir == dir)
     }
 
     /// The server that an agent finds for a node.
-    pub(super) fn server_of(&self, node: &NodeSpec) -> Option<&Server> {
+    pub(super) fn server_of(&self, node: &NodeSpec) -> Option<&ServerProcess> {
         find_process(&self.servers, node)
     }
 
     /// The process of the node's crash loop, which an agent takes for its server.
-    pub(super) fn attempt_of(&self, node: &NodeSpec) -> Option<&Server> {
+    pub(super) fn attempt_of(&self, node: &NodeSpec) -> Option<&ServerProcess> {
         find_process(&self.attempts, node)
     }
 
@@ -304,7 +304,7 @@ impl Machine {
     }
 
     /// The server that has a data or log directory open.
-    pub(super) fn user_of(&self, dir: &str) -> Option<&Server> {
+    pub(super) fn user_of(&self, dir: &str) -> Option<&ServerProcess> {
         let mut processes = self.servers.iter().chain(&self.attempts);
         processes.find(|server| server.spec.data == dir || server.spec.txlog == dir)
     }
@@ -316,7 +316,7 @@ impl Machine {
     }
 
     /// The server of a node directory when it has read its configuration as process `pid`, or why it exits.
-    pub(super) fn load(&self, dir: &str, pid: i32) -> Result<Server, String> {
+    pub(super) fn load(&self, dir: &str, pid: i32) -> Result<ServerProcess, String> {
         let mut spec = self.node_file(dir).filter(|spec| spec.dir == dir).ok_or("it is not deployed")?;
         let zoo_cfg = self.text(&spec.zoo_cfg()).ok_or("there is no zoo.cfg")?;
         let config = static_settings(Some(zoo_cfg)).ok_or("zoo.cfg is invalid")?;
@@ -331,7 +331,7 @@ impl Machine {
         if spec.engine == Engine::Apache && reconfigures && configured.get(sid).is_none() {
             return Err("its id is not in the member list".into());
         }
-        Ok(Server {
+        Ok(ServerProcess {
             pid,
             sid,
             cluster: self.cluster_file(dir).ok_or("there is no cluster file")?.name,
@@ -392,7 +392,7 @@ impl Machine {
         Ok(())
     }
 
-    fn write_state_file(&mut self, server: &Server) {
+    fn write_state_file(&mut self, server: &ServerProcess) {
         self.write(&server.spec.state_file(), &server.members.to_dynamic_text());
         self.write(&pid_file(&server.spec.dir), &server.pid.to_string());
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::machine::{Machine, Server, State, StoredMembers, Txn, Writes, writes_in};
+use super::machine::{Machine, ServerProcess, State, StoredMembers, Txn, Writes, writes_in};
 use crate::hosts::agent::Mode;
 use crate::hosts::agent::protocol::NodeSpec;
 use zkctl_proto::config::{Member, MemberList};
@@ -18,7 +18,7 @@ pub(super) const CLUSTER: &str = "prod";
 const ROUND_SECONDS: usize = 4;
 
 /// A running server, and the position of its machine.
-pub(super) type Placed<'a> = (usize, &'a Server);
+pub(super) type Placed<'a> = (usize, &'a ServerProcess);
 
 #[derive(Clone, Debug)]
 pub(super) struct Network {
@@ -75,7 +75,7 @@ impl Network {
         self.servers().find(|(_, server)| server.pid == pid)
     }
 
-    pub(super) fn server_mut(&mut self, pid: i32) -> &mut Server {
+    pub(super) fn server_mut(&mut self, pid: i32) -> &mut ServerProcess {
         let mut servers = self.machines.iter_mut().flat_map(|machine| &mut machine.servers);
         servers.find(|server| server.pid == pid).unwrap()
     }
@@ -84,7 +84,7 @@ impl Network {
         self.servers().filter(|(_, server)| server.state == State::Leading)
     }
 
-    pub(super) fn leader_of<'a>(&'a self, server: &Server) -> Option<Placed<'a>> {
+    pub(super) fn leader_of<'a>(&'a self, server: &ServerProcess) -> Option<Placed<'a>> {
         match server.state {
             State::Looking => None,
             State::Following(leader) => self.server(leader),
@@ -97,7 +97,7 @@ impl Network {
         self.servers().filter(move |(_, it)| it.pid == leader || it.state == State::Following(leader))
     }
 
-    pub(super) fn mode(&self, server: &Server) -> Option<Mode> {
+    pub(super) fn mode(&self, server: &ServerProcess) -> Option<Mode> {
         let (_, leader) = self.leader_of(server)?;
         Some(if leader.pid == server.pid {
             Mode::Leader
@@ -109,7 +109,7 @@ impl Network {
     }
 
     /// Whether the server's leader has a quorum. A leader that has lost it steps down when the network settles.
-    pub(super) fn acknowledges_writes(&self, server: &Server) -> bool {
+    pub(super) fn acknowledges_writes(&self, server: &ServerProcess) -> bool {
         let has_quorum =
             |(_, leader): Placed<'_>| Network::is_quorum(&leader.members, self.ensemble_of(leader.pid));
         self.leader_of(server).is_some_and(has_quorum)
@@ -142,7 +142,7 @@ impl Network {
 
     /// Whether a server accepts connections on a port. Only a leader listens on its quorum port.
     pub(super) fn listens(&self, address: &str, port: u16) -> bool {
-        let listens = |server: &Server| {
+        let listens = |server: &ServerProcess| {
             let [client, quorum, election] = server.spec.ports;
             port == client || port == election || (port == quorum && server.state == State::Leading)
         };
@@ -257,7 +257,7 @@ impl Network {
     }
 
     /// Whether `server` would take `leader` as its leader, and the leader would admit it.
-    fn may_follow(&self, server: &Server, leader: Placed<'_>) -> bool {
+    fn may_follow(&self, server: &ServerProcess, leader: Placed<'_>) -> bool {
         let is_its_voter =
             |member: &Member| member.votes() && self.machines[leader.0].has_address(&member.address().host);
         let is_voter = server.members.get(leader.1.sid).is_some_and(is_its_voter);

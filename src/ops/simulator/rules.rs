@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::checkout::{COPY, MAIN};
 use super::claims;
 use super::commands::{Line, PANICKED, Ran};
-use super::machine::{Machine, Server, Writes, writes_in};
+use super::machine::{Machine, ServerProcess, Writes, writes_in};
 use super::network::{CLUSTER, Network, Placed};
 use super::world::{Relation, World};
 use crate::base::claim::Claim;
@@ -425,7 +425,7 @@ fn undone_changes(run: &Run<'_>, network: &Network) -> Checked {
 
 fn goal(run: &Run<'_>, network: &Network) -> Checked {
     let (verb, nodes) = (run.line.verb.as_str(), &run.ensemble.nodes);
-    let server_of = |node: &crate::inventory::Node| -> Option<&Server> {
+    let server_of = |node: &crate::inventory::Node| -> Option<&ServerProcess> {
         network.machines[network.route(&node.host)?].server_of(&NodeSpec::of(&run.ensemble, node))
     };
     match verb {

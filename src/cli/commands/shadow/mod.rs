@@ -21,9 +21,9 @@ use zkctl_core::shadow::Limits;
 use zkctl_ops::runner::event::Question;
 use zkctl_runtime::shadow::{Monitor, Runner, WATCHDOG, watch};
 
-const REDRAW: Duration = Duration::from_millis(100);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the progress is printed without a terminal.
-const LOG_EVERY: Duration = Duration::from_secs(5);
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Test zkctl as a passive observer of a live Apache ensemble
 #[derive(Parser)]
@@ -145,11 +145,11 @@ impl Shadow {
                 {
                     monitor.stop();
                 }
-                thread::sleep(REDRAW);
+                thread::sleep(REDRAW_INTERVAL);
                 print_events();
                 if is_live {
                     line.set_message(report::progress(&monitor.status()));
-                } else if logged.elapsed() >= LOG_EVERY {
+                } else if logged.elapsed() >= LOG_INTERVAL {
                     logged = Instant::now();
                     cli.note(&report::progress(&monitor.status()));
                 }

@@ -22,7 +22,7 @@ use zkctl_proto::wire::txn::TxnHeader;
 use zkctl_proto::zxid::Epoch;
 
 /// Timeout for copying one file.
-const FILE: Duration = Duration::from_secs(6 * 3600);
+const FILE_COPY_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 
 const LIST: &str = include_str!("fetch/list.sh");
 
@@ -161,7 +161,7 @@ pub(crate) async fn copy(
     part.push(".part");
     let part = PathBuf::from(part);
     let command = Command::host_script(include_str!("fetch/read.sh"), [&file.path])
-        .timeout(FILE)
+        .timeout(FILE_COPY_TIMEOUT)
         .output_to(part.clone());
     fleet.run(ensemble, node, command).await?.into_text().map_err(|why| format!("{}: {why}", file.path))?;
     let path = file.path.clone();

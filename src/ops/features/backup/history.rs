@@ -29,7 +29,7 @@ use zkctl_proto::wire::txn::TxnHeader;
 use zkctl_proto::zxid::Zxid;
 
 /// How long a host may take to accept the connection, and again to answer. The files of the others are read then.
-const SURVEY: Duration = Duration::from_millis(1800);
+const SURVEY_TIMEOUT: Duration = Duration::from_millis(1800);
 
 /// A moment of the past: the last txn that counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -442,7 +442,7 @@ fn candidates(views: &[NodeView]) -> Vec<&NodeView> {
 
 /// The facts of the hosts that answer soon. The others are named.
 async fn survey(job: &Job<'_>) -> Vec<NodeView> {
-    let views = job.inquiry().gather(false, FactsTimeout::InAll(SURVEY)).await;
+    let views = job.inquiry().gather(false, FactsTimeout::InAll(SURVEY_TIMEOUT)).await;
     if views.iter().all(|view| view.facts.is_err()) {
         // The way to all of them may be slow. Closing forgets that they were not reached.
         job.fleet.close().await;

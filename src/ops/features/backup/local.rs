@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::history::list;
 use super::manifest::{Manifest, VERSION};
 use super::source::{Listed, needed, older};
-use super::take::{Read, TRIES, WAIT, no_history, read_back, reads_the_same};
+use super::take::{FIRST_RETRY_DELAY, Read, TRIES, no_history, read_back, reads_the_same};
 use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::{ClientPort, client_address_of, read_config, static_settings};
@@ -18,7 +18,7 @@ use zkctl_proto::format::files::SnapshotName;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// How long the server may take for the write that brings it up to date. An election fits into it.
-const WRITE: Duration = Duration::from_secs(10);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The client port in the server's own `server.N` line, where the official image has it.
 fn port_in_own_line(zoo_cfg: &Path) -> Option<ClientAddress> {
@@ -50,7 +50,7 @@ pub async fn backup_here(
     let bound =
         config.client.as_ref().or(config.secure_client.as_ref()).and_then(|port| port.address.clone());
     let written = match ClientPort::at(bound.unwrap_or_else(|| "127.0.0.1".into()), &config) {
-        Some(port) => port.open_session(WRITE).await.map(drop),
+        Some(port) => port.open_session(WRITE_TIMEOUT).await.map(drop),
         None => Err("zoo.cfg names no client port".into()),
     };
     let doubt = written.err().map(|why| {
@@ -85,7 +85,7 @@ pub async fn backup_here(
                 }
             },
         };
-        tokio::time::sleep(WAIT * (1 << tried)).await;
+        tokio::time::sleep(FIRST_RETRY_DELAY * (1 << tried)).await;
     }
     Err(failed(problem))
 }

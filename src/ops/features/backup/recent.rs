@@ -17,7 +17,7 @@ use serde::Serialize;
 use zkctl_proto::wire::txn::Txn;
 use zkctl_proto::zxid::Zxid;
 
-/// Unless the operator names a time, the list covers so many seconds, or less if their logs have more than `LOG_BYTES`.
+/// The seconds that the list covers unless the operator names a time. It covers less if their logs have more than `LOG_BYTES`.
 const RECENT: u64 = 24 * 3600;
 const LOG_BYTES: u64 = 1 << 30;
 /// The number of overwritten values that are named, and of the newest logs in which they are looked for.

@@ -58,7 +58,7 @@ pub async fn before_removal(
     }
 }
 
-/// The same from the inventory's hosts, with the name of the node whose files were read.
+/// Like `before_removal`, from the inventory's hosts, with the name of the node whose files were read.
 pub async fn before_removal_in_ensemble(
     context: &Context,
     top: &str,

@@ -22,7 +22,7 @@ use zkctl_proto::zxid::{Epoch, Zxid};
 /// Attempts to get a complete copy.
 pub(super) const TRIES: u32 = 8;
 /// The first wait between attempts; it doubles. Apache ZooKeeper writes some txns to disk only after clients see them.
-pub(super) const WAIT: Duration = Duration::from_millis(100);
+pub(super) const FIRST_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Reads the database below a directory.
 pub type Read = fn(&Path) -> Result<Contents, ReadError>;
@@ -143,7 +143,7 @@ async fn copy(
         report(Event::Warning(text));
     }
     let last = last.filter(|_| serves);
-    let (mut wait, mut skipped, mut problem) = (WAIT, 0, String::new());
+    let (mut wait, mut skipped, mut problem) = (FIRST_RETRY_DELAY, 0, String::new());
     for tried in 1..=TRIES {
         let fetched = fetch(&job.fleet, &job.ensemble, node, (stage, skipped), tell).await;
         problem = match fetched.map_err(|why| failed(view, why))? {

@@ -51,8 +51,8 @@ use zkctl_security::{
 /// The name in the client certificate of zkctl's own commands.
 const OWN_NAME: &str = "zkctl";
 /// Longest wait for the first server to show whether it requires TLS, and for each further one.
-const FIRST: Duration = Duration::from_secs(2);
-const OTHERS: Duration = Duration::from_millis(200);
+const FIRST_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+const FURTHER_PROBE_TIMEOUT: Duration = Duration::from_millis(200);
 /// Follows the reason for a certificate that the old CA cannot cross-sign.
 const NEEDS_NEW_AUTHORITY: &str =
     "; the new CA signs the next one, which only clients with the new ca.pem accept";
@@ -379,8 +379,11 @@ fn take_only_tls(ensemble: &Ensemble) -> Option<bool> {
         }
         let mut answers = Vec::new();
         // While TLS is rolled out, only some servers may require it. Do not wait long for unreachable ones.
-        while let Ok(Some(answer)) =
-            timeout(if answers.is_empty() { FIRST } else { OTHERS }, asked.join_next()).await
+        while let Ok(Some(answer)) = timeout(
+            if answers.is_empty() { FIRST_PROBE_TIMEOUT } else { FURTHER_PROBE_TIMEOUT },
+            asked.join_next(),
+        )
+        .await
         {
             answers.extend(answer.ok().flatten());
         }

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use super::authority::{expiry, expiry_if_issued, node_subject};
 use super::retired::{OWN_TRUST, retired_names};
-use super::rollout::{NodeFiles, Rollout, Server, Stage, Survey};
+use super::rollout::{NodeFiles, Rollout, Stage, Survey, TlsNode};
 use super::rotate::subject_of;
 use super::trust::{self, Trust};
 use super::{check_client_name, own_place};
@@ -140,7 +140,7 @@ impl NodeKey {
             return NodeKey::Unknown;
         }
         // A node that was renamed keeps its certificate.
-        let is_for_name = |server: &&Server| {
+        let is_for_name = |server: &&TlsNode| {
             let subject = subject_of(&server.certificate);
             subject.map_or(server.node.name == name, |subject| subject.starts_with(&format!("CN={name},")))
         };
@@ -157,7 +157,7 @@ impl Operation for Revocation<'_> {
     type Facts = Survey;
 
     /// The servers look once a second for connections to close.
-    const FINAL_WAIT: Duration = Duration::from_secs(60);
+    const FINAL_CHECK_TIMEOUT: Duration = Duration::from_secs(60);
 
     fn situation<'a>(&'a self, survey: &'a Survey) -> Situation<'a> {
         Situation::new(self.rollout.job.inquiry(), Intent::Stop, &survey.views)
@@ -213,13 +213,13 @@ fn refuse_apache(survey: &Survey) -> Result<(), Failure> {
 }
 
 /// For each connection of this subject, when its certificate expires.
-fn expiries<'a>(server: &'a Server, subject: &'a str) -> impl Iterator<Item = u64> + 'a {
+fn expiries<'a>(server: &'a TlsNode, subject: &'a str) -> impl Iterator<Item = u64> + 'a {
     let shown = server.clients().filter_map(|client| client.certificate.as_ref());
     shown.filter(move |shown| shown.subject == subject).map(|shown| shown.expires)
 }
 
 /// The subject of each connection whose certificate is among the revoked ones.
-fn connections<'a>(server: &'a Server, revoked: &'a RevokedNames) -> impl Iterator<Item = &'a str> {
+fn connections<'a>(server: &'a TlsNode, revoked: &'a RevokedNames) -> impl Iterator<Item = &'a str> {
     let shown = server.clients().filter_map(|client| client.certificate.as_ref());
     shown
         .filter(|shown| revoked.get(&shown.subject).is_some_and(|until| shown.expires <= *until))

@@ -25,11 +25,11 @@ use zkctl_proto::config::Member;
 use zkctl_reports::certificates::{COMMAND, Report, TlsClient};
 
 /// Longest wait for a server's report.
-const ASK: Duration = Duration::from_secs(30);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A deployed node that uses the certificate files of `tls`.
 #[derive(Clone)]
-pub(super) struct Server {
+pub(super) struct TlsNode {
     pub(super) node: Node,
     pub(super) trust: Trust,
     /// Its certificate chain, as PEM.
@@ -39,7 +39,7 @@ pub(super) struct Server {
     pub(super) report: Option<Result<Report, String>>,
 }
 
-impl Server {
+impl TlsNode {
     /// Why the running server gives no report.
     pub(super) fn silence(&self) -> Option<&String> {
         self.report.as_ref()?.as_ref().err()
@@ -62,7 +62,7 @@ impl Server {
 /// The facts of all nodes, and the reports of their servers.
 pub(super) struct Survey {
     pub(super) views: Vec<NodeView>,
-    pub(super) servers: Vec<Server>,
+    pub(super) servers: Vec<TlsNode>,
 }
 
 impl Facts for Survey {
@@ -71,7 +71,7 @@ impl Facts for Survey {
         let mut servers = Vec::new();
         for view in &views {
             let Some((certificate, authority)) = in_use(view) else { continue };
-            servers.push(Server {
+            servers.push(TlsNode {
                 node: view.node.clone(),
                 trust: Trust::parse(authority),
                 certificate: certificate.to_owned(),
@@ -122,7 +122,7 @@ impl Survey {
             );
             return Err(refuse(what).advise(advice!("run `{}` first", zkctl!("deploy"))));
         }
-        if let Some(what) = self.servers.iter().find_map(Server::problem) {
+        if let Some(what) = self.servers.iter().find_map(TlsNode::problem) {
             return Err(
                 refuse(what).advise(advice!("`{}` replaces corrupt and expired files", zkctl!("deploy")))
             );
@@ -135,7 +135,7 @@ impl Survey {
         }
     }
 
-    fn restart(&self, job: &Job<'_>, is_due: impl Fn(&Server) -> bool) -> Option<Control> {
+    fn restart(&self, job: &Job<'_>, is_due: impl Fn(&TlsNode) -> bool) -> Option<Control> {
         let due = self.servers.iter().filter(|server| is_due(server));
         let nodes: Vec<Node> = due.map(|server| server.node.clone()).collect();
         (!nodes.is_empty()).then(|| Control::new(&job.ensemble, Verb::Restart, &nodes))
@@ -147,7 +147,7 @@ async fn report(Executor { fleet, ensemble, .. }: &Executor, view: &NodeView) ->
         return Err("Apache ZooKeeper does not report which certificates are in use".into());
     }
     let request = Request::Order { node: NodeSpec::of(ensemble, &view.node), order: COMMAND.into() };
-    let answer = match fleet.ask(ensemble, &view.node, &request, ASK).await? {
+    let answer = match fleet.ask(ensemble, &view.node, &request, REPORT_TIMEOUT).await? {
         Response::Ordered(text) => serde_json::from_str(&text).ok(),
         _ => None,
     };
@@ -185,7 +185,7 @@ pub(super) struct Rollout<'a> {
     /// Whether servers that give no report are restarted, so that they read their files.
     restarts: bool,
     /// The servers as they were when the stages were made.
-    before: Vec<Server>,
+    before: Vec<TlsNode>,
 }
 
 impl<'a> Rollout<'a> {
@@ -207,7 +207,7 @@ impl<'a> Rollout<'a> {
         if self.has_begun() {
             self.refuse_unsettled(&mut plan, survey);
         }
-        let restart = |plan: &mut Plan, is_due: &dyn Fn(&Server) -> bool| {
+        let restart = |plan: &mut Plan, is_due: &dyn Fn(&TlsNode) -> bool| {
             if !self.restarts {
                 return;
             }
@@ -224,7 +224,7 @@ impl<'a> Rollout<'a> {
                 plan.verdict = verdict;
             }
         };
-        restart(&mut plan, &Server::needs_restart);
+        restart(&mut plan, &TlsNode::needs_restart);
         for stage in self.left() {
             let step = self.step(stage, survey);
             plan.steps.push(step.clone());
@@ -238,12 +238,12 @@ impl<'a> Rollout<'a> {
     /// No further step may begin if a server does not use its files, or if that is not known.
     fn refuse_unsettled(&self, plan: &mut Plan, survey: &Survey) {
         // A server that has reported before may just be slow. It is not restarted, and nothing is concluded about it.
-        let was_silent = |server: &&Server| {
+        let was_silent = |server: &&TlsNode| {
             self.before.iter().any(|then| then.node.sid == server.node.sid && then.silence().is_some())
         };
         let silent = survey.servers.iter().filter(|server| !was_silent(server));
         let silent = silent.filter_map(|server| Some(format!("{}: {}", server.node.name, server.silence()?)));
-        let mut reasons: Vec<String> = survey.servers.iter().filter_map(Server::problem).collect();
+        let mut reasons: Vec<String> = survey.servers.iter().filter_map(TlsNode::problem).collect();
         if self.restarts {
             reasons.extend(survey.unreachable());
             reasons.extend(silent);
@@ -253,7 +253,7 @@ impl<'a> Rollout<'a> {
 
     /// Fails if the hosts' files have changed since the stages were made.
     pub(super) fn begin(&mut self, plan: &mut Plan, survey: &Survey) -> Result<(), Failure> {
-        let files = |server: &Server| (server.node.sid, server.trust.clone(), server.certificate.clone());
+        let files = |server: &TlsNode| (server.node.sid, server.trust.clone(), server.certificate.clone());
         self.done = Some(0);
         self.refuse_unsettled(plan, survey);
         if survey.servers.iter().map(files).eq(self.before.iter().map(files)) {
@@ -287,7 +287,7 @@ impl<'a> Rollout<'a> {
 
     /// Fails unless each reachable node has the files of its last stage.
     pub(super) fn verify(&self, survey: &Survey) -> Result<(), Failure> {
-        for Server { node, trust, certificate, .. } in &survey.servers {
+        for TlsNode { node, trust, certificate, .. } in &survey.servers {
             let written = self.stages.iter().rev().flat_map(|stage| match stage {
                 Stage::Hosts(_, files) => files.as_slice(),
                 Stage::AddAuthority(_) | Stage::RemoveAuthority(_) => &[],

@@ -15,7 +15,7 @@ use std::sync::Mutex;
 
 use super::authority::{Authority, Holder};
 use super::keyring::{Keyring, file_of};
-use super::rollout::{NodeFiles, Rollout, Server, Stage, Survey};
+use super::rollout::{NodeFiles, Rollout, Stage, Survey, TlsNode};
 use super::trust::{Consensus, Trust};
 use super::{base, hosts, invalid, issue_to, outdated, own_place};
 use crate::base::advice::{Advice, advice, zkctl};
@@ -209,7 +209,7 @@ impl<'a> Rotation<'a> {
         let (keyring, create) = self.with_new_authority(stored)?;
         let (new, bridge) = (keyring.newest.certificate(), keyring.bridge());
         let old: String = self.trust.authorities().filter(|ca| *ca != new).collect();
-        let widened = |server: &Server| {
+        let widened = |server: &TlsNode| {
             if server.trust.has(new) {
                 server.trust.clone()
             } else {
@@ -218,7 +218,7 @@ impl<'a> Rotation<'a> {
         };
         let lacking = survey.servers.iter().filter(|server| !server.trust.has(new));
         let lacking = lacking.map(|server| files(server, widened(server), None)).collect();
-        let is_old = |server: &&Server| bridge.is_some() && check_chain(&server.certificate, new).is_err();
+        let is_old = |server: &&TlsNode| bridge.is_some() && check_chain(&server.certificate, new).is_err();
         let reissued = survey.servers.iter().filter(is_old).map(|server| {
             let pem = reissue(&keyring.newest, server)? + bridge.as_deref().unwrap_or_default();
             Ok(files(server, widened(server), Some(pem)))
@@ -356,11 +356,11 @@ impl<'a> Rotation<'a> {
     }
 }
 
-fn files(server: &Server, trust: Trust, identity: Option<String>) -> NodeFiles {
+fn files(server: &TlsNode, trust: Trust, identity: Option<String>) -> NodeFiles {
     NodeFiles { node: server.node.name.clone(), trust, identity }
 }
 
-fn reissue(authority: &Authority, server: &Server) -> Result<String, Failure> {
+fn reissue(authority: &Authority, server: &TlsNode) -> Result<String, Failure> {
     // A deploy may have added addresses for Apache ZooKeeper.
     let present = pem_certificates(server.certificate.as_bytes()).unwrap_or_default();
     let hosts = hosts(&server.node, present.first().map(zkctl_security::addresses).unwrap_or_default());
@@ -370,7 +370,7 @@ fn reissue(authority: &Authority, server: &Server) -> Result<String, Failure> {
 /// The stages of `--finish` on the hosts.
 fn last_stages(authority: &Authority, survey: &Survey) -> Result<Vec<Stage>, Failure> {
     let new = authority.certificate();
-    let needs_old = |server: &&Server| {
+    let needs_old = |server: &&TlsNode| {
         let is_alone = pem_certificates(server.certificate.as_bytes()).is_ok_and(|chain| chain.len() == 1);
         !is_alone || check_chain(&server.certificate, new).is_err()
     };

@@ -55,11 +55,11 @@ pub(super) struct Deployment {
     pub(super) secret_files: Vec<SecretFile>,
     /// The passwords to which a second rolling restart switches, once all servers run with the inventory.
     pub(super) then_passwords: Option<Passwords>,
-    pub(super) after_put_back: Option<EngineCorrection>,
+    pub(super) after_engine_rollback: Option<EngineCorrection>,
 }
 
 /// Given the inventory and the facts after a failed step, returns the text of the inventory that names the engines which run.
-/// Returns `None` unless the step has put a node's previous engine back.
+/// Returns `None` unless the step has restored a node's previous engine.
 pub(super) type EngineCorrection =
     Box<dyn Fn(&Inventory, &[NodeView]) -> Result<Option<String>, Failure> + Send + Sync>;
 
@@ -165,7 +165,7 @@ impl Deployment {
             secrets: BTreeSet::new(),
             secret_files: Vec::new(),
             then_passwords: None,
-            after_put_back: None,
+            after_engine_rollback: None,
         }
     }
 }
@@ -375,7 +375,7 @@ impl Operation for Converge<'_> {
 
     async fn recover(&mut self, _: Executor, failure: Failure) -> Failure {
         if failure.step.is_some()
-            && let Some(correction) = &self.deployment.after_put_back
+            && let Some(correction) = &self.deployment.after_engine_rollback
             && let Err(why) = self.correct_engines(correction).await
         {
             self.job.context.warning(format!("the inventory still names the new engine: {}", why.what));

@@ -16,7 +16,7 @@ use crate::runner::job::Job;
 use crate::runner::restartable;
 
 /// Longest wait for the old host to report its facts. After that the command fails, and starts no successor.
-const PATIENCE: Duration = Duration::from_secs(10);
+const FACTS_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) struct OldServer {
@@ -47,7 +47,7 @@ impl OldServer {
         let job = job.with_ensemble(self.ensemble.clone());
         let begun = Instant::now();
         self.views = job.settled_facts().await;
-        while self.view().facts.is_err() && begun.elapsed() < PATIENCE {
+        while self.view().facts.is_err() && begun.elapsed() < FACTS_TIMEOUT {
             sleep(RETRY_INTERVAL).await;
             self.views = job.settled_facts().await;
         }

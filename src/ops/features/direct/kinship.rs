@@ -3,7 +3,7 @@
 use tokio::time::timeout;
 
 use super::Asked;
-use super::probe::{Probe, STEP};
+use super::probe::{Probe, SESSION_STEP_TIMEOUT};
 use zkctl_client::{Client, ClientError, advance_zxid};
 use zkctl_proto::config::{Member, MemberList};
 
@@ -58,5 +58,8 @@ pub(super) async fn lend_list(all: &mut [Asked], source: usize, first: usize) {
 
 /// `None` if one of the servers takes no write.
 pub(super) async fn see_same_writes(one: &Probe, other: &Probe) -> Option<bool> {
-    timeout(STEP, share_zxids(one.session.as_ref()?, other.session.as_ref()?)).await.ok()?.ok()
+    timeout(SESSION_STEP_TIMEOUT, share_zxids(one.session.as_ref()?, other.session.as_ref()?))
+        .await
+        .ok()?
+        .ok()
 }

@@ -32,7 +32,7 @@ use zkctl_proto::vitals::{ClientPorts, Vitals};
 use zkctl_proto::wire::words::{Word, refusal};
 
 /// How long a server may take to answer the word of `zkctl words`.
-const WORD: Duration = Duration::from_secs(5);
+const WORD_TIMEOUT: Duration = Duration::from_secs(5);
 /// How a port that takes only TLS begins its answer to plaintext.
 const TLS_ALERT: char = '\x15';
 
@@ -112,7 +112,7 @@ impl Direct {
     /// Sends a four-letter word to the named servers.
     pub async fn words(&self, word: &str) -> Result<Vec<NodeReply<String>>, Failure> {
         let word = known_word(word)?;
-        let answers = ask_word(&self.named, &self.login, word, WORD).await;
+        let answers = ask_word(&self.named, &self.login, word, WORD_TIMEOUT).await;
         let reply = |(address, answer): (&HostPort, Result<String, String>)| {
             let result = answer.and_then(|text| match text {
                 _ if text == refusal(word) => {

@@ -20,7 +20,7 @@ use zkctl_proto::vitals::Vitals;
 use zkctl_proto::wire::words::Word;
 
 /// Time for each step of a session on a server that has answered `srvr`. It includes TLS and a KDC.
-pub(super) const STEP: Duration = Duration::from_secs(3);
+pub(super) const SESSION_STEP_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub(super) struct Probe {
@@ -96,7 +96,13 @@ async fn session(
 ) -> Result<Option<u64>, String> {
     let begun = Instant::now();
     let retry = Duration::from_millis(250);
-    let options = Options { open: STEP, connect: STEP, retry, tls: login.tls.clone(), ..Options::default() };
+    let options = Options {
+        open: SESSION_STEP_TIMEOUT,
+        connect: SESSION_STEP_TIMEOUT,
+        retry,
+        tls: login.tls.clone(),
+        ..Options::default()
+    };
     let sasl = login.sasl.as_ref().map(|(_, sasl)| sasl.clone());
     let client = match connect_with_cause(vec![server], options, sasl).await {
         Ok(client) => client,
@@ -122,7 +128,7 @@ async fn session(
         }
         if writes { client.write_nothing().await } else { Ok(()) }
     };
-    let done = timeout(STEP, work).await;
+    let done = timeout(SESSION_STEP_TIMEOUT, work).await;
     let took = begun.elapsed().as_millis() as u64;
     match done {
         Ok(Ok(())) => probe.session = Some(client),
@@ -136,7 +142,7 @@ async fn session(
             Ok((code == ErrorCode::NOAUTH).then_some(took))
         }
         Ok(Err(why)) => Err(format!("a request failed: {why}")),
-        Err(_) => Err(format!("no write was acknowledged within {} ms", STEP.as_millis())),
+        Err(_) => Err(format!("no write was acknowledged within {} ms", SESSION_STEP_TIMEOUT.as_millis())),
     }
 }
 

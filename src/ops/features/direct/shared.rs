@@ -11,7 +11,7 @@ use tokio::net::lookup_host;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use super::probe::{Probe, STEP, close, probe};
+use super::probe::{Probe, SESSION_STEP_TIMEOUT, close, probe};
 use super::{Asked, Login, Memory, Origin};
 use crate::hosts::agent::protocol::Answer;
 use crate::hosts::agent::{Mode, answer_to_srvr};
@@ -21,10 +21,10 @@ use zkctl_client::four_letter_word;
 use zkctl_proto::config::{HostPort, Member};
 use zkctl_proto::wire::words::Word;
 
-/// So many answers in a row that fit one server show that there is only one. A balancer that chooses at random between a leader
+/// The number of answers in a row that must fit one server to show that there is only one. A balancer that chooses at random between a leader
 /// and a follower passes in one of 65,000 runs.
 const FITTING: usize = 16;
-/// So many answers that do not fit the one before show several servers. An election causes fewer.
+/// The number of answers that must differ from the one before to show several servers. An election causes fewer.
 const MISFITS: usize = 4;
 /// How often a shared address is probed again, because a probe has reached a server that opens no session.
 const PROBES_MAX: usize = 3;
@@ -123,7 +123,7 @@ fn needs_samples(Asked { address, probe, .. }: &Asked) -> bool {
 async fn misfits(address: &HostPort, mut last: Answer, login: &Login) -> usize {
     let (begun, mut fitting, mut misfits) = (Instant::now(), 0, 0);
     for _ in 0..FITTING * MISFITS {
-        if fitting == FITTING || misfits == MISFITS || begun.elapsed() > STEP {
+        if fitting == FITTING || misfits == MISFITS || begun.elapsed() > SESSION_STEP_TIMEOUT {
             break;
         }
         let said =

@@ -139,7 +139,7 @@ pub(crate) fn changes_of<'a>(top: &str, header: &TxnHeader, txn: Txn<'a>) -> Vec
 
 /// What one txn does to the subtree, as far as deletions are concerned.
 #[derive(Clone, Copy)]
-pub(crate) struct Step {
+pub(crate) struct TxnEffect {
     header: TxnHeader,
     /// The number of deleted znodes.
     znodes: u64,
@@ -148,14 +148,14 @@ pub(crate) struct Step {
     deletes_top: bool,
 }
 
-impl Step {
+impl TxnEffect {
     /// `None` if the txn does not count. `parts` are its changes of the subtree.
-    fn of(top: &str, header: &TxnHeader, parts: &[(OpCode, Txn<'_>)]) -> Option<Step> {
+    fn of(top: &str, header: &TxnHeader, parts: &[(OpCode, Txn<'_>)]) -> Option<TxnEffect> {
         let is_write = |part: &Txn<'_>| match part {
             Txn::Create(create) => create.kind != CreateKind::Plain { ephemeral: true },
             other => !matches!(other, Txn::Delete { .. }),
         };
-        (!parts.is_empty() && header.op != OpCode::CloseSession).then(|| Step {
+        (!parts.is_empty() && header.op != OpCode::CloseSession).then(|| TxnEffect {
             header: *header,
             znodes: parts.iter().filter(|(_, part)| matches!(part, Txn::Delete { .. })).count() as u64,
             writes: parts.iter().any(|(_, part)| is_write(part)),
@@ -168,7 +168,7 @@ impl Step {
 pub(crate) struct RemovalSearch<'a> {
     top: &'a str,
     /// The steps of the log with the removal, and of the older logs so far.
-    steps: Vec<Step>,
+    steps: Vec<TxnEffect>,
     /// The largest deletion in the logs after that one.
     later: Option<Deletion>,
 }
@@ -178,12 +178,12 @@ impl<'a> RemovalSearch<'a> {
         RemovalSearch { top, steps: Vec::new(), later: None }
     }
 
-    pub(crate) fn step(&self, header: &TxnHeader, txn: Txn<'_>) -> Option<Step> {
-        Step::of(self.top, header, &changes_of(self.top, header, txn))
+    pub(crate) fn step(&self, header: &TxnHeader, txn: Txn<'_>) -> Option<TxnEffect> {
+        TxnEffect::of(self.top, header, &changes_of(self.top, header, txn))
     }
 
     /// Takes the steps of the next older log. Returns the removal as the logs so far show it.
-    pub(crate) fn prepend(&mut self, mut steps: Vec<Step>) -> Option<Removal> {
+    pub(crate) fn prepend(&mut self, mut steps: Vec<TxnEffect>) -> Option<Removal> {
         steps.append(&mut self.steps);
         let mut changes = SubtreeChanges::new(self.top);
         steps.iter().for_each(|step| changes.count(*step));
@@ -212,13 +212,13 @@ impl SubtreeChanges {
             self.first.get_or_insert(header.zxid);
             self.txns += 1;
         }
-        if let Some(step) = Step::of(&self.top, header, &parts) {
+        if let Some(step) = TxnEffect::of(&self.top, header, &parts) {
             self.count(step);
         }
         parts
     }
 
-    fn count(&mut self, Step { header, znodes, writes, deletes_top }: Step) {
+    fn count(&mut self, TxnEffect { header, znodes, writes, deletes_top }: TxnEffect) {
         let earlier = match header.op {
             // The servers delete a container or TTL znode some time after a client has deleted its children.
             OpCode::DeleteContainer => {
@@ -348,7 +348,7 @@ mod tests {
         assert_eq!(expected.1.len(), 3);
         for txns_per_log in 1..=txns.len() {
             let mut search = RemovalSearch::new("/a");
-            let steps: Vec<Step> =
+            let steps: Vec<TxnEffect> =
                 with_headers(&txns).filter_map(|(header, txn)| search.step(&header, txn)).collect();
             let found = steps.chunks(txns_per_log).rev().fold(None, |_, log| search.prepend(log.to_vec()));
             assert_eq!(shown(found.unwrap()), expected, "{txns_per_log}");
@@ -372,7 +372,7 @@ mod tests {
                     time: 0,
                     op: OpCode::Multi,
                 };
-                changes.count(Step::of("/a", &header, parts).unwrap());
+                changes.count(TxnEffect::of("/a", &header, parts).unwrap());
             }
             let removal = changes.removal.unwrap();
             assert_eq!((removal.before(), removal.writes), (Zxid(before), writes));

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use super::host_checks::Checked;
-use super::{Found, Imported, Server, member_lines, most_frequent};
+use super::{Found, Imported, ImportedServer, member_lines, most_frequent};
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::{Finding, Verdict};
 use crate::engine::{Engine, release_numbers};
@@ -45,7 +45,7 @@ pub(super) fn findings(imported: &Imported, checked: Checked) -> Vec<Finding> {
     merged
 }
 
-fn of_settings(server: &Server) -> Vec<Finding> {
+fn of_settings(server: &ImportedServer) -> Vec<Finding> {
     let config = &server.config;
     let mut out = Vec::new();
     // forceSync is reported below.
@@ -91,7 +91,7 @@ fn of_settings(server: &Server) -> Vec<Finding> {
     out
 }
 
-fn of_directories(server: &Server) -> Vec<Finding> {
+fn of_directories(server: &ImportedServer) -> Vec<Finding> {
     let mut out = Vec::new();
     let in_tmp = |path: &str| path.starts_with("/tmp/") || path.starts_with("/var/tmp/");
     if let Some(place) = server.files.places.iter().find(|place| in_tmp(&place.path)) {
@@ -113,7 +113,7 @@ fn of_directories(server: &Server) -> Vec<Finding> {
     out
 }
 
-fn of_process(server: &Server, is_supervised: bool) -> Vec<Finding> {
+fn of_process(server: &ImportedServer, is_supervised: bool) -> Vec<Finding> {
     let (process, files) = (&server.process, &server.files);
     let keeps_own_unit = process.engine().profile().may_be_foreign;
     let mut out = Vec::new();
@@ -195,7 +195,7 @@ fn of_process(server: &Server, is_supervised: bool) -> Vec<Finding> {
 }
 
 /// The version that a server reports, without the build suffix.
-pub fn version(server: &Server) -> Option<&str> {
+pub fn version(server: &ImportedServer) -> Option<&str> {
     let Answer::Serving(Srvr { version, .. }) = &server.answer else { return None };
     if server.process.is_apache() { version.split('-').next() } else { Some(version) }
 }
@@ -204,21 +204,22 @@ pub fn version(server: &Server) -> Option<&str> {
 fn unequal(imported: &Imported) -> Vec<Finding> {
     let servers: Vec<_> = imported.servers().collect();
     let mut out = Vec::new();
-    let mut compare = |text: &dyn Fn(&Found, &Server) -> String, tell: &dyn Fn(&str, &str) -> Finding| {
+    let mut compare = |text: &dyn Fn(&Found, &ImportedServer) -> String,
+                       tell: &dyn Fn(&str, &str) -> Finding| {
         let Some(usual) = most_frequent(&servers, |(found, server)| text(found, server)) else { return };
         let usual = text(usual.0, usual.1);
         let own = servers.iter().map(|(found, server)| (&found.name, text(found, server)));
         out.extend(own.filter(|(_, own)| *own != usual).map(|(name, own)| tell(&own, &usual).on(name)));
     };
     // A server's own line may only say where it listens.
-    let members = |found: &Found, server: &Server| {
+    let members = |found: &Found, server: &ImportedServer| {
         member_lines(&with_host(&server.config.members, found.member.sid, &found.member.address().host))
     };
     compare(&members, &|own, usual| {
         let what = format!("its member list is {own}; most servers have {usual}");
         Finding::error(what, advice!("`{}` gives all servers the inventory's list", zkctl!("deploy")))
     });
-    let times = |_: &Found, server: &Server| {
+    let times = |_: &Found, server: &ImportedServer| {
         let config = &server.config;
         format!(
             "tickTime={}, initLimit={}, syncLimit={}",
@@ -277,7 +278,7 @@ mod tests {
     use crate::base::finding::Severity::{self, Error, Warning};
 
     /// What is found for three servers, of which this is the second.
-    fn found_for(second: Server) -> Vec<(Severity, String, String)> {
+    fn found_for(second: ImportedServer) -> Vec<(Severity, String, String)> {
         let asked = [
             host(1, "a", vec![apache(1, THREE)]),
             host(2, "b", vec![second]),
@@ -327,7 +328,7 @@ mod tests {
 
     #[test]
     fn processes_and_directories_that_are_dangerous_are_found() {
-        type Change = fn(&mut Server);
+        type Change = fn(&mut ImportedServer);
         let cases: [(Change, &str); 10] = [
             (|s| s.process.user = "root".into(), "runs as root"),
             (|s| s.process.changed = s.process.started + 60, "zoo.cfg was changed after"),

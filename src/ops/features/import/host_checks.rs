@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use super::{Asked, Found, Imported, Server};
+use super::{Asked, Found, Imported, ImportedServer};
 use crate::base::finding::{Finding, Severity};
 use crate::base::support::keyed_lines;
 use crate::engine::Engine;
@@ -103,7 +103,7 @@ pub(super) async fn check(
 const WITH_ROOT: &str = "import again with --sudo, or with --user root";
 
 /// The user as whom commands run on a server's host. `None` if zkctl has deployed the node, and has recorded how to log in.
-fn login_at<'a>(found: &Found, server: &Server, asked: &'a [Asked]) -> Option<&'a str> {
+fn login_at<'a>(found: &Found, server: &ImportedServer, asked: &'a [Asked]) -> Option<&'a str> {
     let host = asked.iter().find(|host| host.host == found.host).filter(|_| server.contact().is_none())?;
     Some(&host.answer.as_ref().ok()?.report.login)
 }
@@ -112,7 +112,7 @@ fn login_at<'a>(found: &Found, server: &Server, asked: &'a [Asked]) -> Option<&'
 async fn base_without_root(
     fleet: &Fleet,
     target: &Target,
-    server: &Server,
+    server: &ImportedServer,
     login: &str,
 ) -> Result<String, String> {
     let process = &server.process;
@@ -129,7 +129,7 @@ async fn base_without_root(
 }
 
 /// Whether a server's own `server.N` line stands for `quorumListenOnAllIPs`. A wildcard needs no look at the host.
-async fn listens_on_all(fleet: &Fleet, target: &Target, found: &Found, server: &Server) -> bool {
+async fn listens_on_all(fleet: &Fleet, target: &Target, found: &Found, server: &ImportedServer) -> bool {
     let called = &found.member.address().host;
     let Some(own) = server.listens_at().filter(|own| own != called && !is_wildcard(own)) else {
         return false;
@@ -152,7 +152,7 @@ fn of_users(imported: &Imported) -> Option<Finding> {
 }
 
 /// The finding if zkctl would not know how to start a server that has no unit of its own.
-fn of_launcher(server: &Server, launcher: &Launcher) -> Option<Finding> {
+fn of_launcher(server: &ImportedServer, launcher: &Launcher) -> Option<Finding> {
     let what = match &launcher.supervisor {
         Some(name) if launcher.commands.start.is_none() => {
             format!("zkctl cannot stop or start the server, which runs under {name}")
@@ -167,7 +167,7 @@ fn of_launcher(server: &Server, launcher: &Launcher) -> Option<Finding> {
 }
 
 /// Whether the server trusts a CA that zkctl has created for its cluster.
-async fn has_own_authority(files: &mut HostFiles<'_>, server: &Server) -> bool {
+async fn has_own_authority(files: &mut HostFiles<'_>, server: &ImportedServer) -> bool {
     let (Some(dir), Some(cluster)) = (server.own_dir(), server.deployed()) else { return false };
     let path = format!("{dir}/conf/tls/ca.pem");
     if server.config.tls.servers.trust_store.location != path {
@@ -184,7 +184,7 @@ async fn has_own_authority(files: &mut HostFiles<'_>, server: &Server) -> bool {
 async fn obstacles(
     files: &mut HostFiles<'_>,
     found: &Found,
-    server: &Server,
+    server: &ImportedServer,
 ) -> Result<Vec<Finding>, String> {
     if !server.process.is_apache() {
         return Ok(Vec::new());

@@ -15,7 +15,7 @@ use crate::inventory::{Engine, normal};
 use zkctl_proto::config::text_of;
 
 /// Timeout of one script.
-const ASK: Duration = Duration::from_secs(10);
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A server that runs on a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -108,7 +108,7 @@ pub struct Wanted {
 
 /// Asks which servers run on a host.
 pub fn servers() -> Command {
-    Command::host_scripts(&[UNIT_FUNCTIONS, include_str!("servers.sh")], [""; 0]).timeout(ASK)
+    Command::host_scripts(&[UNIT_FUNCTIONS, include_str!("servers.sh")], [""; 0]).timeout(SCRIPT_TIMEOUT)
 }
 
 /// Asks for the files of servers.
@@ -125,7 +125,7 @@ pub fn files(wanted: &[Wanted]) -> Command {
             server.scripts.join(":"),
         ]
     });
-    Command::host_script(include_str!("files.sh"), values).timeout(ASK)
+    Command::host_script(include_str!("files.sh"), values).timeout(SCRIPT_TIMEOUT)
 }
 
 /// The text of an Apache server's zoo.cfg, with the paths of its data as it has read them: as Latin-1, even if they are UTF-8.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::host_checks::Checked;
-use super::{Found, Imported, Server, client_port, deployed_login};
+use super::{Found, Imported, ImportedServer, client_port, deployed_login};
 use crate::inventory::jvm_settings;
 use crate::inventory::secrets::literal;
 use crate::inventory::tls::own_authority;
@@ -156,7 +156,7 @@ fn take_kerberos(nodes: &mut [Node<'_>]) -> Option<Vec<String>> {
 }
 
 /// Whether a reconfig must be requested by an authenticated client.
-fn needs_reconfig_auth(server: &Server) -> bool {
+fn needs_reconfig_auth(server: &ImportedServer) -> bool {
     let settings = in_effect(server);
     let says = |key: &str, value: &str| settings.get(key).is_some_and(|found| found.trim() == value);
     !server.process.engine().profile().takes_admin_commands
@@ -417,7 +417,7 @@ impl<'a> Node<'a> {
 }
 
 /// The node's `paths`, without those that are `deploy`'s defaults.
-fn paths(name: &str, server: &Server) -> Map {
+fn paths(name: &str, server: &ImportedServer) -> Map {
     let own = server.own_dir();
     let base = own.map_or(Some(BASE), |dir| dir.strip_suffix(name)?.strip_suffix('/'));
     let mut out = Map::new();
@@ -442,7 +442,7 @@ fn paths(name: &str, server: &Server) -> Map {
 }
 
 /// The node's `service`: what starts the server, and as which user.
-fn service(server: &Server) -> Map {
+fn service(server: &ImportedServer) -> Map {
     let process = &server.process;
     let mut out = Map::new();
     if let Some(spec) = server.contact().map(|contact| contact.spec) {
@@ -473,14 +473,14 @@ fn service(server: &Server) -> Map {
 }
 
 /// The settings that a server runs with: the lines of zoo.cfg that it reads, and those of its command line.
-fn in_effect(server: &Server) -> Map {
+fn in_effect(server: &ImportedServer) -> Map {
     let lines = server.settings.iter().filter(|(key, _)| !server.ignores(key));
     let lines = lines.map(|(key, value)| (key.clone(), jvm_settings::plain(key, value).to_owned()));
     lines.chain(server.hidden().portable).collect()
 }
 
 /// The node's `config`. Settings for which an inventory has other defaults than ZooKeeper are always written.
-fn config(server: &Server, sid: Sid) -> Map {
+fn config(server: &ImportedServer, sid: Sid) -> Map {
     let own_words =
         ["dataDir", "dataLogDir", "clientPort", "clientPortAddress", "peerType", "dynamicConfigFile"];
     let is_own_word = |key: &str| {

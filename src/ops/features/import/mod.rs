@@ -32,7 +32,7 @@ use zkctl_proto::config::{
 use zkctl_proto::ids::Sid;
 
 #[derive(Clone, Debug)]
-pub struct Server {
+pub struct ImportedServer {
     pub process: Process,
     pub files: Files,
     pub zoo_cfg: String,
@@ -117,9 +117,9 @@ pub fn wanted(process: &Process, login: &str) -> Result<Wanted, String> {
     })
 }
 
-impl Server {
+impl ImportedServer {
     /// Combines a host's reports about one server. Fails if its configuration is unreadable or invalid.
-    pub fn of(process: Process, wanted: Wanted, files: Files) -> Result<Server, String> {
+    pub fn of(process: Process, wanted: Wanted, files: Files) -> Result<ImportedServer, String> {
         if let Some(path) = &files.closed {
             let user = &process.user;
             return Err(format!(
@@ -140,7 +140,7 @@ impl Server {
         let settings = Properties::parse(&wanted.zoo_cfg, &text).unwrap_or_default().entries;
         let settings = settings.into_iter().map(|entry| (entry.key, entry.value)).collect();
         let answer = files.srvr.as_deref().map_or(Answer::None, srvr_answer);
-        Ok(Server { process, files, zoo_cfg: wanted.zoo_cfg, settings, config, warnings, answer })
+        Ok(ImportedServer { process, files, zoo_cfg: wanted.zoo_cfg, settings, config, warnings, answer })
     }
 
     /// The member list. For a standalone server without one, a list of itself, with ports that no server of its host has.
@@ -221,7 +221,7 @@ impl Server {
 #[derive(Clone, Debug)]
 pub struct Seen {
     pub report: HostReport,
-    pub servers: Vec<Result<Server, String>>,
+    pub servers: Vec<Result<ImportedServer, String>>,
 }
 
 /// A host, by its ssh name, with its report or the error.
@@ -232,7 +232,7 @@ pub struct Asked {
 }
 
 impl Asked {
-    fn servers(&self) -> impl Iterator<Item = &Server> {
+    fn servers(&self) -> impl Iterator<Item = &ImportedServer> {
         self.answer.iter().flat_map(|seen| seen.servers.iter().flatten())
     }
 
@@ -258,7 +258,7 @@ pub struct Found {
     pub host: String,
     pub member: Member,
     /// The member's server, or why it is unknown.
-    pub server: Result<Server, String>,
+    pub server: Result<ImportedServer, String>,
 }
 
 /// An ensemble as its hosts describe it.
@@ -276,22 +276,22 @@ pub struct Imported {
 
 impl Imported {
     /// The members whose servers were found.
-    pub fn servers(&self) -> impl Iterator<Item = (&Found, &Server)> {
+    pub fn servers(&self) -> impl Iterator<Item = (&Found, &ImportedServer)> {
         self.members.iter().filter_map(|found| Some((found, found.server.as_ref().ok()?)))
     }
 }
 
-fn client_port(server: &Server) -> u16 {
+fn client_port(server: &ImportedServer) -> u16 {
     server.client().map_or(0, |client| client.port)
 }
 
 /// A server and its host.
-type Located<'a> = (&'a Asked, &'a Server);
+type Located<'a> = (&'a Asked, &'a ImportedServer);
 
 /// The ensemble of the first server that was found, or of the one with this client port. Also returns addresses of members
 /// whose hosts have not been asked yet. `None` if there is no server.
 pub fn assemble(asked: &[Asked], port: Option<u16>) -> Option<(Imported, BTreeSet<String>)> {
-    let is_wanted = |server: &Server| port.is_none_or(|port| client_port(server) == port);
+    let is_wanted = |server: &ImportedServer| port.is_none_or(|port| client_port(server) == port);
     let home = asked.iter().find(|host| host.servers().any(is_wanted))?;
     let first = home.servers().filter(|server| is_wanted(server)).min_by_key(|server| client_port(server))?;
     let all = || asked.iter().flat_map(|host| host.servers().map(move |server| (host, server)));
@@ -338,14 +338,14 @@ fn is_local(address: &str) -> bool {
 }
 
 /// Orders the servers that claim one place, most credible first: those of `user`, those in root's units, and then the oldest.
-fn rank(server: &Server, user: &str) -> (bool, bool, u64) {
+fn rank(server: &ImportedServer, user: &str) -> (bool, bool, u64) {
     let process = &server.process;
     (process.user != user, process.unit.is_none() || process.user_unit, process.started)
 }
 
 /// Whether a server runs as another user than `first`, and has an id that the ensemble lacks, or that a more credible server among
 /// `alike` has on its host. Any user can start a server with the ensemble's member list.
-fn is_imitation(first: &Server, (host, server): Located<'_>, alike: &[Located<'_>]) -> bool {
+fn is_imitation(first: &ImportedServer, (host, server): Located<'_>, alike: &[Located<'_>]) -> bool {
     let user = &first.process.user;
     let is_outranked = |(other_host, other): &Located<'_>| {
         other_host.host == host.host && other.sid() == server.sid() && rank(other, user) < rank(server, user)
@@ -360,7 +360,8 @@ fn name_hosts_as_deployed(members: &mut [Found]) {
     for found in members {
         let typed = Destination::of(&found.host);
         // A port may be forwarded, so it counts only for the name that it was typed with.
-        let contact = found.server.as_ref().ok().and_then(Server::contact).filter(|_| typed.port.is_none());
+        let contact =
+            found.server.as_ref().ok().and_then(ImportedServer::contact).filter(|_| typed.port.is_none());
         let Some(contact) = contact else { continue };
         let to = Destination {
             user: typed.user.or(contact.user.filter(|_| user.is_none())),
@@ -385,7 +386,7 @@ fn shared_by_all<T: PartialEq>(mut all: impl Iterator<Item = Option<T>>) -> Opti
 
 /// Whether a server belongs to the ensemble of `first`: their lists share a member, or it runs where `first`'s list says.
 fn is_same_ensemble((home, first): Located<'_>, (host, server): Located<'_>) -> bool {
-    let is_alone = |server: &Server| server.config.members.members.is_empty();
+    let is_alone = |server: &ImportedServer| server.config.members.members.is_empty();
     if is_alone(first) || is_alone(server) {
         return std::ptr::eq(first, server);
     }
@@ -481,7 +482,7 @@ pub(super) mod tests {
         "server.1=10.0.0.1:2182:2183\nserver.2=10.0.0.2:2182:2183\nserver.3=10.0.0.3:2182:2183\n";
 
     /// Apache ZooKeeper server `id` of a typical manual setup, with `more` appended to its zoo.cfg.
-    pub(super) fn apache(id: i64, more: &str) -> Server {
+    pub(super) fn apache(id: i64, more: &str) -> ImportedServer {
         let dir = format!("/data/server/zk{id}");
         let zoo_cfg = format!(
             "tickTime=2000\ninitLimit=10\nsyncLimit=5\ndataDir={dir}/data\ndataLogDir={dir}/log\nclientPort=2181\n{more}"
@@ -502,11 +503,11 @@ pub(super) mod tests {
         let places = vec![place(&wanted.data, "1"), place(&wanted.txlog, "2")];
         let srvr = Some(srvr.to_owned());
         let files = Files { my_id: Some(format!("{id}\n")), script, srvr, places, ..Files::default() };
-        Server::of(process, wanted, files).unwrap()
+        ImportedServer::of(process, wanted, files).unwrap()
     }
 
     /// A host `10.0.0.N` with servers on it.
-    pub(super) fn host(n: u8, name: &str, servers: Vec<Server>) -> Asked {
+    pub(super) fn host(n: u8, name: &str, servers: Vec<ImportedServer>) -> Asked {
         let report =
             HostReport { name: name.into(), addresses: vec![[10, 0, 0, n].into()], ..HostReport::default() };
         let servers = servers.into_iter().map(Ok).collect();

@@ -1,6 +1,6 @@
 //! Reports what does not fit into an inventory at the place on the hosts that it came from. The inventory itself is never written.
 
-use super::{Found, Imported, Server};
+use super::{Found, Imported, ImportedServer};
 use crate::base::failure::{Failure, exit};
 use crate::inventory::{InventoryProblem, Subject};
 use zkctl_proto::config::Properties;
@@ -40,7 +40,7 @@ fn origin(imported: &Imported, Subject { node, keys }: &Subject) -> Option<Strin
     Some(line_of(found, server, key))
 }
 
-fn line_of(found: &Found, server: &Server, key: &str) -> String {
+fn line_of(found: &Found, server: &ImportedServer, key: &str) -> String {
     let zoo_cfg = server.process.zoo_cfg.as_deref().unwrap_or_default();
     let lines = Properties::parse("", zoo_cfg).unwrap_or_default();
     let line = lines.get(key).map(|entry| format!(":{}: {key}", entry.line));

@@ -11,8 +11,8 @@ use super::findings::findings;
 use super::host_scripts::read_listeners;
 use super::inventory_text::inventory_text;
 use super::{
-    Asked, Imported, Login, Seen, Server, assemble, client_port, files, host_checks, origins, read_files,
-    read_servers, servers, shared_by_all, wanted,
+    Asked, Imported, ImportedServer, Login, Seen, assemble, client_port, files, host_checks, origins,
+    read_files, read_servers, servers, shared_by_all, wanted,
 };
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Finding;
@@ -100,7 +100,7 @@ fn like_named(address: String, named: &[String]) -> String {
 
 /// What the next commands would do with an inventory.
 struct Trial {
-    /// That of `deploy`.
+    /// What `deploy` would do.
     plan: Plan,
     /// Why a command that restarts the servers would refuse.
     obstacles: Vec<Finding>,
@@ -179,14 +179,14 @@ async fn ask(fleet: &Fleet, target: &Target) -> Result<Seen, String> {
         beside = read_files(&said).ok_or_else(cut_short)?;
     }
     let mut beside = beside.into_iter();
-    let server = |(wanted, process)| Server::of(process, wanted?, beside.next().unwrap_or_default());
-    let mut servers: Vec<Result<Server, String>> = found.into_iter().map(server).collect();
+    let server = |(wanted, process)| ImportedServer::of(process, wanted?, beside.next().unwrap_or_default());
+    let mut servers: Vec<Result<ImportedServer, String>> = found.into_iter().map(server).collect();
     servers.retain(|server| !server.as_ref().is_ok_and(|server| is_displaced(server, &listeners)));
     Ok(Seen { report, servers })
 }
 
 /// Whether another server has the client port of this one. Any user can start a process with a server's arguments.
-fn is_displaced(server: &Server, listeners: &[(i32, u16)]) -> bool {
+fn is_displaced(server: &ImportedServer, listeners: &[(i32, u16)]) -> bool {
     let port = client_port(server);
     listeners.iter().any(|(_, taken)| *taken == port) && !listeners.contains(&(server.process.pid, port))
 }

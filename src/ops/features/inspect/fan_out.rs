@@ -24,13 +24,13 @@ use zkctl_proto::wire::words::{self, Word};
 use zkctl_reports::sessions::{self, Connection};
 
 /// Timeout of an `exec` command.
-const COMMAND: Duration = Duration::from_secs(3600);
+const EXEC_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Timeout of an agent request.
-const ASK: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How much longer than the others a first request may take: an agent may have to be copied to its host.
-pub(crate) const WITH_UPLOAD: Duration = Duration::from_secs(600);
+pub(crate) const UPLOAD_TIMEOUT: Duration = Duration::from_secs(600);
 /// After this long, the operator is told which servers have not answered yet.
-const SLOW: Duration = Duration::from_secs(3);
+const WAITING_NOTE_DELAY: Duration = Duration::from_secs(3);
 
 /// Runs a command on every host, once for each. A single word is a line for sh. `told` gets each result as it comes.
 pub async fn exec(
@@ -46,7 +46,7 @@ pub async fn exec(
         let names: Vec<&str> = here.iter().map(|node| node.name.as_str()).collect();
         let (names, node) = (names.join(","), here[0].clone());
         let (fleet, ensemble) = (Arc::clone(&job.fleet), Arc::clone(&job.ensemble));
-        let command = Command::typed(words).timeout(COMMAND);
+        let command = Command::typed(words).timeout(EXEC_TIMEOUT);
         tasks.spawn(async move {
             let result = fleet.run(&ensemble, &node, command).await;
             NodeReply { node: names, result }
@@ -150,14 +150,14 @@ pub async fn order(
     job.note_begin(nodes.clone(), &Plan::default()).await;
     let request = |node| Request::Order { node, order: order.to_string() };
     // Let the agent's own timeout, which has the better message, expire first.
-    let within = time_for(order) + ASK;
+    let within = time_for(order) + REQUEST_TIMEOUT;
     let mut tasks = JoinSet::new();
     for node in &nodes {
         let (answer, node) = (ask(&job, node, &request, text_of, within), node.name.clone());
         tasks.spawn(async move { NodeReply { node, result: answer.await } });
     }
     let mut awaited: Vec<String> = nodes.into_iter().map(|node| node.name).collect();
-    let slow = tokio::time::sleep(SLOW);
+    let slow = tokio::time::sleep(WAITING_NOTE_DELAY);
     tokio::pin!(slow);
     let mut failures = Vec::new();
     loop {
@@ -221,7 +221,11 @@ async fn read_texts(
 ) -> Vec<NodeReply<String>> {
     let mut requests = Requests::default();
     for (at, node) in nodes.iter().enumerate() {
-        requests.send(at, lag_of(views, node, WITH_UPLOAD), ask(job, node, request, text_of, ASK));
+        requests.send(
+            at,
+            lag_of(views, node, UPLOAD_TIMEOUT),
+            ask(job, node, request, text_of, REQUEST_TIMEOUT),
+        );
     }
     replies(nodes, &mut requests).await
 }
@@ -257,7 +261,7 @@ pub async fn logs(
     let asked = if filter.is_some() { usize::MAX } else { lines };
     let (job, nodes) = Job::open(context, names)?;
     glance(&job.fleet, &job.ensemble).await;
-    let (mut requests, mut lag) = (Requests::default(), WITH_UPLOAD);
+    let (mut requests, mut lag) = (Requests::default(), UPLOAD_TIMEOUT);
     let mut places: Vec<Option<LogPlace>> = vec![None; nodes.len()];
     let mut is_missed = vec![false; nodes.len()];
     let failed = loop {
@@ -270,7 +274,7 @@ pub async fn logs(
             };
             for (at, node) in nodes.iter().enumerate() {
                 let lag = if is_missed[at] { SUSPECT } else { lag };
-                requests.send(at, lag, ask(&job, node, &request, answer, ASK));
+                requests.send(at, lag, ask(&job, node, &request, answer, REQUEST_TIMEOUT));
             }
             replies(&nodes, &mut requests).await
         };

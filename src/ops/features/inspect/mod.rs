@@ -19,7 +19,7 @@ use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::facts::{self, ClientPorts, NodeView};
 use crate::hosts::transport::{FactsTimeout, Fleet};
 use crate::identity::{Inquiry, Project, unfinished_move};
-use crate::inventory::{self, Connection, Ensemble, InventoryError, Manager};
+use crate::inventory::{self, Connection, InventoryError, Manager};
 use crate::planner::causes::add_danger;
 use crate::planner::render::Renderer;
 use crate::planner::status::{Health, Status, status, status_without_deploy};
@@ -27,7 +27,7 @@ use crate::runner::event::Event;
 use crate::runner::job::{Context, chosen, load_failure, renderer};
 
 /// Timeout of each query when busy hosts are asked again, because the health would be unknown without them.
-const BUSY: Duration = Duration::from_secs(10);
+const BUSY_HOST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The release that each running server was installed as, such as `0.2.0-27bcd093b120`, by node.
 pub type Builds = BTreeMap<String, String>;
@@ -79,7 +79,7 @@ async fn survey(context: &Context, fleet: &Arc<Fleet>, names: &[String]) -> Resu
         }
     }
     if !crowded.is_empty() || (is_unknown && views.iter().any(is_slow)) {
-        views = inquiry.gather(true, FactsTimeout::ForAnswers(BUSY)).await;
+        views = inquiry.gather(true, FactsTimeout::ForAnswers(BUSY_HOST_TIMEOUT)).await;
     }
     client_ports.add_to(&mut views);
     let older = || Some(inquiry.refused_as_older(&views)?.for_status());

@@ -79,7 +79,9 @@ pub async fn migrate(
         question: Some(question),
         subject: others_stay.then(|| nodes.iter().map(|node| node.name.clone()).collect()),
         secret_files,
-        after_put_back: Some(Box::new(move |inventory, views| start.after_put_back(inventory, views))),
+        after_engine_rollback: Some(Box::new(move |inventory, views| {
+            start.after_engine_rollback(inventory, views)
+        })),
         ..Deployment::new("migrate", path, inventory)
     };
     converge(context, request, deployment).await
@@ -122,8 +124,12 @@ struct MigrationStart {
 
 impl MigrationStart {
     /// The text of the inventory that names the engines which run now. `None` unless a node has got its previous engine back.
-    fn after_put_back(&self, inventory: &Inventory, views: &[NodeView]) -> Result<Option<String>, Failure> {
-        if !views.iter().any(|view| self.is_put_back(view)) {
+    fn after_engine_rollback(
+        &self,
+        inventory: &Inventory,
+        views: &[NodeView],
+    ) -> Result<Option<String>, Failure> {
+        if !views.iter().any(|view| self.is_rolled_back(view)) {
             return Ok(None);
         }
         let has_first_engine =
@@ -138,7 +144,7 @@ impl MigrationStart {
     }
 
     /// Whether a node runs a new process of the engine that it was to leave.
-    fn is_put_back(&self, view: &NodeView) -> bool {
+    fn is_rolled_back(&self, view: &NodeView) -> bool {
         let (Some(now), Some(first)) = (view.process(), self.first_process(view)) else { return false };
         now.engine != view.node.engine && now.pid != first.pid
     }

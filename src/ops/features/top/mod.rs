@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use crate::base::failure::{Failure, exit};
 use crate::base::stragglers::{LAG, Requests, SUSPECT};
 use crate::features::direct::{Login, Survey};
-use crate::features::{WITH_UPLOAD, glance, lag_of};
+use crate::features::{UPLOAD_TIMEOUT, glance, lag_of};
 use crate::hosts::agent::give_in;
 use crate::hosts::agent::protocol::{NodeSpec, Request, Response};
 use crate::hosts::facts::GLANCE;
@@ -35,15 +35,15 @@ use zkctl_proto::top::{Report, TopCommand};
 use zkctl_proto::wire::words::Word;
 
 /// Timeout of a request to a server.
-const ASK: Duration = Duration::from_secs(15);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout of a four-letter word at a client port.
-const WORD: Duration = Duration::from_secs(5);
-/// Servers go on counting for so long after the next request was due.
-const GRACE: Duration = Duration::from_secs(20);
-/// Timeout of the last request. If it is lost, the server stops counting after `GRACE`.
-const END: Duration = Duration::from_secs(2);
+const WORD_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long servers go on counting after the next request was due.
+const COUNTING_GRACE_PERIOD: Duration = Duration::from_secs(20);
+/// Timeout of the last request. If it is lost, the server stops counting after `COUNTING_GRACE_PERIOD`.
+const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often hosts that could not be reached are tried again.
-const RECONNECT: Duration = Duration::from_secs(60);
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A node, and the way to its agent.
 #[derive(Clone)]
@@ -56,7 +56,7 @@ struct NodeAgent {
 impl NodeAgent {
     async fn ask(&self, request: impl FnOnce(NodeSpec) -> Request) -> Result<Response, String> {
         let request = request(NodeSpec::of(&self.ensemble, &self.node));
-        self.fleet.ask(&self.ensemble, &self.node, &request, ASK).await
+        self.fleet.ask(&self.ensemble, &self.node, &request, REQUEST_TIMEOUT).await
     }
 
     async fn text(&self, request: impl FnOnce(NodeSpec) -> Request) -> Result<String, String> {
@@ -76,7 +76,7 @@ enum Way {
 }
 
 #[derive(Clone)]
-struct Server {
+struct WatchedServer {
     name: String,
     way: Way,
     /// How much longer than the others its next answer may take.
@@ -88,7 +88,7 @@ struct Server {
 /// A server's load, and the lists to compare its next ones with.
 type Loaded = (NodeLoad, Option<Arc<ConnectionListing>>);
 
-impl Server {
+impl WatchedServer {
     fn agent(&self) -> Option<&NodeAgent> {
         let Way::Agent(agent) = &self.way else { return None };
         Some(agent)
@@ -104,7 +104,7 @@ impl Server {
             Way::Agent(agent) => agent.text(|node| Request::Word { node, word: word.text().into() }).await,
             Way::Port(None, _) => Err("its client port is not known; add its address to --server".into()),
             Way::Port(Some((host, port)), login) => {
-                four_letter_word(host, *port, login.tls.as_ref(), word.text(), WORD)
+                four_letter_word(host, *port, login.tls.as_ref(), word.text(), WORD_TIMEOUT)
                     .await
                     .map_err(|e| e.to_string())
             }
@@ -118,8 +118,8 @@ impl Server {
             let begun = Instant::now();
             match report(agent.text(|node| Request::Order { node, order: command.to_string() }).await) {
                 Ok(report) => return Ok((NodeLoad::counted(&self.name, report), None)),
-                Err(_) if begun.elapsed() >= ASK => {
-                    return Err(format!("no answer within {} s", ASK.as_secs()));
+                Err(_) if begun.elapsed() >= REQUEST_TIMEOUT => {
+                    return Err(format!("no answer within {} s", REQUEST_TIMEOUT.as_secs()));
                 }
                 Err(why) => refusal = Some(why),
             }
@@ -139,7 +139,7 @@ enum Servers {
     /// The directory with the control socket of one server on this machine.
     Here(PathBuf),
     /// The cluster's name, and its servers.
-    Nodes(String, Vec<Server>),
+    Nodes(String, Vec<WatchedServer>),
 }
 
 /// One viewer of the load of some servers.
@@ -164,7 +164,7 @@ impl Top {
             servers,
             requests: Requests::default(),
             viewer,
-            lease: every + GRACE,
+            lease: every + COUNTING_GRACE_PERIOD,
             asked: Instant::now(),
             log: None,
             own_fleet: None,
@@ -188,7 +188,7 @@ impl Top {
             servers
                 .iter_mut()
                 .zip(&nodes)
-                .for_each(|(server, node)| server.lag = lag_of(&views, node, WITH_UPLOAD));
+                .for_each(|(server, node)| server.lag = lag_of(&views, node, UPLOAD_TIMEOUT));
         }
         Ok(Top { own_fleet: Some((context.clone(), Instant::now())), ..top })
     }
@@ -198,7 +198,12 @@ impl Top {
         let server = |node: &Node| {
             let agent =
                 NodeAgent { fleet: Arc::clone(fleet), ensemble: Arc::clone(ensemble), node: node.clone() };
-            Server { name: node.name.clone(), way: Way::Agent(Box::new(agent)), lag: LAG, listed: None }
+            WatchedServer {
+                name: node.name.clone(),
+                way: Way::Agent(Box::new(agent)),
+                lag: LAG,
+                listed: None,
+            }
         };
         Top::new(Servers::Nodes(ensemble.name.clone(), nodes.iter().map(server).collect()), every)
     }
@@ -218,7 +223,8 @@ impl Top {
     pub async fn next(&mut self, depth: usize) -> Result<View, Failure> {
         self.reconnect().await;
         let command = TopCommand::Report { viewer: self.viewer, lease_s: self.lease.as_secs() as u32, depth };
-        let is_stale = std::mem::replace(&mut self.asked, Instant::now()).elapsed() > self.lease + ASK;
+        let is_stale =
+            std::mem::replace(&mut self.asked, Instant::now()).elapsed() > self.lease + REQUEST_TIMEOUT;
         let (cluster, servers) = match &mut self.servers {
             Servers::Nodes(cluster, servers) => (cluster.clone(), servers),
             Servers::Here(dir) => {
@@ -233,7 +239,7 @@ impl Top {
         for (at, server) in servers.iter_mut().enumerate() {
             was_late.push(self.requests.is_open(at));
             let listed = server.listed.take().filter(|_| !is_stale);
-            self.requests.send(at, server.lag, Server { listed, ..server.clone() }.load(command));
+            self.requests.send(at, server.lag, WatchedServer { listed, ..server.clone() }.load(command));
         }
         let mut loads = Vec::new();
         for (at, answer) in self.requests.answers().await {
@@ -261,8 +267,8 @@ impl Top {
         else {
             return;
         };
-        let is_due = self.has_failures && connected.elapsed() >= RECONNECT;
-        let agents: Vec<&NodeAgent> = servers.iter().filter_map(Server::agent).collect();
+        let is_due = self.has_failures && connected.elapsed() >= RECONNECT_INTERVAL;
+        let agents: Vec<&NodeAgent> = servers.iter().filter_map(WatchedServer::agent).collect();
         let Some(NodeAgent { fleet, ensemble, .. }) = agents.first().filter(|_| is_due) else { return };
         let mut fleet = Arc::clone(fleet);
         for agent in &agents {
@@ -281,7 +287,9 @@ impl Top {
     pub async fn end(self) {
         let order = TopCommand::End { viewer: self.viewer }.to_string();
         let servers = match self.servers {
-            Servers::Here(dir) => return drop(tokio::time::timeout(END, give_in(&dir, &order)).await),
+            Servers::Here(dir) => {
+                return drop(tokio::time::timeout(LAST_REQUEST_TIMEOUT, give_in(&dir, &order)).await);
+            }
             Servers::Nodes(_, servers) => servers,
         };
         let mut tasks = JoinSet::new();
@@ -291,8 +299,8 @@ impl Top {
             tasks.spawn(async move { agent.text(|node| Request::Order { node, order }).await });
         }
         drop(self.requests);
-        let _ = tokio::time::timeout(END, tasks.join_all()).await;
-        if let Some(agent) = servers.iter().find_map(Server::agent) {
+        let _ = tokio::time::timeout(LAST_REQUEST_TIMEOUT, tasks.join_all()).await;
+        if let Some(agent) = servers.iter().find_map(WatchedServer::agent) {
             agent.fleet.close().await;
         }
     }
@@ -300,7 +308,7 @@ impl Top {
 
 /// A viewer of the servers that a survey has found at their client ports.
 pub fn of_ports(survey: &Survey, login: &Arc<Login>, every: Duration) -> Top {
-    let server = |(row, address): (&Row, &Option<(String, u16)>)| Server {
+    let server = |(row, address): (&Row, &Option<(String, u16)>)| WatchedServer {
         name: row.node.clone(),
         way: Way::Port(address.clone(), Arc::clone(login)),
         lag: if row.state == NodeState::Silent { SUSPECT } else { LAG },

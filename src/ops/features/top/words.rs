@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::Server;
+use super::WatchedServer;
 use super::view::{NodeLoad, Source};
 use crate::hosts::agent::protocol::Request;
 use zkctl_proto::top::{ClientLoad, ClientName, Counts, Holdings, ROWS_MAX, Report, largest};
@@ -14,9 +14,9 @@ use zkctl_proto::wire::order::Order;
 use zkctl_proto::wire::words::{NOT_SERVING, ServerReport, Word, refusal};
 use zkctl_reports::sessions::{Connection, Sessions};
 
-/// Watches and ephemerals are listed again after this time, or after `REST` times as long as it took: the lists can be long.
-const HOLDINGS_EVERY: Duration = Duration::from_secs(10);
-const REST: u32 = 20;
+/// Watches and ephemerals are listed again after this time, or after `HOLDINGS_PAUSE_FACTOR` times as long as it took: the lists can be long.
+const HOLDINGS_INTERVAL: Duration = Duration::from_secs(10);
+const HOLDINGS_PAUSE_FACTOR: u32 = 20;
 
 /// What a server has listed.
 pub(super) struct ConnectionListing {
@@ -37,7 +37,7 @@ struct HoldingsListing {
 }
 
 /// The answer to a word; `None` if the whitelist lacks it.
-async fn list(remote: &Server, word: Word) -> Result<Option<String>, String> {
+async fn list(remote: &WatchedServer, word: Word) -> Result<Option<String>, String> {
     if let Some(agent) = remote.control()
         && let Ok(text) =
             agent.text(|node| Request::Order { node, order: Order::List(word).to_string() }).await
@@ -68,7 +68,7 @@ fn connections(cons: &str, watches: &str, ephemerals: &str) -> Vec<Connection> {
 }
 
 /// Without `cons` no session can be matched with its connection, so nothing is listed.
-async fn held(remote: &Server, cons: Option<&str>) -> Result<HoldingsListing, String> {
+async fn held(remote: &WatchedServer, cons: Option<&str>) -> Result<HoldingsListing, String> {
     let begun = Instant::now();
     let Some(cons) = cons else {
         return Ok(HoldingsListing { until: begun, rows: Vec::new(), known: [false; 2] });
@@ -82,7 +82,11 @@ async fn held(remote: &Server, cons: Option<&str>) -> Result<HoldingsListing, St
         ephemerals: of.ephemerals.count as u64,
     };
     let rows = largest(all.iter().map(row).collect(), ROWS_MAX, |row| [row.watches, row.ephemerals]);
-    Ok(HoldingsListing { until: Instant::now() + HOLDINGS_EVERY.max(begun.elapsed() * REST), rows, known })
+    Ok(HoldingsListing {
+        until: Instant::now() + HOLDINGS_INTERVAL.max(begun.elapsed() * HOLDINGS_PAUSE_FACTOR),
+        rows,
+        known,
+    })
 }
 
 /// A connection's totals, and what it has done since `before`. Whatever it was sent beyond its answers is events.
@@ -102,14 +106,14 @@ fn progress(connection: &Connection, before: Option<Counts>) -> (Counts, Counts)
 }
 
 /// The packets that a server has received and sent, as if they were one connection's.
-async fn packets(remote: &Server) -> Result<Connection, String> {
+async fn packets(remote: &WatchedServer) -> Result<Connection, String> {
     let srvr = ServerReport::parse(&remote.word(Word::Srvr).await?).map_err(|why| why.to_string())?;
     let mut all = Connection::default();
     (all.received, all.sent) = (srvr.received.max(0) as u64, srvr.sent.max(0) as u64);
     Ok(all)
 }
 
-fn notes(remote: &Server, has_cons: bool, has_clients: bool, known: [bool; 2]) -> Vec<String> {
+fn notes(remote: &WatchedServer, has_cons: bool, has_clients: bool, known: [bool; 2]) -> Vec<String> {
     let limits = match remote.agent() {
         Some(_) => {
             "byte counts and the paths of reads are not shown, because the figures come from four-letter words and the txn log"
@@ -128,7 +132,7 @@ fn notes(remote: &Server, has_cons: bool, has_clients: bool, known: [bool; 2]) -
     std::iter::once(limits.to_owned()).chain((!refused.is_empty()).then_some(needs)).collect()
 }
 
-pub(super) async fn load(remote: &Server) -> Result<(NodeLoad, ConnectionListing), String> {
+pub(super) async fn load(remote: &WatchedServer) -> Result<(NodeLoad, ConnectionListing), String> {
     let before = remote.listed.as_deref();
     // Each refused word would be a warning in the server's log, and count as a request.
     let has_clients = before.is_none_or(|before| before.has_clients);

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 
 use super::view::{NodeLoad, Source};
-use super::{NodeAgent, Server};
+use super::{NodeAgent, WatchedServer};
 use crate::hosts::agent::Change;
 use crate::hosts::agent::protocol::{Request, Response};
 use zkctl_proto::top::{Counts, PathCounts, Report, busiest_group};
 
-/// So many changes are read. If an interval has more, they stand for all of it.
+/// The most changes that are read. If an interval has more, those that were read stand for all of it.
 const CHANGES_MAX: usize = 5000;
 
 /// The last change that was counted, and when.
@@ -38,7 +38,7 @@ async fn read(remotes: &[&NodeAgent], count: usize) -> Result<Vec<Change>, Strin
 
 /// The paths and operations of the servers whose source is `Words`; `None` if there is none. Gives their clients their paths.
 pub(super) async fn load(
-    nodes: &[Server],
+    nodes: &[WatchedServer],
     loads: &mut [NodeLoad],
     position: &mut Option<LogPosition>,
     depth: usize,

@@ -8,7 +8,7 @@ use crate::identity::records::MemberHistory;
 use crate::inventory::Ensemble;
 
 /// Number of changes of the protections that are kept. An undoing of an older one is reported without its operator.
-const KEPT: usize = 100;
+const KEPT_CHANGES_MAX: usize = 100;
 
 impl ProtectionChange {
     /// Such as `enabled Kerberos; disabled TLS for clients`.
@@ -67,7 +67,7 @@ impl ContentRecord {
         {
             let (enabled, disabled) = (&content.protections - &before, &before - &content.protections);
             changes.push(ProtectionChange { by, at, enabled, disabled });
-            changes.drain(..changes.len().saturating_sub(KEPT));
+            changes.drain(..changes.len().saturating_sub(KEPT_CHANGES_MAX));
         }
         ContentRecord {
             number: previous.map_or(1, |previous| previous.number.saturating_add(1)),

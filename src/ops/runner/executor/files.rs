@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::owners::first_marks;
 use super::servers::{START, STOP};
-use super::{CONTROL, Executor, rewrites_zoo_cfg, unexpected};
+use super::{CONTROL_TIMEOUT, Executor, rewrites_zoo_cfg, unexpected};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::Owner;
 use crate::hosts::agent::protocol::{ApplyRequest, FileSpec, NodeSpec, Request, Response};
@@ -249,7 +249,7 @@ impl Executor {
 
     /// Sends a request that changes a node's files, and returns the changes. `failed` is the error message.
     async fn apply(&self, node: &Node, request: &Request, failed: &str) -> Result<String, Failure> {
-        match self.fleet.ask(&self.ensemble, node, request, CONTROL).await {
+        match self.fleet.ask(&self.ensemble, node, request, CONTROL_TIMEOUT).await {
             Ok(Response::Applied(changed)) => Ok(changed.join(", ")),
             Ok(other) => Err(self.failure_on(node, failed, unexpected(&other))),
             Err(answer) => Err(self.failure_on(node, failed, answer)),

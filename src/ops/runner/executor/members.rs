@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::{AGAIN, CONTROL, ELECT, Executor, rewrites_zoo_cfg, unexpected};
+use super::{AGAIN, CONTROL_TIMEOUT, ELECTION_TIMEOUT, Executor, rewrites_zoo_cfg, unexpected};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::protocol::{NodeSpec, Request, Response};
 use crate::hosts::facts::{self, NodeView};
@@ -77,7 +77,7 @@ impl Executor {
         history.joining.extend(joining);
         let node = NodeSpec::of(ensemble, &view.node);
         let request = Request::Note { node, cluster_file: history.in_file(&file) };
-        self.fleet.ask(ensemble, &view.node, &request, CONTROL).await.map(drop)
+        self.fleet.ask(ensemble, &view.node, &request, CONTROL_TIMEOUT).await.map(drop)
     }
 
     pub(super) async fn transfer_leadership(
@@ -197,7 +197,7 @@ impl Executor {
             let is_old = |view: &&NodeView| view.members().map(|list| list.version) < version;
             let stay = views.iter().filter(|view| members.get(view.node.sid).is_some());
             if !stay.filter(|view| rewrites_zoo_cfg(view)).any(|view| is_old(&view))
-                || begun.elapsed() > ELECT
+                || begun.elapsed() > ELECTION_TIMEOUT
             {
                 return;
             }
@@ -212,7 +212,7 @@ impl Executor {
     }
 
     async fn ordered(&self, node: &Node, request: &Request, failed: &str) -> Result<String, Failure> {
-        match self.fleet.ask(&self.ensemble, node, request, CONTROL).await {
+        match self.fleet.ask(&self.ensemble, node, request, CONTROL_TIMEOUT).await {
             Ok(Response::Ordered(text)) => Ok(text),
             Ok(other) => Err(self.failure_on(node, failed, unexpected(&other))),
             Err(answer) => Err(self.failure_on(node, failed, answer)),

@@ -27,9 +27,9 @@ use crate::planner::{Action, Plan, Step};
 use crate::runner::event::{Event, Reporter};
 
 /// Longest wait for the others to acknowledge writes again after a server has left.
-const ELECT: Duration = Duration::from_secs(20);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout of a request that starts, stops or configures a server.
-const CONTROL: Duration = Duration::from_secs(100);
+const CONTROL_TIMEOUT: Duration = Duration::from_secs(100);
 
 pub(crate) const AGAIN: &str = "run the same command again; it resumes at this step";
 const FIX_AND_REPEAT: &str = "fix the cause and run the same command again; it resumes at this step";

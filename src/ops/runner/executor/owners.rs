@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
-use super::{CONTROL, Executor};
+use super::{CONTROL_TIMEOUT, Executor};
 use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::Owner;
@@ -130,7 +130,7 @@ impl Executor {
             node =
                 NodeSpec { unit: copied.unit, user_unit: copied.user_unit, systemd: copied.systemd, ..node };
         }
-        self.fleet.ask(&self.ensemble, &view.node, &Request::Retire(node), CONTROL).await.map(drop)
+        self.fleet.ask(&self.ensemble, &view.node, &Request::Retire(node), CONTROL_TIMEOUT).await.map(drop)
     }
 
     fn owner_of(&self, view: &NodeView, views: &[NodeView]) -> Result<Owner, Failure> {

@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::files::NewFiles;
-use super::{CONTROL, ELECT, Executor, unexpected};
+use super::{CONTROL_TIMEOUT, ELECTION_TIMEOUT, Executor, unexpected};
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::protocol::{Answer, AwaitRequest, Awaited, NodeSpec, Request, Response};
@@ -19,7 +19,7 @@ use crate::planner::model::Effect;
 use crate::planner::{Plan, Step, shortage_of_databases, waiting_copies};
 
 /// Longest wait for a started server to serve. After some changes Apache ZooKeeper needs initLimit ticks.
-const SERVE: Duration = Duration::from_secs(60);
+const SERVE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How often the facts are gathered while started servers elect a leader.
 const SHORTAGE_INTERVAL: Duration = Duration::from_millis(1500);
@@ -167,7 +167,7 @@ impl Executor {
     pub(super) async fn control(&self, node: &Node, control: Control) -> Result<Response, Failure> {
         self.tell(node, control.doing);
         let request = (control.request)(NodeSpec::for_request(&self.ensemble, node));
-        let answer = self.fleet.ask(&self.ensemble, node, &request, CONTROL).await;
+        let answer = self.fleet.ask(&self.ensemble, node, &request, CONTROL_TIMEOUT).await;
         answer.map_err(|answer| self.failure_on(node, control.failed, answer))
     }
 
@@ -175,9 +175,10 @@ impl Executor {
     pub(super) async fn await_write(&self, node: &Node) -> Result<String, Failure> {
         self.tell(node, "waiting until a write is acknowledged");
         let spec = NodeSpec::of(&self.ensemble, node);
-        let request = Request::Await(AwaitRequest { node: spec, timeout_ms: SERVE.as_millis() as u64 });
-        let what = format!("it did not acknowledge a write within {} s", SERVE.as_secs());
-        match self.fleet.ask(&self.ensemble, node, &request, SERVE + Duration::from_secs(15)).await {
+        let request =
+            Request::Await(AwaitRequest { node: spec, timeout_ms: SERVE_TIMEOUT.as_millis() as u64 });
+        let what = format!("it did not acknowledge a write within {} s", SERVE_TIMEOUT.as_secs());
+        match self.fleet.ask(&self.ensemble, node, &request, SERVE_TIMEOUT + Duration::from_secs(15)).await {
             Ok(Response::Awaited(awaited)) => match *awaited {
                 Awaited { session_ms: Some(_), reason: Some(late), .. } => {
                     let what = "its server is serving, but a unit that was restarted with it is not active";
@@ -216,10 +217,10 @@ impl Executor {
             if !runs || facts::acknowledges_writes(&views) {
                 return Ok(());
             }
-            if begun.elapsed() > ELECT {
+            if begun.elapsed() > ELECTION_TIMEOUT {
                 let what = format!(
                     "after {after}, the other servers acknowledged no write for {} s",
-                    ELECT.as_secs()
+                    ELECTION_TIMEOUT.as_secs()
                 );
                 return Err(Failure::new(exit::FAILED, what)
                     .advise(advice!("`{}` shows each server's state", zkctl!("status"))));
