@@ -203,3 +203,26 @@ fn node_json(found: &Found) -> serde_json::Value {
         "unknown": found.server.as_ref().err(),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_json_of_a_finding_has_the_keys_of_check_and_a_weight() {
+        let (nodes, hosts) = (vec!["zk1".into()], vec!["one".into()]);
+        let finding = Finding {
+            severity: Severity::Error,
+            nodes,
+            hosts,
+            from: Vec::new(),
+            what: "it is so".into(),
+            fix: "do that".into(),
+        };
+        let expected = json!({
+            "weight": "danger", "severity": "error", "nodes": ["zk1"], "hosts": ["one"], "from": [],
+            "what": "it is so", "fix": "do that",
+        });
+        assert_eq!(finding_json(&finding), expected);
+    }
+}

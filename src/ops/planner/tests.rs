@@ -379,6 +379,25 @@ fn consent_to_one_step_covers_no_step_of_another_kind_or_with_other_data() {
     }
 }
 
+#[test]
+fn the_json_of_a_plan_has_the_precise_actions_and_the_refusals() {
+    let file = step::AuthorityFile { path: "ca.pem".into(), text: "key".into() };
+    let steps = [Action::CreateAuthority(file), Action::SetAside].map(|action| Step::new(action, Vec::new()));
+    let mut plan = Plan { steps: steps.into(), ..Plan::default() };
+    plan.verdict.warn([Finding::warning("it is slow", "")]);
+    plan.verdict.refuse(8, ["it is full", "it is busy"].map(|what| Finding::error(what, "wait").on("zk1")));
+    let json = serde_json::to_value(&plan).unwrap();
+    for (at, operation) in ["create-authority", "set-aside"].into_iter().enumerate() {
+        let step = &json["steps"][at];
+        assert_eq!([&step["action"], &step["operation"]], ["configure", operation]);
+    }
+    let refusal = |message| serde_json::json!({ "exit": 8, "message": message });
+    assert_eq!(
+        json["refusals"],
+        serde_json::json!(["zk1: it is full", "zk1: it is busy; wait"].map(refusal))
+    );
+}
+
 fn wanted(verb: Verb, goal: &Goal, names: &[&str]) -> Control {
     let nodes = names.iter().map(|name| (*name).to_owned()).collect();
     Control { nodes, ..Control::new(&goal.ensemble, verb, &[]) }

@@ -237,6 +237,15 @@ fn check(rule: &'static str, exits: &[u8]) -> Result<(), String> {
 }
 
 #[test]
+fn the_refusal_of_a_rule_comes_before_that_of_the_planner() {
+    let mut world = after(HalfMoved, &[FreshClone, Happens(Away(&[2, 3]))]);
+    let line = world.line_for(RESTORE).unwrap();
+    let Ran { code, said, .. } = world.run_unchecked(&line, None);
+    let (_, after_rule) = said.split_once("the inventory does not list them").expect(&said);
+    assert!(code == Some(8) && after_rule.contains("too few voters can be reached"), "{said}");
+}
+
+#[test]
 fn each_rule_decides_the_outcome_of_its_story() {
     let failure = |(rule, exits)| check(rule, exits).err().map(|why| format!("\n######## {rule}: {why}"));
     let failures: String = trace::rules().filter_map(failure).collect();

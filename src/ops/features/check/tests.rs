@@ -284,7 +284,9 @@ fn an_unfinished_restore_is_not_reported_as_another_id() {
     let mut world = World::new(NAMES, &[]);
     world.views[0].facts.as_mut().unwrap().my_id = Some("an unfinished zkctl restore".into());
     let found = world.shown();
-    assert!(found[0].contains("myid marks an unfinished zkctl restore | run the same"), "{found:#?}");
+    assert!(found.len() == 1 && found[0].contains("a restore was interrupted | run the same"), "{found:#?}");
+    let of_node = crate::identity::attributes::other_id(&world.views[0]).unwrap().to_string();
+    assert!(of_node.contains("myid marks an unfinished zkctl restore; run the same"), "{of_node}");
 }
 
 #[test]

@@ -356,6 +356,19 @@ mod tests {
     }
 
     #[test]
+    fn a_finding_names_the_hosts_of_its_nodes() {
+        let asked = [
+            host(1, "a", vec![apache(1, THREE)]),
+            host(2, "b", vec![apache(2, THREE)]),
+            host(3, "c", vec![apache(3, THREE)]),
+        ];
+        let imported = assemble(&asked, None).unwrap().0;
+        let hosts = Vec::from_iter(imported.members.iter().map(|found| found.host.clone()));
+        let all = findings(&imported, Checked::default());
+        assert_eq!(all.iter().find(|finding| finding.what.contains("never deleted")).unwrap().hosts, hosts);
+    }
+
+    #[test]
     fn releases_without_corrections_are_named() {
         let mut old = apache(2, THREE);
         let Answer::Serving(srvr) = &mut old.answer else { panic!("it serves") };
