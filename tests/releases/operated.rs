@@ -1,7 +1,7 @@
-//! This build operates ensembles whose servers and agents are an earlier release.
+//! This build operates ensembles whose servers and agents are an earlier release, and the last release operates those of this build.
 //!
 //! `make gate-releases` runs the ignored tests for each release, whose binary `ZKCTL_BEFORE` names, and
-//! `make gate-releases-COMMIT` for one release. The last two tests have stand-ins.
+//! `make gate-releases-COMMIT` for one release. The last three tests need no earlier binary.
 
 use std::fs;
 use std::net::TcpStream;
@@ -247,14 +247,80 @@ fn writes_are_proven_while_local_clients_hold_all_connections() {
     run(&project, "restart --yes").expect(0).says("healthy: 3 of 3 voters serve");
 }
 
-/// An agent of the previous schema, which does not know one request. `$0` is its path.
+#[test]
+#[ignore = "needs an earlier release: ZKCTL_BEFORE"]
+fn the_last_releases_operator_works_with_the_agent_of_this_build() {
+    let earlier = PathBuf::from(earlier_release());
+    if !build_of(&earlier).contains("zkctl.0.6.") {
+        return;
+    }
+    let project = Project::new("earlier-operator");
+    project.expect("deploy inventories/local.yaml --yes", 0);
+    let by_earlier = |line: &str| Finished::of(&mut project.command_of(&earlier, line), line);
+    for (line, part) in
+        [("status", "healthy"), ("words srvr", "Zxid"), ("logs -n 5", " zk3 "), ("check", "ready")]
+    {
+        by_earlier(line).expect(0).says(part);
+    }
+
+    // The agent packs these two facts into `apache_files`.
+    let pid = || {
+        let state = fs::read(project.node("zk2").join("run/server.json")).unwrap();
+        serde_json::from_slice::<Value>(&state).unwrap()["pid"].to_string()
+    };
+    fs::create_dir(project.node("zk1").join("data/version-2/zkctl.truncated.1")).unwrap();
+    must("kill", &["-KILL", &pid()]);
+    until("the earlier release notices the exit", || {
+        by_earlier("status").both().contains("zkctl did not stop it")
+    });
+    for status in [by_earlier("status"), run(&project, "status")] {
+        status.says("zkctl.truncated.1 contains writes").says("zkctl did not stop it");
+    }
+
+    for line in ["start", "stop zk3 --yes", "start", "restart --yes"] {
+        by_earlier(line).expect(0);
+    }
+    assert_eq!(
+        fs::read_dir(programs(&project)).unwrap().count(),
+        1,
+        "the earlier release has used its own agent"
+    );
+    run(&project, "deploy --dry-run --exit-code").expect(0).says("nothing to change");
+}
+
+/// Every command on a host runs under `timeout`. This one records the size of its arguments, which sudo would log.
+const COUNTING_TIMEOUT: &str = r#"#!/bin/sh
+printf %s "$*" | wc -c >>"$0.log"
+PATH=${PATH#*:} exec timeout "$@"
+"#;
+
+#[test]
+fn the_current_agent_is_asked_by_one_short_command() {
+    let project = Project::new("short-survey");
+    project.expect("deploy inventories/local.yaml --yes", 0);
+    project.write("counting", COUNTING_TIMEOUT);
+    let timeout = project.path.join("tools/timeout");
+    must("install", &["-D", project.path.join("counting").to_str().unwrap(), timeout.to_str().unwrap()]);
+    let path = format!("{}/tools:{}", project.path.display(), std::env::var("PATH").unwrap());
+    // A query may time out on a busy machine, and is then repeated.
+    until("a healthy status takes one command", || {
+        let log = timeout.with_extension("log");
+        fs::write(&log, "").unwrap();
+        let status = Finished::of(project.command("status").env("PATH", &path), "status");
+        let log = fs::read_to_string(log).unwrap();
+        assert!(log.lines().all(|bytes| bytes.trim().parse::<usize>().unwrap() < 5000), "{log}");
+        status.code == 0 && log.lines().count() == 1
+    });
+}
+
+/// An agent of the previous schema, which does not know two requests. `$0` is its path.
 const EARLIER_AGENT: &str = r#"#!/bin/sh
 if [ "$1" = probe ]; then
   "$0.real" "$@" | sed 's/^{"schema":[0-9]*,/{"schema":3,/'
   exit
 fi
 request=$(cat)
-case $request in '{"ReadLog"'*) echo 'zkctl: the request is not understood: unknown variant' >&2; exit 2 ;; esac
+case $request in '{"ReadLog"'* | '{"Survey"'*) echo 'zkctl: the request is not understood: unknown variant' >&2; exit 2 ;; esac
 printf %s "$request" | "$0.real" "$@"
 "#;
 

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use super::prelude::*;
 use super::shell::zkcli;
 use zkctl_ops::base::durable::{self, Access};
-use zkctl_ops::hosts::agent::{self, DropIn, ForwardedCall, JvmFlags, ScriptCall, ScriptOutput};
+use zkctl_ops::hosts::agent::{self, ForwardedCall, JvmFlags, ScriptCall, ScriptOutput};
 use zkctl_ops::planner::render::SCRIPTS;
 use zkctl_proto::text::{Kind, Text, with_raw_bytes};
 
@@ -75,7 +75,7 @@ pub(super) enum Host {
 #[derive(Args)]
 pub(super) struct ZkServer {
     /// start, start-foreground, stop, status, print-cmd, version or require-directories
-    verb: String,
+    command: String,
     /// The zoo.cfg
     #[arg(long)]
     config: PathBuf,
@@ -98,26 +98,21 @@ pub(super) struct ZkServer {
 
 impl ZkServer {
     fn run(self) -> Result<ScriptOutput, String> {
-        let ZkServer { verb, config, log_dir, log_file, out_file, pid_file, home } = self;
+        let ZkServer { command, config, log_dir, log_file, out_file, pid_file, home } = self;
         let program =
             std::env::current_exe().map_err(|error| format!("the path of zkctl is unknown: {error}"))?;
         let flags = JvmFlags::of_script()?;
         let call = ScriptCall { config, program, home, log_dir, log_file, out_file, pid_file, flags };
-        let verb = match verb.as_str() {
-            "start" => DropIn::Start,
-            "stop" => DropIn::Stop,
-            "status" => DropIn::Status,
-            "print-cmd" => DropIn::PrintCmd,
-            "start-foreground" => return Ok(call.exec_server()),
-            "require-directories" => return Ok(call.require_directories()),
+        match command.as_str() {
+            "start-foreground" => Ok(call.exec_server()),
+            "require-directories" => Ok(call.require_directories()),
             "version" => {
                 // Scripts take the fourth word. The version's suffix says that this is zkctl.
                 let stdout = format!("Apache ZooKeeper, version {}\n", zkctl_core::server::VERSION);
-                return Ok(ScriptOutput { stdout, ..ScriptOutput::default() });
+                Ok(ScriptOutput { stdout, ..ScriptOutput::default() })
             }
-            other => return Err(format!("{other} is not a command of zkServer.sh")),
-        };
-        block_on(call.run(verb)).map_err(|error| error.to_string())
+            _ => block_on(call.run(&command)).map_err(|error| error.to_string()),
+        }
     }
 }
 

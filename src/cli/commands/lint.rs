@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::prelude::*;
 use super::serve::define;
 use zkctl_ops::hosts::agent::{read_config, read_draft};
-use zkctl_proto::config::lint::{LintInput, lint_with};
+use zkctl_proto::config::lint::{LintInput, lint_drafts};
 use zkctl_proto::config::{Draft, DynamicFile, MyId, ServerConfig};
 use zkctl_runtime::{ServeOptions, preflight};
 
@@ -47,8 +47,8 @@ impl Run for Lint {
             } else {
                 let read = read_draft(path, &self.defines);
                 let read = read.map_err(|error| Failure::new(exit::USAGE, format!("{file}: {error}")));
-                read.map(|(text, draft)| {
-                    inputs.push(beside(file, text, &draft));
+                read.map(|(text, mut draft)| {
+                    inputs.push(beside(file, text, &mut draft));
                     drafts.push(draft);
                 })
             };
@@ -57,7 +57,7 @@ impl Run for Lint {
                 return exit::USAGE;
             }
         }
-        let report = lint_with(&inputs, &self.defines);
+        let report = lint_drafts(inputs.iter().zip(drafts.clone()));
         errors.extend(report.errors.iter().map(ToString::to_string));
         warnings.extend(report.warnings.iter().map(ToString::to_string));
         for (input, draft) in inputs.iter().zip(drafts) {
@@ -120,7 +120,7 @@ fn show(files: &[PathBuf], errors: &[String], warnings: &[String], screen: Scree
 }
 
 /// The dynamic file and myid, where they can be read from here.
-fn beside(file: String, text: String, draft: &Draft) -> LintInput {
+fn beside(file: String, text: String, draft: &mut Draft) -> LintInput {
     let my_id = draft.data_dir().and_then(|dir| read_config(Path::new(dir).join("myid")).ok());
     LintInput { file, text, my_id, dynamic: zkctl_ops::hosts::agent::read_dynamic(draft) }
 }

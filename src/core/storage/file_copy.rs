@@ -17,12 +17,10 @@ use super::log_reader::{End, LogReader, SECTOR};
 use super::names::{self, SnapshotName};
 use super::received;
 use super::recovery_error::RecoveryError;
+use zkctl_proto::format::files::COPY_REASON;
 use zkctl_proto::format::txn_log;
 use zkctl_proto::time::rfc3339;
 use zkctl_proto::zxid::Zxid;
-
-/// The whole content of `zkctl.untrusted` in a copy. It is part of the format, and must not be reworded.
-pub(super) const REASON: &[u8] = b"this database is a copy that may lack the server's last writes\n";
 
 /// The checksum and the length with which a record begins, in bytes.
 const RECORD_HEAD: u64 = txn_log::RECORD_OVERHEAD as u64 - 1;
@@ -32,7 +30,7 @@ const RECORD_HEAD: u64 = txn_log::RECORD_OVERHEAD as u64 - 1;
 /// # Errors
 /// IO errors.
 pub fn is_copy(disk: &mut dyn Disk) -> Result<bool, DiskError> {
-    Ok(read_small(disk, &FileRef::data(names::UNTRUSTED))?.is_some_and(|reasons| reasons == REASON))
+    Ok(read_small(disk, &FileRef::data(names::UNTRUSTED))?.is_some_and(|reasons| reasons == COPY_REASON))
 }
 
 /// Makes a copy a trusted database, for a server that has no peers. False, and nothing changes, if the database is no copy.
@@ -172,17 +170,17 @@ pub(super) fn recognize_in_emptied_directory(disk: &mut dyn Disk, last: Zxid) ->
     {
         return Ok(false);
     }
-    replace(disk, &FileRef::data(names::UNTRUSTED), REASON)?;
+    replace(disk, &FileRef::data(names::UNTRUSTED), COPY_REASON)?;
     Ok(true)
 }
 
 fn has_other_reasons(disk: &mut dyn Disk) -> Result<bool, DiskError> {
-    Ok(read_small(disk, &FileRef::data(names::UNTRUSTED))?.is_some_and(|reasons| reasons != REASON))
+    Ok(read_small(disk, &FileRef::data(names::UNTRUSTED))?.is_some_and(|reasons| reasons != COPY_REASON))
 }
 
 /// Records the database as a copy whose newest segment has this end.
 fn record(disk: &mut dyn Disk, newest: Zxid, end: &End) -> Result<(), DiskError> {
-    replace(disk, &FileRef::data(names::UNTRUSTED), REASON)?;
+    replace(disk, &FileRef::data(names::UNTRUSTED), COPY_REASON)?;
     if end.damage.is_some() {
         cut_segment(disk, &segment(newest), end.offset)?;
     }

@@ -29,6 +29,7 @@ use crate::session::SessionTable;
 use crate::tree::{DigestCheck, Hint, Hints, PathHasher, Tree, TreeOptions};
 use crate::zab::{self, DatabaseState, History, Proposal, TxnBlocks};
 use std::collections::VecDeque;
+use zkctl_proto::format::files::COPY_REASON;
 use zkctl_proto::limits;
 use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
@@ -309,7 +310,7 @@ fn read_back(disk: &mut dyn Disk, options: &RecoveryOptions, running: bool) -> R
     let snapshots = SnapshotName::all(&disk.list(Dir::Data)?);
     let mut trust = DatabaseState::Trusted;
     let reasons = read_small(disk, &FileRef::data(names::UNTRUSTED))?;
-    let is_copy = reasons.as_deref() == Some(file_copy::REASON);
+    let is_copy = reasons.as_deref() == Some(COPY_REASON);
     if is_copy {
         trust = DatabaseState::Lost;
     } else if let Some(reasons) = reasons {

@@ -1,16 +1,16 @@
 //! Finds files that another user has left in a directory that everybody may write to, such as /tmp, on the operator's machine.
 //!
-//! In and below such a directory, zkctl believes only what belongs to the caller, to root, or to the user behind `sudo`. Elsewhere
+//! In and below such a directory, zkctl trusts only what belongs to the caller, to root, or to the user behind `sudo`. Elsewhere
 //! owners do not matter: a team shares a checkout, and a CI container has another uid than its files.
 
 use std::fmt;
 use std::fs::{self, Metadata};
 use std::io;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
-/// The most symbolic links that are followed on one path. Linux refuses to open a path with more.
-const LINKS_MAX: usize = 40;
+use super::trust::name_of;
+use super::walk::Walk;
 
 /// A file, directory or link of another user.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,12 +21,10 @@ pub struct Planted {
 
 impl fmt::Display for Planted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = uzers::get_user_by_uid(self.owner).map(|user| user.name().to_string_lossy().into_owned());
+        let (path, owner) = (self.path.display(), name_of(self.owner));
         write!(
             f,
-            "{} belongs to the user {}, and lies below a directory that everybody may write to",
-            self.path.display(),
-            name.unwrap_or_else(|| self.owner.to_string())
+            "{path} belongs to the user {owner}, and lies below a directory that everybody may write to"
         )
     }
 }
@@ -65,40 +63,19 @@ fn trusted_users(base: &Path) -> Vec<u32> {
     [0, rustix::process::geteuid().as_raw()].into_iter().chain(behind_sudo).chain(of_base).collect()
 }
 
-/// Resolves `path` as the kernel does, up to the first planted part that `counts`.
+/// The first planted part of `path` that `counts`.
 fn first(base: &Path, path: &Path, counts: impl Fn(&Metadata) -> bool) -> Option<Planted> {
     let base = Path::new(".").join(base).canonicalize().ok()?;
     let trusted = trusted_users(&base);
-    let (mut dir, mut rest, mut links) = (base.clone(), path.to_owned(), 0);
+    let mut walk = Walk::at_root().ok()?;
+    // The entries before an error count too: their owner could remove the cause before the path is opened.
+    let _ = walk.follow(&base.join(path));
     let mut is_exposed = false;
-    loop {
-        is_exposed = is_world_writable(&dir) || (is_exposed && !base.starts_with(&dir));
-        let mut parts = rest.components();
-        let (part, mut after) = (parts.next()?, parts.as_path().to_owned());
-        match part {
-            Component::RootDir => dir = "/".into(),
-            Component::ParentDir => _ = dir.pop(),
-            Component::CurDir | Component::Prefix(_) => {}
-            Component::Normal(name) => {
-                let entry = dir.join(name);
-                let found = entry.symlink_metadata().ok()?;
-                if is_exposed
-                    && !base.starts_with(&entry)
-                    && !trusted.contains(&found.uid())
-                    && counts(&found)
-                {
-                    return Some(Planted { path: entry, owner: found.uid() });
-                }
-                if !found.is_symlink() {
-                    dir = entry;
-                } else if links < LINKS_MAX {
-                    links += 1;
-                    after = fs::read_link(&entry).ok()?.join(after);
-                } else {
-                    return None;
-                }
-            }
-        }
-        rest = after;
-    }
+    walk.passed.into_iter().find_map(|(entry, meta)| {
+        let dir = entry.parent()?;
+        is_exposed = is_world_writable(dir) || (is_exposed && !base.starts_with(dir));
+        let is_planted =
+            is_exposed && !base.starts_with(&entry) && !trusted.contains(&meta.uid()) && counts(&meta);
+        is_planted.then(|| Planted { path: entry, owner: meta.uid() })
+    })
 }

@@ -1,5 +1,5 @@
-//! Whose files the agent runs and believes. hosts/transport/trust.sh has the same rule for scripts, and docs/internals/trust.md
-//! explains it.
+//! Whose files the agent runs and trusts. protected.sh and trust.sh in hosts/transport have the same rule for scripts, and
+//! docs/internals/trust.md explains it.
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read as _};
@@ -11,20 +11,28 @@ use uzers::os::unix::GroupExt as _;
 
 use super::walk::Walk;
 
-/// Whether a user is root, or the one who has logged in.
-///
-/// Two more users control this process anyway: the owner of `/`, as whom root appears in a user namespace, and the owner of the
-/// running binary, whose `zkServer.sh` an administrator has called.
+/// Whether a user is root, or the one who has logged in. In a user namespace, root's files have the uid of the owner of `/`.
 pub(crate) fn is_administrator(uid: u32) -> bool {
     let me = rustix::process::geteuid();
     let is_behind_sudo = || me.is_root() && std::env::var("SUDO_UID").is_ok_and(|id| id == uid.to_string());
-    let owns = |path: &str| fs::metadata(path).is_ok_and(|meta| meta.uid() == uid);
-    uid == 0 || uid == me.as_raw() || is_behind_sudo() || owns("/") || owns("/proc/self/exe")
+    uid == 0 || uid == me.as_raw() || is_behind_sudo() || owns(uid, "/")
+}
+
+pub(crate) fn owns(uid: u32, path: &str) -> bool {
+    fs::metadata(path).is_ok_and(|meta| meta.uid() == uid)
 }
 
 /// Whether only administrators can change a path, or replace a directory above it. zkctl runs no other file.
 pub(crate) fn is_protected(path: impl AsRef<Path>) -> bool {
     let Ok(walk) = Walk::along(path.as_ref()) else { return false };
+    // A script cannot examine a name with a line break.
+    let names = walk.passed.iter().map(|(entry, _)| entry.as_os_str());
+    if names
+        .chain(walk.missing.last().map(AsRef::as_ref))
+        .any(|name| name.as_encoded_bytes().contains(&b'\n'))
+    {
+        return false;
+    }
     // In a sticky directory nobody can replace another's entry, but anybody can take a name that is free.
     let reached = walk.reached();
     walk.passed.iter().all(|(entry, meta)| {
@@ -34,7 +42,8 @@ pub(crate) fn is_protected(path: impl AsRef<Path>) -> bool {
 }
 
 fn is_open_to_others(path: &Path, meta: &Metadata) -> bool {
-    let has_acl = || rustix::fs::getxattr(path, "system.posix_acl_access", &mut [0u8; 0]).is_ok();
+    let has = |attribute| rustix::fs::getxattr(path, attribute, &mut [0u8; 0]).is_ok();
+    let has_acl = || has("system.posix_acl_access") || has("system.posix_acl_default");
     meta.mode() & 0o002 != 0 || (meta.mode() & 0o020 != 0 && (has_acl() || !is_private_group(meta.gid())))
 }
 
@@ -67,10 +76,15 @@ pub(crate) fn places(path: &Path) -> impl Iterator<Item = PathBuf> + use<> {
 pub(crate) fn read_record(path: impl AsRef<Path>, is_servers: impl Fn(u32) -> bool) -> io::Result<String> {
     // Opening a named pipe would block.
     let mut file = File::options().read(true).custom_flags(OFlags::NONBLOCK.bits() as i32).open(&path)?;
-    for uid in [file.metadata()?.uid(), fs::symlink_metadata(&path)?.uid()] {
+    let meta = file.metadata()?;
+    for uid in [meta.uid(), fs::symlink_metadata(&path)?.uid()] {
         if !is_administrator(uid) && !is_servers(uid) {
-            return Err(io::Error::new(io::ErrorKind::PermissionDenied, StrangersRecord(name_of(uid))));
+            return Err(io::Error::new(io::ErrorKind::PermissionDenied, UntrustedRecord(name_of(uid))));
         }
+    }
+    // A pipe or a device is no record. Reading a directory fails by itself.
+    if !meta.is_file() && !meta.is_dir() {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "it is not a regular file"));
     }
     let mut text = String::new();
     file.read_to_string(&mut text)?;
@@ -80,11 +94,11 @@ pub(crate) fn read_record(path: impl AsRef<Path>, is_servers: impl Fn(u32) -> bo
 /// Why `read_record` has refused a file. Holds the name of its owner.
 #[derive(Debug, thiserror::Error)]
 #[error("it belongs to the user {0}")]
-pub(crate) struct StrangersRecord(String);
+pub(crate) struct UntrustedRecord(String);
 
-impl StrangersRecord {
+impl UntrustedRecord {
     pub(crate) fn is_cause_of(error: &io::Error) -> bool {
-        error.get_ref().is_some_and(|cause| cause.is::<StrangersRecord>())
+        error.get_ref().is_some_and(|cause| cause.is::<UntrustedRecord>())
     }
 }
 
@@ -99,62 +113,4 @@ pub(crate) fn is_named(uid: u32, user: &str) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::os::unix::fs::{PermissionsExt as _, symlink};
-
-    use super::*;
-
-    /// The cases with other owners need root, and are in tests/system/operate/hosts/other_users.rs.
-    #[test]
-    fn scripts_and_the_agent_agree_on_what_is_protected() {
-        let place = crate::base::scratch::dir("trust");
-        let set_mode =
-            |path: &Path, mode| fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
-        set_mode(&place, 0o755);
-        for (dir, mode) in [("closed", 0o755), ("open", 0o777), ("sticky", 0o1777), ("open/closed", 0o755)] {
-            fs::create_dir(place.join(dir)).unwrap();
-            for (file, mode) in [("file", 0o755), ("open-file", 0o757)] {
-                fs::write(place.join(dir).join(file), "").unwrap();
-                set_mode(&place.join(dir).join(file), mode);
-            }
-            set_mode(&place.join(dir), mode);
-        }
-        let links = [
-            ("closed/out", "../open/closed"),
-            ("open/back", "../closed"),
-            ("loop", "loop"),
-            ("a b", "closed"),
-        ];
-        for (link, target) in links {
-            symlink(target, place.join(link)).unwrap();
-        }
-        symlink(place.join("closed/file"), place.join("sticky/absolute")).unwrap();
-        let script = concat!(include_str!("../hosts/transport/trust.sh"), r#"is_protected "$1""#);
-        for (path, expected) in [
-            ("closed/file", true),
-            ("closed/missing", true),
-            ("closed/open-file", false),
-            ("open/file", false),
-            ("open/closed/file", false),
-            ("sticky", false),
-            ("sticky/file", true),
-            ("sticky/missing", false),
-            ("sticky/absolute", true),
-            ("closed/out/file", false),
-            ("open/back/file", false),
-            ("open/../closed/file", false),
-            ("a b/./file", true),
-            ("loop/file", false),
-        ] {
-            let path = place.join(path);
-            let by_script =
-                std::process::Command::new("sh").args(["-c", script, "zkctl"]).arg(&path).status();
-            assert_eq!(
-                [is_protected(&path), by_script.unwrap().success()],
-                [expected; 2],
-                "{}",
-                path.display()
-            );
-        }
-    }
-}
+mod tests;

@@ -4,61 +4,57 @@
 use std::ffi::OsString;
 use std::fs::{File, Metadata};
 use std::io;
-use std::os::fd::AsRawFd as _;
+use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Component, Path, PathBuf};
 
-use rustix::fs::{Mode, OFlags};
+use rustix::fs::{CWD, Mode, OFlags};
 use rustix::io::Errno;
 
 /// The kernel's limit of links in one path.
 const LINKS_MAX: usize = 40;
 
-/// Opens an entry itself, even a link, and needs no permission to read it.
+/// Opens an entry itself, even a link, and needs no permission to read it. Only Linux can do that.
 #[cfg(target_os = "linux")]
-const ENTRY: OFlags = OFlags::PATH.union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
+const ENTRY_FLAGS: Option<OFlags> = Some(OFlags::PATH.union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC));
 #[cfg(not(target_os = "linux"))]
-const ENTRY: OFlags = OFlags::SYMLINK.union(OFlags::NONBLOCK).union(OFlags::CLOEXEC);
+const ENTRY_FLAGS: Option<OFlags> = None;
 
-/// An open file, directory or link.
+/// A file, directory or link.
 pub(crate) struct Entry {
-    file: File,
+    /// `None` on a system without `ENTRY_FLAGS`, where the entry is reached by its `location`.
+    file: Option<File>,
     /// Its path without links, at the time when it was opened.
     pub(crate) location: PathBuf,
     pub(crate) meta: Metadata,
 }
 
 impl Entry {
-    fn root() -> io::Result<Entry> {
-        Entry::new(rustix::fs::open("/", ENTRY, Mode::empty())?.into(), "/".into())
-    }
-
-    fn new(file: File, location: PathBuf) -> io::Result<Entry> {
-        Ok(Entry { meta: file.metadata()?, file, location })
+    /// Opens the entry at `location`, which is `name` in the directory `parent`. A link is not followed.
+    fn open(parent: Option<&File>, name: &Path, location: PathBuf) -> io::Result<Entry> {
+        let Some(flags) = ENTRY_FLAGS else {
+            return Ok(Entry { file: None, meta: location.symlink_metadata()?, location });
+        };
+        let open = |flags| rustix::fs::openat(parent.map_or(CWD, File::as_fd), name, flags, Mode::empty());
+        // Only the first call lets the automounter mount a directory.
+        let file = File::from(open(flags | OFlags::DIRECTORY).or_else(|_| open(flags))?);
+        Ok(Entry { meta: file.metadata()?, file: Some(file), location })
     }
 
     /// Opens a name in this directory. A link is not followed.
     pub(crate) fn child(&self, name: impl AsRef<Path>) -> io::Result<Entry> {
-        let open = |flags| rustix::fs::openat(&self.file, name.as_ref(), flags, Mode::empty());
-        // Only the first call lets the automounter mount a directory.
-        let opened = open(ENTRY | OFlags::DIRECTORY).or_else(|_| open(ENTRY))?;
-        Entry::new(opened.into(), self.location.join(name))
+        Entry::open(self.file.as_ref(), name.as_ref(), self.location.join(&name))
     }
 
     /// A path that leads to this very entry for as long as it is open, whatever is renamed or replaced meanwhile.
     pub(crate) fn path(&self) -> PathBuf {
-        if cfg!(target_os = "linux") {
-            format!("/proc/self/fd/{}", self.file.as_raw_fd()).into()
-        } else {
-            self.location.clone()
-        }
+        let Some(file) = &self.file else { return self.location.clone() };
+        format!("/proc/self/fd/{}", file.as_raw_fd()).into()
     }
 
     fn target(&self) -> io::Result<PathBuf> {
-        if !cfg!(target_os = "linux") {
-            return std::fs::read_link(&self.location);
-        }
-        Ok(OsString::from_vec(rustix::fs::readlinkat(&self.file, "", Vec::new())?.into_bytes()).into())
+        let Some(file) = &self.file else { return self.location.read_link() };
+        Ok(OsString::from_vec(rustix::fs::readlinkat(file, "", Vec::new())?.into_bytes()).into())
     }
 }
 
@@ -76,25 +72,35 @@ pub(crate) struct Walk {
 
 impl Walk {
     pub(crate) fn along(path: &Path) -> io::Result<Walk> {
-        let root = Entry::root()?;
+        let mut walk = Walk::at_root()?;
+        walk.follow(&std::path::absolute(path)?)?;
+        Ok(walk)
+    }
+
+    pub(crate) fn at_root() -> io::Result<Walk> {
+        let root = Entry::open(None, Path::new("/"), "/".into())?;
         let passed = vec![(root.location.clone(), root.meta.clone())];
-        let mut walk = Walk { last: root, above: Vec::new(), passed, missing: Vec::new() };
-        walk.put_first(&std::path::absolute(path)?);
-        while let Some(name) = walk.missing.pop() {
+        Ok(Walk { last: root, above: Vec::new(), passed, missing: Vec::new() })
+    }
+
+    /// Goes on along `path`. After an error, `passed` has the entries before the one that has failed.
+    pub(crate) fn follow(&mut self, path: &Path) -> io::Result<()> {
+        self.put_first(path);
+        while let Some(name) = self.missing.pop() {
             if name == ".." {
-                walk.go_up();
+                self.go_up();
                 continue;
             }
-            match walk.last.child(&name) {
-                Ok(entry) => walk.pass(entry)?,
+            match self.last.child(&name) {
+                Ok(entry) => self.pass(entry)?,
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                    walk.missing.push(name);
+                    self.missing.push(name);
                     break;
                 }
                 Err(error) => return Err(error),
             }
         }
-        Ok(walk)
+        Ok(())
     }
 
     /// The path of the last entry that exists.

@@ -72,7 +72,7 @@ fn jvm_options(node: &Layout<'_>) -> Option<String> {
         .filter(|file| node.is_adopted && read_record(node, file).is_ok())
 }
 
-/// The text of a file in which zkctl keeps how the server is started. Fails if a stranger has written it.
+/// The text of a file in which zkctl keeps how the server is started. Fails if an untrusted user has written it.
 fn read_record(node: &Layout<'_>, file: &str) -> io::Result<String> {
     trust::read_record(file, |uid| node.user.is_some_and(|user| trust::is_named(uid, user)))
 }

@@ -107,18 +107,13 @@ impl DeployGoal {
         let (goal, origin) = (&self.state, self.state.ensemble.members());
         let deploy =
             Deploy { verb: "check", goal, inventory, origin, new_node: None, stops_old_server: false };
-        Situation::of_deploy(inquiry, deploy, views).planned_by(|| self.plan(inventory, views, None))
+        Situation::of_deploy(inquiry, deploy, views).planned_by(|| self.plan(views, None))
     }
 
     /// The steps that are left. `old_server_stop` stops a server that is being replaced, before any other server changes.
-    pub(crate) fn plan(
-        &self,
-        inventory: &Inventory,
-        views: &[NodeView],
-        old_server_stop: Option<Step>,
-    ) -> Plan {
-        let mut new_users = service_user::to_create(inventory, views);
-        let views = service_user::as_if_created(inventory, views);
+    pub(crate) fn plan(&self, views: &[NodeView], old_server_stop: Option<Step>) -> Plan {
+        let mut new_users = service_user::to_create(views);
+        let views = service_user::as_if_created(views);
         let Preparation { steps: of_databases, notes, views } = prepare(&self.state, &views);
         let other =
             OtherSteps { stops_old_server: old_server_stop.is_some(), switch: self.password_switch.as_ref() };

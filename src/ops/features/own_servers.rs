@@ -16,7 +16,7 @@ use crate::features::audited::{ACCEPT_TIMEOUT, OptionalSsh};
 use crate::features::direct::Login;
 use crate::hosts::agent::protocol::{Answer, NodeSpec};
 use crate::hosts::agent::{Mode, answer_to_srvr, has_no_server};
-use crate::hosts::facts::{ANSWER, NodeView, Standing};
+use crate::hosts::facts::{ANSWER_TIMEOUT, NodeView, Standing};
 use crate::hosts::transport::{FactsTimeout, Fleet};
 use crate::identity::{Inquiry, Project};
 use crate::inventory::{Connection, Ensemble, Node};
@@ -108,7 +108,8 @@ impl OwnServers {
             return Membership::Unknown;
         }
         let (host, port) = &server.address;
-        match answer_to_srvr(four_letter_word(host, *port, server.tls.as_ref(), "srvr", ANSWER).await) {
+        match answer_to_srvr(four_letter_word(host, *port, server.tls.as_ref(), "srvr", ANSWER_TIMEOUT).await)
+        {
             Answer::Serving(srvr) if srvr.mode == Mode::Standalone => Membership::Standalone,
             _ => Membership::Unknown,
         }

@@ -9,7 +9,7 @@ use crate::base::failure::{Failure, exit};
 use crate::engine::release_numbers;
 use crate::hosts::agent::protocol::Answer;
 use crate::hosts::agent::{Mntr, Mode, answer_to_srvr};
-use crate::hosts::facts::ANSWER;
+use crate::hosts::facts::ANSWER_TIMEOUT;
 use crate::runner::job::Context;
 use zkctl_client::four_letter_word;
 use zkctl_proto::config::{Draft, HostPort, Member, MemberList, MyId, escaped, is_loopback, names_members};
@@ -58,7 +58,7 @@ pub async fn examine(
             .next("`zkctl status` with the same flags shows why")
     };
     let (_, (host, port)) = serving.min_by_key(|(mode, _)| *mode != "leader").ok_or_else(no_server)?;
-    let word = |word| four_letter_word(host, *port, direct.login.tls.as_ref(), word, ANSWER);
+    let word = |word| four_letter_word(host, *port, direct.login.tls.as_ref(), word, ANSWER_TIMEOUT);
     let Answer::Serving(srvr) = answer_to_srvr(word("srvr").await) else { return Err(no_server()) };
     if srvr.mode == Mode::Standalone {
         return Err(refusal(format!(

@@ -7,7 +7,7 @@ use super::Inquiry;
 use super::survivors::has_database;
 use crate::hosts::agent::Owner;
 use crate::hosts::facts::search::FoundNode;
-use crate::hosts::facts::{ANSWER, NodeView};
+use crate::hosts::facts::{ANSWER_TIMEOUT, NodeView};
 use crate::hosts::transport::FactsTimeout;
 use crate::inventory::{Connection, Node, Paths};
 
@@ -66,7 +66,7 @@ impl Inquiry<'_> {
     /// The other directories in which the host has a node of this name and cluster. None matters while the node's own server runs.
     pub(super) fn other_directories(self, view: &NodeView) -> Vec<String> {
         let recorded = moved_to(view).map(|paths| paths.dir);
-        if view.is_running() || (view.extra.siblings.is_empty() && recorded.is_none()) {
+        if view.is_running() || (view.siblings().is_empty() && recorded.is_none()) {
             return Vec::new();
         }
         let Some(own) = view.cluster_file() else { return Vec::new() };
@@ -78,8 +78,7 @@ impl Inquiry<'_> {
                 || self.project.contains(dir)
                 || self.project.deployed_dirs(self.ensemble).contains(dir)
         };
-        let same =
-            view.extra.siblings.iter().filter(|it| it.cluster_id == own.id && it.name == view.node.name);
+        let same = view.siblings().iter().filter(|it| it.cluster_id == own.id && it.name == view.node.name);
         same.map(|it| it.dir.clone()).filter(is_within_reach).chain(recorded).collect()
     }
 
@@ -113,7 +112,7 @@ impl Inquiry<'_> {
     /// The facts of a node on a host that the inventory no longer names. The record of its paths may be older than a change of
     /// directory there, so among the directories that have this member of the cluster, the one with the most evidence is chosen.
     pub(super) async fn survey_former_host(self, old: Node, cluster_id: Option<&str>) -> Option<NodeView> {
-        let timeout = FactsTimeout::ForAnswers(ANSWER);
+        let timeout = FactsTimeout::ForAnswers(ANSWER_TIMEOUT);
         let mut recorded = self.survey(&[old], false, timeout).await.pop()?;
         let Some(id) = cluster_id else { return Some(recorded) };
         self.search_hosts(slice::from_mut(&mut recorded), &[]).await;

@@ -16,7 +16,7 @@ use crate::base::claim::Claim;
 use crate::base::finding::{Finding, Severity};
 use crate::hosts::agent::Mode;
 use crate::hosts::facts::search::{self, SearchReport};
-use crate::hosts::facts::{ANSWER, ClientPorts, NodeView, Service, Standing};
+use crate::hosts::facts::{ANSWER_TIMEOUT, ClientPorts, NodeView, Service, Standing};
 use crate::hosts::transport::{Command, FactsTimeout, Output, by_host};
 use crate::inventory::{Connection, Node};
 use zkctl_proto::ids::Sid;
@@ -64,7 +64,8 @@ impl Inquiry<'_> {
             if !(is_open || leads) || self.is_a_members_address(node, views).await {
                 continue;
             }
-            let its_views = self.survey(slice::from_ref(node), false, FactsTimeout::InAll(ANSWER)).await;
+            let its_views =
+                self.survey(slice::from_ref(node), false, FactsTimeout::InAll(ANSWER_TIMEOUT)).await;
             if its_views.iter().any(|view| self.is_harmless(view, views)) {
                 continue;
             }

@@ -9,10 +9,9 @@ use tokio::time::Instant;
 use super::records::{MemberHistory, cluster_id, joined};
 use super::recoveries::given_up;
 use super::{Project, judge, units};
-use crate::hosts::agent::ExtraFacts;
 use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::facts::settling::{self, SLOW};
-use crate::hosts::facts::{self, ANSWER, Lack, NodeView, own_line};
+use crate::hosts::facts::{self, ANSWER_TIMEOUT, Lack, NodeView, own_line};
 use crate::hosts::transport::{FactsTimeout, Fleet};
 use crate::inventory::{Ensemble, Node};
 use zkctl_proto::ids::Sid;
@@ -50,7 +49,7 @@ impl Inquiry<'_> {
     ) -> Vec<NodeView> {
         let (begun, mut has_told) = (Instant::now(), false);
         loop {
-            let mut gathered = Box::pin(self.gather(true, FactsTimeout::ForAnswers(ANSWER)));
+            let mut gathered = Box::pin(self.gather(true, FactsTimeout::ForAnswers(ANSWER_TIMEOUT)));
             let views = match tokio::time::timeout(SLOW, &mut gathered).await {
                 Ok(views) => views,
                 Err(_) => {
@@ -170,7 +169,6 @@ fn forget_successor(view: &mut NodeView, cluster_id: Option<&str>) {
         .is_some_and(|id| Some(id.as_str()) != cluster_id)
     {
         view.facts = Ok(NodeFacts { name: view.node.name.clone(), ..NodeFacts::default() }.into());
-        view.extra = ExtraFacts::default();
     }
 }
 

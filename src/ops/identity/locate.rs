@@ -16,8 +16,8 @@ use super::records::{cluster_files, cluster_id};
 use super::survivors::has_database;
 use crate::hosts::agent::Directory;
 use crate::hosts::agent::protocol::NodeSpec;
+use crate::hosts::facts::NodeView;
 use crate::hosts::facts::search::{self, FoundNode, SearchReport};
-use crate::hosts::facts::{NodeView, Unreachable};
 use crate::hosts::transport::{FactsTimeout, Output, Target, by_host};
 use crate::inventory::{Connection, Node, is_wildcard};
 use zkctl_proto::config::MemberList;
@@ -152,9 +152,7 @@ impl Inquiry<'_> {
                         view.whereabouts.lookup = report.lookup.clone();
                     }
                     Err(_) if view.is_deployed() && self.other_directories(view).is_empty() => {}
-                    Err(why) => {
-                        view.facts = Err(Unreachable::without_answer(format!("searching for nodes: {why}")))
-                    }
+                    Err(why) => view.discard_facts(format!("searching for nodes: {why}")),
                 }
             }
             found.extend(report.into_iter().flat_map(|report| report.nodes));
@@ -172,7 +170,7 @@ impl Inquiry<'_> {
                 [only] if view.in_inventory && is_beside(only, view, self.ensemble.connection) => {
                     nodes.push(Node { paths: only.paths(), ..view.node.clone() });
                 }
-                claims => view.facts = Err(Unreachable::without_answer(places(claims))),
+                claims => view.discard_facts(places(claims)),
             }
         }
         if nodes.is_empty() {

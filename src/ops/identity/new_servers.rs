@@ -10,7 +10,7 @@ use super::{DeployRequest, Inquiry, gone_flags};
 use crate::base::advice::advice;
 use crate::base::failure::Failure;
 use crate::base::finding::Finding;
-use crate::hosts::facts::{ANSWER, NodeView};
+use crate::hosts::facts::{ANSWER_TIMEOUT, NodeView};
 use crate::hosts::transport::FactsTimeout;
 use crate::inventory::{self, Node};
 use zkctl_proto::ids::Sid;
@@ -70,7 +70,7 @@ impl Inquiry<'_> {
         let id = cluster_id(&self.ensemble.name, views);
         let is_foreign =
             |view: &NodeView| view.cluster_file().zip(id.as_ref()).is_some_and(|(file, id)| file.id != *id);
-        let mut new = self.survey(&nodes, false, FactsTimeout::ForAnswers(ANSWER)).await;
+        let mut new = self.survey(&nodes, false, FactsTimeout::ForAnswers(ANSWER_TIMEOUT)).await;
         new.retain(|view| view.facts.is_err() || (view.is_deployed() && !is_foreign(view)));
         new
     }

@@ -262,7 +262,7 @@ fn is_own_server(view: &NodeView, user: &DirectoryUser) -> bool {
 
 /// The finding if nothing shows whose the node's directories are, because they cannot be read.
 pub(crate) fn unreadable(view: &NodeView) -> Option<Finding> {
-    let path = view.extra.storage.as_ref().filter(|_| view.facts.is_ok())?.unreadable.as_ref()?;
+    let path = view.facts.as_ref().ok()?.storage.as_ref()?.unreadable.as_ref()?;
     let what = format!(
         "the user that zkctl runs as on {} may not read {path}, so zkctl cannot tell whose data is there",
         view.node.host

@@ -14,7 +14,7 @@ const ATTEMPT_MS: u64 = 15_000;
 pub(super) fn correct_facts(view: &mut NodeView) {
     let is_attempt = is_attempt(view);
     let is_siblings_unit = view.facts.as_ref().is_ok_and(|facts| facts.unit_alone)
-        && view.unit_elsewhere().is_some_and(|dir| view.extra.siblings.iter().any(|it| it.dir == dir));
+        && view.unit_elsewhere().is_some_and(|dir| view.siblings().iter().any(|it| it.dir == dir));
     match &mut view.facts {
         Ok(facts) if is_attempt => facts.take_process_for_an_attempt(),
         Ok(facts) if is_siblings_unit => facts.unit_alone = false,
@@ -34,8 +34,7 @@ pub(crate) fn left_over(cluster: &str, views: &[NodeView]) -> Vec<Finding> {
     let id = cluster_id(cluster, views);
     let mut findings: Vec<Finding> = Vec::new();
     for view in views.iter().filter(|view| view.in_inventory) {
-        let units =
-            view.extra.siblings.iter().filter(|it| it.has_unit && Some(&it.cluster_id) == id.as_ref());
+        let units = view.siblings().iter().filter(|it| it.has_unit && Some(&it.cluster_id) == id.as_ref());
         for sibling in units {
             let Some(original) = original_of(sibling, view, views) else { continue };
             let (name, host, dir) = (&sibling.name, &view.node.host, &sibling.dir);

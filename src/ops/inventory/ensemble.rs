@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use serde::{Deserialize, Serialize};
-
+use super::start_method::StartMethod;
 use super::tls::Tls;
 use crate::engine::{Engine, Installation};
 use zkctl_proto::config::{Groups, HostPort, Member, MemberList, PeerAddress, Role};
@@ -218,27 +217,10 @@ pub struct Service {
     pub scope: Scope,
     /// The user it runs as; `None` for the user that starts it.
     pub user: Option<String>,
+    /// `service.create_user`: whether `deploy` may create `user`.
+    pub creates_user: bool,
     /// How a foreign Apache ZooKeeper is started.
-    pub apache: Option<ApacheStart>,
-}
-
-/// How an Apache ZooKeeper that zkctl did not install is started.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum ApacheStart {
-    /// A systemd unit.
-    Unit(String),
-    /// The path of zkServer.sh, or the inventory's commands as a JSON object.
-    Script(String),
-}
-
-impl ApacheStart {
-    pub fn unit(&self) -> Option<&str> {
-        match self {
-            ApacheStart::Unit(unit) => Some(unit),
-            ApacheStart::Script(_) => None,
-        }
-    }
+    pub apache: Option<StartMethod>,
 }
 
 /// The Apache ZooKeeper that zkctl installs.
@@ -392,7 +374,7 @@ impl Node {
 
     /// The systemd unit of a foreign Apache ZooKeeper, whichever engine the node has now.
     pub fn apache_unit(&self) -> Option<&str> {
-        self.service.apache.as_ref().and_then(ApacheStart::unit)
+        self.service.apache.as_ref().and_then(StartMethod::unit)
     }
 
     /// The name of the server's systemd unit. Empty for a foreign server without one.

@@ -1,10 +1,7 @@
 //! An inventory as it was read from its file.
 
-use std::collections::BTreeMap;
-
 use super::earlier::Rereading;
 use super::ensemble::Ensemble;
-use super::extra::ExtraSettings;
 use super::problem::InventoryProblem;
 use super::secrets;
 
@@ -16,17 +13,10 @@ pub struct Inventory {
     pub warnings: Vec<InventoryProblem>,
     /// `cluster_id`.
     pub(crate) pin: Option<String>,
-    /// By the name of the node.
-    pub(super) extra: BTreeMap<String, ExtraSettings>,
     pub(super) rereadings: Vec<Rereading>,
 }
 
 impl Inventory {
-    /// The defaults, if the inventory has no such node.
-    pub(crate) fn extra(&self, node: &str) -> ExtraSettings {
-        self.extra.get(node).cloned().unwrap_or_default()
-    }
-
     /// The inventory's values that earlier releases read in another way.
     pub(crate) fn rereadings(&self) -> Vec<Rereading> {
         [self.rereadings.clone(), secrets::rereadings(&self.ensemble)].concat()

@@ -11,7 +11,6 @@ mod earlier;
 mod edit;
 pub(crate) mod edited;
 mod ensemble;
-mod extra;
 pub(crate) mod jvm_settings;
 pub(crate) mod kerberos;
 mod layout;
@@ -55,8 +54,8 @@ pub use edit::{
 };
 pub(crate) use edit::{reset_logs, set_joined, set_node_config};
 pub use ensemble::{
-    Apache, ApacheStart, Become, Connection, Ensemble, HostKeys, Manager, Node, Paths, Scope, Service, Ssh,
-    may_clash, one_address,
+    Apache, Become, Connection, Ensemble, HostKeys, Manager, Node, Paths, Scope, Service, Ssh, may_clash,
+    one_address,
 };
 pub(crate) use ensemble::{LISTEN_ON_ALL, is_wildcard};
 pub use loaded::Inventory;
@@ -67,7 +66,7 @@ pub(crate) use paths::{normal, secret_file};
 pub use problem::InventoryProblem;
 pub(crate) use problem::Subject;
 pub(crate) use save::replace_file;
-pub(crate) use start_method::{Commands, StartMethod};
+pub use start_method::{Commands, StartMethod};
 use thiserror::Error;
 use zkctl_proto::text::{Kind, Text};
 

@@ -8,10 +8,7 @@ use super::check;
 use super::deployed::was_deployed;
 use super::destination::{Destination, HOST_FORM, canonical, is_address, is_host, is_user};
 use super::earlier::Rereading;
-use super::ensemble::{
-    Apache, ApacheStart, Become, Connection, Ensemble, HostKeys, Manager, Node, Scope, Service, Ssh,
-};
-use super::extra::ExtraSettings;
+use super::ensemble::{Apache, Become, Connection, Ensemble, HostKeys, Manager, Node, Scope, Service, Ssh};
 use super::kerberos;
 use super::limits::{JUMPS_MAX, NODES_MAX, PROBLEMS_MAX, SETTINGS_BYTES_MAX, SETTINGS_MAX};
 use super::loaded::Inventory;
@@ -123,8 +120,7 @@ pub(super) fn parse_whole(file: &str, whole: &str, base: &Path) -> Result<Invent
     pasted.into_iter().for_each(|found| findings.add(Some(found.span), found.message, Some(found.help)));
     let mut findings = findings.take(file, text);
     match read {
-        Some(Content { ensemble, extra, pin }) if is_readable => Ok(Inventory {
-            extra: ensemble.nodes.iter().map(|node| node.name.clone()).zip(extra).collect(),
+        Some(Content { ensemble, pin }) if is_readable => Ok(Inventory {
             ensemble,
             pin,
             text: whole.to_owned(),
@@ -144,7 +140,6 @@ pub(super) fn parse_whole(file: &str, whole: &str, base: &Path) -> Result<Invent
 /// What a valid inventory says.
 struct Content {
     ensemble: Ensemble,
-    extra: Vec<ExtraSettings>,
     pin: Option<String>,
 }
 
@@ -159,10 +154,9 @@ fn examine<'a>(text: &'a str, base: &Path) -> (Document<'a>, Option<Content>) {
         Ok(Ok(value)) => {
             report_anchors(&document);
             let top = At { document: &document, value: &value, path: Vec::new() };
-            let extra = ExtraSettings::of_nodes(&top);
             let ensemble = read(&top, base).inspect(|ensemble| check::check(&top, ensemble));
             let pin = pin::read(&top);
-            return (document, ensemble.map(|ensemble| Content { ensemble, extra, pin }));
+            return (document, ensemble.map(|ensemble| Content { ensemble, pin }));
         }
         Ok(Err(error)) if error.fault == Fault::DuplicateKey && report_duplicates(&document) => {
             return (document, None);
@@ -472,8 +466,8 @@ fn read_node(at: &At<'_>, shared: &Shared<'_>) -> Option<Node> {
         PathContext { connection: shared.connection, base: shared.base, node }.read(at, shared.paths.as_ref())
     });
     let mut service = read_service(at.get("service").as_ref(), &shared.service);
-    if let (Some(method), Some(name)) = (service.start_method(), &name) {
-        service.apache = Some(method.for_node(name).into());
+    if let Some(name) = &name {
+        service.apache = service.apache.map(|method| method.for_node(name));
     }
     if service.commands().is_some_and(|commands| commands.start.is_none()) {
         at.problem("its `service` defines commands, but no `start` command", Some("add `start`".into()));
@@ -619,6 +613,8 @@ fn read_service(at: Option<&At<'_>>, otherwise: &Service) -> Service {
     if let Some(found) = at.get("user") {
         service.user = found.text().filter(|user| valid_name(&found, user)).or(service.user);
     }
+    let words = [("true", true), ("false", false)];
+    service.creates_user = at.word_of("create_user", &words).unwrap_or(service.creates_user);
     let mut method = None;
     if let Some(found) = at.get("unit") {
         // Allow an instance of a template unit, such as zookeeper@1.service.
@@ -639,6 +635,6 @@ fn read_service(at: Option<&At<'_>>, otherwise: &Service) -> Service {
         method = script.map(StartMethod::Script);
     }
     let commands = Commands::read(at, otherwise.commands()).map(StartMethod::Commands);
-    service.apache = commands.or(method).map(ApacheStart::from).or(service.apache);
+    service.apache = commands.or(method).or(service.apache);
     service
 }

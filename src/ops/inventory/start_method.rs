@@ -1,15 +1,13 @@
 //! How an Apache ZooKeeper that zkctl did not install is started: by a unit, by its zkServer.sh, or by shell commands.
-//!
-//! `ApacheStart` is the form in requests to agents and in the files on the hosts. Only the two conversions here
-//! know how that form holds commands.
 
 use serde::{Deserialize, Serialize};
 
-use super::ensemble::{ApacheStart, Service};
+use super::ensemble::Service;
 use super::walk::At;
 
+/// `agent::wire` has its format in requests and in the files on the hosts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum StartMethod {
+pub enum StartMethod {
     /// A systemd unit.
     Unit(String),
     /// The path of zkServer.sh.
@@ -19,14 +17,19 @@ pub(crate) enum StartMethod {
 }
 
 impl StartMethod {
-    pub(crate) fn commands(self) -> Option<Commands> {
-        let StartMethod::Commands(commands) = self else { return None };
-        Some(commands)
+    pub(crate) fn unit(&self) -> Option<&str> {
+        let StartMethod::Unit(unit) = self else { return None };
+        Some(unit)
     }
 
-    pub(crate) fn script(self) -> Option<String> {
+    pub(crate) fn script(&self) -> Option<&str> {
         let StartMethod::Script(path) = self else { return None };
         Some(path)
+    }
+
+    pub(crate) fn commands(&self) -> Option<&Commands> {
+        let StartMethod::Commands(commands) = self else { return None };
+        Some(commands)
     }
 
     /// The keys and values below `service` in an inventory.
@@ -52,44 +55,15 @@ impl StartMethod {
     }
 }
 
-impl From<&ApacheStart> for StartMethod {
-    fn from(released: &ApacheStart) -> StartMethod {
-        match released {
-            ApacheStart::Unit(unit) => StartMethod::Unit(unit.clone()),
-            ApacheStart::Script(text) => match serde_json::from_str(text) {
-                Ok(commands) => StartMethod::Commands(commands),
-                Err(_) => StartMethod::Script(text.clone()),
-            },
-        }
-    }
-}
-
-impl From<StartMethod> for ApacheStart {
-    fn from(method: StartMethod) -> ApacheStart {
-        match method {
-            StartMethod::Unit(unit) => ApacheStart::Unit(unit),
-            StartMethod::Script(path) => ApacheStart::Script(path),
-            // Serializing strings cannot fail.
-            StartMethod::Commands(commands) => {
-                ApacheStart::Script(serde_json::to_string(&commands).unwrap_or_default())
-            }
-        }
-    }
-}
-
 impl Service {
-    pub(crate) fn start_method(&self) -> Option<StartMethod> {
-        self.apache.as_ref().map(StartMethod::from)
-    }
-
-    pub(crate) fn commands(&self) -> Option<Commands> {
-        self.start_method()?.commands()
+    pub(crate) fn commands(&self) -> Option<&Commands> {
+        self.apache.as_ref()?.commands()
     }
 }
 
 /// `service.start`, `stop`, `disable` and `enable`. They run on the node's host, as the ssh user or under sudo.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Commands {
+pub struct Commands {
     pub(crate) start: Option<String>,
     /// Without it, the server gets SIGTERM.
     pub(crate) stop: Option<String>,
@@ -112,13 +86,13 @@ impl Commands {
     }
 
     /// The commands of a `service` section with those that it inherits. `None` if it has none of its own.
-    pub(super) fn read(at: &At<'_>, inherited: Option<Commands>) -> Option<Commands> {
+    pub(super) fn read(at: &At<'_>, inherited: Option<&Commands>) -> Option<Commands> {
         let own = ["start", "stop", "disable", "enable"].into_iter().find_map(|key| at.get(key))?;
         if at.get("unit").is_some() || at.get("script").is_some() {
             let help = "keep only one of `unit`, `script` and the commands";
             own.key_problem("`service` names two ways to start the server", Some(help.into()));
         }
-        let known = inherited.unwrap_or_default();
+        let known = inherited.cloned().unwrap_or_default();
         Some(Commands {
             start: at.text_of("start").or(known.start),
             stop: at.text_of("stop").or(known.stop),
@@ -132,25 +106,7 @@ impl Commands {
 mod tests {
     use std::path::Path;
 
-    use super::*;
     use crate::inventory::parse;
-
-    /// A deploy compares the files on the hosts byte for byte.
-    #[test]
-    fn each_method_is_stored_as_the_releases_store_it() {
-        let commands = Commands { start: Some("sv up zk".into()), ..Commands::default() };
-        for (method, stored) in [
-            (StartMethod::Unit("zk.service".into()), r#"{"unit":"zk.service"}"#),
-            (StartMethod::Script("/zkServer.sh".into()), r#"{"script":"/zkServer.sh"}"#),
-            (
-                StartMethod::Commands(commands),
-                r#"{"script":"{\"start\":\"sv up zk\",\"stop\":null,\"disable\":null,\"enable\":null}"}"#,
-            ),
-        ] {
-            assert_eq!(StartMethod::from(&serde_json::from_str::<ApacheStart>(stored).unwrap()), method);
-            assert_eq!(serde_json::to_string(&ApacheStart::from(method)).unwrap(), stored);
-        }
-    }
 
     #[test]
     fn commands_are_inherited_one_by_one_and_need_a_start() {
@@ -161,7 +117,7 @@ mod tests {
             );
             let nodes =
                 parse("f", &text, Path::new("/")).map_err(|problems| problems[0].to_string())?.0.nodes;
-            let commands = nodes[0].service.commands().unwrap_or_default();
+            let commands = nodes[0].service.commands().cloned().unwrap_or_default();
             Ok::<_, String>(
                 commands.entries().map(|(key, line)| format!("{key}={line};")).collect::<String>(),
             )

@@ -612,12 +612,12 @@ fn what_is_wrong_with_tls_is_told_where_it_stands() {
 }
 
 #[test]
-fn a_node_inherits_the_extra_settings_unless_it_has_its_own() {
+fn a_node_inherits_create_user_unless_it_has_its_own() {
     let text = "cluster: c\nservice: {create_user: yes}\nnodes:\n- {name: a, id: 1, host: a}\n\
                 - {name: b, id: 2, host: b, service: {create_user: false}}\n";
     let read = |text: &str| of_text(Path::new("f"), text.into(), Path::new("/"));
-    let inventory = read(text).unwrap();
-    assert_eq!(["a", "b", "gone"].map(|node| inventory.extra(node).creates_user), [true, false, false]);
+    let nodes = read(text).unwrap().ensemble.nodes;
+    assert_eq!(Vec::from_iter(nodes.iter().map(|node| node.service.creates_user)), [true, false]);
     let refused = read(&text.replace("false", "maybe")).err().unwrap().to_string();
     assert!(refused.contains("`maybe` is not known here"), "{refused}");
 }

@@ -10,7 +10,7 @@ pub(crate) fn destroy(data: bool, views: &[NodeView]) -> Plan {
     let named = || views.iter().filter(|view| view.in_inventory);
     let mut plan = Plan::default();
     for view in named().filter(|view| view.facts.is_err()) {
-        let why = view.why_unknown().filter(|_| view.extra.stranger.is_some());
+        let why = view.why_unknown().filter(|_| view.untrusted_user().is_some());
         plan.later.push(why.unwrap_or_else(|| format!("{}: its host cannot be reached", view.node.name)));
     }
     let there: Vec<&NodeView> = named().filter(|view| has_something_left(view, data)).collect();

@@ -136,8 +136,8 @@ pub(crate) fn is_subject(view: &NodeView) -> bool {
 /// The facts of a node after `Action::SetAside`.
 pub(super) fn as_if_set_aside(view: &mut NodeView, owner: Owner) {
     let empty = Directory { has_files: true, owner: Some(owner), ..Directory::default() };
-    view.extra.storage = Some(Storage { data: empty.clone(), txlog: empty, ..Storage::default() });
     if let Ok(facts) = &mut view.facts {
+        facts.storage = Some(Storage { data: empty.clone(), txlog: empty, ..Storage::default() });
         (facts.has_data, facts.process, facts.answer, facts.unit_alone) =
             (false, None, Answer::Refused, false);
         facts.my_id = facts.my_id.as_ref().map(|_| view.node.sid.to_string());
@@ -145,7 +145,9 @@ pub(super) fn as_if_set_aside(view: &mut NodeView, owner: Owner) {
 }
 
 fn as_if_adopted(view: &mut NodeView, owner: Owner) {
-    if let Some(Storage { data, txlog, .. }) = &mut view.extra.storage {
+    if let Ok(facts) = &mut view.facts
+        && let Some(Storage { data, txlog, .. }) = &mut facts.storage
+    {
         data.owner = Some(owner.clone());
         txlog.owner = Some(owner);
     }
@@ -162,6 +164,7 @@ fn as_if_unconfigured(view: &mut NodeView) {
             enabled: None,
             last_members: None,
             retired: false,
+            unreadable_files: Default::default(),
             answer: Answer::Refused,
             my_id: facts.my_id.as_ref().map(|_| view.node.sid.to_string()),
             ..NodeFacts::clone(facts)

@@ -5,25 +5,25 @@ use std::collections::BTreeMap;
 use super::{Action, Step};
 use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::facts::NodeView;
-use crate::inventory::{Inventory, Node};
+use crate::inventory::Node;
 
 /// Whether the node's user is missing, and may be created.
-fn gets_user(inventory: &Inventory, view: &NodeView) -> bool {
+fn gets_user(view: &NodeView) -> bool {
     view.in_inventory
         && view.facts.as_deref().is_ok_and(NodeFacts::lacks_user)
-        && inventory.extra(&view.node.name).creates_user
+        && view.node.service.creates_user
 }
 
 /// The nodes whose user is missing, and may be created.
-pub(crate) fn to_create(inventory: &Inventory, views: &[NodeView]) -> Vec<Node> {
-    views.iter().filter(|view| gets_user(inventory, view)).map(|view| view.node.clone()).collect()
+pub(crate) fn to_create(views: &[NodeView]) -> Vec<Node> {
+    views.iter().filter(|view| gets_user(view)).map(|view| view.node.clone()).collect()
 }
 
 /// The facts as they will be once the users are created.
-pub(crate) fn as_if_created(inventory: &Inventory, views: &[NodeView]) -> Vec<NodeView> {
+pub(crate) fn as_if_created(views: &[NodeView]) -> Vec<NodeView> {
     let mut views = views.to_vec();
     for view in &mut views {
-        if gets_user(inventory, view)
+        if gets_user(view)
             && let Ok(facts) = &mut view.facts
         {
             facts.problem = None;

@@ -369,7 +369,7 @@ fn problems(
             "see docs/operating/disaster-recovery.md",
         ));
     }
-    out.extend(view.extra.findings());
+    out.extend(view.facts.iter().flat_map(|facts| facts.database_warnings()));
     let certificate = match (facts.certificate_left_s, &facts.certificate_problem) {
         (Some(..0), _) => Some("has expired".to_owned()),
         (_, Some(why)) => Some(format!("cannot be used: {why}")),
@@ -712,7 +712,10 @@ mod tests {
     fn a_slow_host_is_not_called_unreachable() {
         let ensemble = ensemble(THREE);
         for (is_connected, state) in [(true, NodeState::Unknown), (false, NodeState::Unreachable)] {
-            let gone = crate::hosts::facts::Unreachable { is_connected, reason: "x".into(), srvr: None };
+            let gone = crate::hosts::facts::Unreachable {
+                is_connected,
+                ..crate::hosts::facts::Unreachable::new("x".into())
+            };
             let view =
                 NodeView { facts: Err(gone), ..NodeView::example(&ensemble.nodes[0], NodeFacts::default()) };
             assert_eq!(row(&view).state, state);

@@ -43,7 +43,7 @@ impl<'a> Handling<'a> {
 
     /// The zkServer.sh that the inventory names.
     fn script(&self) -> Option<String> {
-        self.view.node.service.start_method()?.script()
+        self.view.node.service.apache.as_ref()?.script().map(str::to_owned)
     }
 
     /// What that script would do if it has not started the running server, and whether the server would suffer. Earlier releases
@@ -190,7 +190,7 @@ impl<'a> Handling<'a> {
             zkctl!("start", "NODE"),
             zkctl!("restart", "NODE")
         );
-        let forwarded = match self.view.node.service.start_method() {
+        let forwarded = match &self.view.node.service.apache {
             Some(StartMethod::Unit(unit)) if self.view.under_systemd() => unit,
             Some(StartMethod::Script(script)) if found.can_forward => script,
             _ => {

@@ -114,13 +114,13 @@ fn judge(view: &NodeView, work: &Work, found: &OtherUsers, extent: Extent) -> Ve
         }
     };
     let (paths, runs_files) = (&view.node.paths, work.starts || work.installs);
-    report(strangers_files(found), runs_files);
+    report(untrusted_files(found), runs_files);
     report(link(found, &found.links), work.uses_files());
     if work.installs || work.changes_files || extent == Extent::Everything {
         report(link(found, &found.links_of_installation), work.installs || work.changes_files);
     }
     report(needs_root(found, paths), work.starts);
-    if found.strangers_files.is_empty() && found.needs_root.is_empty() {
+    if found.untrusted_files.is_empty() && found.needs_root.is_empty() {
         report(weak_spots(found, paths), false);
     }
     verdict
@@ -129,11 +129,11 @@ fn judge(view: &NodeView, work: &Work, found: &OtherUsers, extent: Extent) -> Ve
 /// The findings about the nodes in whose place an untrusted user has records or a server. They have no facts, and so get no step.
 pub(crate) fn occupied<'a>(views: impl Iterator<Item = &'a NodeView>) -> impl Iterator<Item = Finding> {
     let nodes = views.filter(|view| view.in_inventory);
-    nodes.filter_map(|view| Some(view.extra.stranger.as_ref()?.finding().on(&view.node.name)))
+    nodes.filter_map(|view| Some(view.untrusted_user()?.finding().on(&view.node.name)))
 }
 
-fn strangers_files(found: &OtherUsers) -> Option<Finding> {
-    let Held { by, path } = found.strangers_files.first()?;
+fn untrusted_files(found: &OtherUsers) -> Option<Finding> {
+    let Held { by, path } = found.untrusted_files.first()?;
     Some(Finding::error(
         format!("{path} belongs to the user {by}, who could take over the server with it"),
         format!(

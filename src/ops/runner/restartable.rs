@@ -109,7 +109,7 @@ impl Stopped<'_> {
     fn launcher(&self) -> Option<[String; 2]> {
         let node = &self.view.node;
         let file = |name: &str| ["program".into(), format!("{}/{name}", node.paths.bin())];
-        match (node.installation(), node.service.start_method()) {
+        match (node.installation(), node.service.apache.clone()) {
             (Installation::Foreign, Some(StartMethod::Unit(unit))) => Some(["unit".into(), unit]),
             (Installation::Foreign, Some(StartMethod::Script(path))) => Some(["program".into(), path]),
             (Installation::Binary, _) if self.keeps_release() => Some(file("zkctl")),

@@ -9,9 +9,7 @@ use crate::hosts::agent::protocol::{
     Answer, ApplyRequest, Awaited, HostFacts, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, Request,
     Response, SCHEMA, Started, TakenPort,
 };
-use crate::hosts::agent::{
-    Directory, DirectoryUser, ExtraFacts, Java, Mode, Owner, Sibling, Srvr, Storage, sha256,
-};
+use crate::hosts::agent::{Directory, DirectoryUser, Java, Mode, Owner, Sibling, Srvr, Storage, sha256};
 use crate::hosts::transport::Program;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::wire::order::{self, Order};
@@ -20,19 +18,17 @@ use zkctl_reports::certificates;
 /// The only user and password with which Apache ZooKeeper's servers accept a reconfig.
 const SUPERUSER: &str = "super:x";
 
-pub(super) fn survey(network: &Network, at: usize, base: &str, request: &ProbeRequest) -> HostFacts {
-    let machine = &network.machines[at];
+pub(super) fn survey(network: &Network, at: usize, request: &ProbeRequest) -> HostFacts {
+    let (machine, base) = (&network.machines[at], request.base());
     let programs = Vec::from_iter(machine.names_in(&format!("{base}/.zkctl/programs")));
     let own = Program::own().unwrap();
     let agent = programs
         .iter()
         .filter(|release| !release.starts_with(APACHE_RELEASE))
         .max_by_key(|it| **it == own.release);
-    let with_siblings = |spec: &NodeSpec| {
-        let mut facts = node_facts(network, at, spec, request.session);
-        let extra = ExtraFacts::take_from(&mut facts).unwrap();
-        ExtraFacts { siblings: siblings(machine, spec, request), ..extra }.encode_into(&mut facts);
-        facts
+    let with_siblings = |spec: &NodeSpec| NodeFacts {
+        siblings: siblings(machine, spec, request),
+        ..node_facts(network, at, spec, request.session)
     };
     HostFacts {
         schema: SCHEMA,
@@ -98,6 +94,7 @@ pub(super) fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_se
             .collect(),
         session: (opens_session && matches!(answer, Answer::Serving(_))).then_some(session),
         answer,
+        storage: Some(storage(machine, spec)),
         ..NodeFacts::default()
     };
     for name in machine.names_in(&format!("{dir}/conf")) {
@@ -107,7 +104,6 @@ pub(super) fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_se
     }
     facts.apache_files.remove("zkctl-marked");
     facts.apache_files.remove("zkctl-moved");
-    ExtraFacts { storage: Some(storage(machine, spec)), ..ExtraFacts::default() }.encode_into(&mut facts);
     facts
 }
 

@@ -168,11 +168,7 @@ impl Login {
 }
 
 impl Host for Login {
-    fn survey<'a>(
-        &'a self,
-        base: &'a str,
-        request: &'a ProbeRequest,
-    ) -> Reply<'a, Result<HostFacts, String>> {
+    fn survey<'a>(&'a self, request: &'a ProbeRequest) -> Reply<'a, Result<HostFacts, String>> {
         Box::pin(async move {
             let mut network = self.responsive_network()?;
             let faults = self.faults();
@@ -180,7 +176,7 @@ impl Host for Login {
                 return Err(NO_OUTPUT.into());
             }
             network.pass_second(self.at);
-            let mut facts = agent::survey(&network, self.at, base, request);
+            let mut facts = agent::survey(&network, self.at, request);
             facts.nodes.iter_mut().for_each(|node| faults.distort(node));
             Ok(facts)
         })

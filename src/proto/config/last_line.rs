@@ -2,9 +2,12 @@
 //!
 //! `zkctl.members` keeps the line as a comment, which earlier releases skip.
 
+use std::path::Path;
+
 use super::members::MemberList;
 use super::server::{Draft, my_id_from_text};
 use super::server_line::{Member, Role};
+use crate::format::files::MEMBERS;
 
 const COMMENT: &str = "# last: ";
 
@@ -19,23 +22,23 @@ pub fn of_stored(stored: &str) -> Option<Member> {
     MemberList::from_dynamic_text("", line).ok()?.members.pop()
 }
 
-/// Adds the server's last line, without a vote, to the text of a dynamic file that lacks the server. `my_id` is the text of `myid`,
-/// and `stored` is the text of `zkctl.members`. `None` if the file lists the server, or if the last line is another server's.
-pub fn restore(dynamic: &str, my_id: &str, stored: &str) -> Option<String> {
-    let last = of_stored(stored).filter(|last| my_id_from_text(my_id) == Ok(last.sid))?;
+/// Adds the server's last line, without a vote, to the text of a dynamic file that lacks the server, and adapts the settings of
+/// zoo.cfg to that. `read` returns the text of a file in `dataDir`. `None` if the dynamic file lists the server, or if the last line
+/// is another server's.
+pub fn restore(draft: &mut Draft, dynamic: &str, read: impl Fn(&Path) -> Option<String>) -> Option<String> {
+    let data_dir = Path::new(draft.data_dir()?);
+    let (my_id, stored) = (read(&data_dir.join("myid"))?, read(&data_dir.join("version-2").join(MEMBERS))?);
+    let last = of_stored(&stored).filter(|last| my_id_from_text(&my_id) == Ok(last.sid))?;
     let list = MemberList::from_dynamic_text("", dynamic).ok()?;
-    let is_removed = list.get(last.sid).is_none() && list.voters().next().is_some();
-    let own = Member { role: Role::Observer, ..last };
-    is_removed.then(|| format!("{}\nserver.{}={own}\n", dynamic.trim_end(), own.sid))
-}
-
-/// Adapts the settings of zoo.cfg to the text that [`restore`] has returned. Only an ensemble without standalone mode can be left
-/// with one voter, whatever the zoo.cfg of the removed server says.
-pub fn adapt(draft: &mut Draft, restored: &str) {
-    draft.config.peer_type = Some(Role::Observer);
-    if MemberList::from_dynamic_text("", restored).is_ok_and(|list| list.voters().count() == 1) {
-        draft.config.standalone_enabled = false;
+    let voters = list.voters().count();
+    if list.get(last.sid).is_some() || voters == 0 {
+        return None;
     }
+    draft.config.peer_type = Some(Role::Observer);
+    // Only an ensemble without standalone mode can be left with one voter, whatever the zoo.cfg of the removed server says.
+    draft.config.standalone_enabled &= voters > 1;
+    let own = Member { role: Role::Observer, ..last };
+    Some(format!("{}\nserver.{}={own}\n", dynamic.trim_end(), own.sid))
 }
 
 #[cfg(test)]
@@ -48,12 +51,16 @@ mod tests {
         format!("0000\n0000\n{}server.1=a:2888:3888\nversion=100000002\n", to_comment(&own))
     }
 
-    #[test]
-    fn a_removed_server_is_an_observer_beside_the_last_voter() {
-        let text = restore("server.1=a:2888:3888;2181", "3\n", &stored()).unwrap();
+    fn restored(dynamic: &str, my_id: &str) -> Option<(Draft, String)> {
         let mut draft =
             Draft::read("zoo.cfg", "dataDir=/d\ninitLimit=5\nsyncLimit=2\ndynamicConfigFile=f\n", &[]);
-        adapt(&mut draft, &text);
+        let read = |file: &Path| Some(if file.ends_with("myid") { my_id.to_owned() } else { stored() });
+        restore(&mut draft, dynamic, read).map(|text| (draft, text))
+    }
+
+    #[test]
+    fn a_removed_server_is_an_observer_beside_the_last_voter() {
+        let (draft, text) = restored("server.1=a:2888:3888;2181", "3\n").unwrap();
         let (config, warnings) =
             draft.finish(MyId::Text("3"), Some(DynamicFile { file: "f", text: &text })).unwrap();
         assert!(!config.is_standalone() && warnings.is_empty(), "{warnings:?}");
@@ -63,7 +70,7 @@ mod tests {
     #[test]
     fn nothing_is_added_for_another_id_or_to_a_file_that_lists_the_server_or_no_voter() {
         for (dynamic, my_id) in [("server.1=a:2888:3888", "4"), ("server.3=c:2888:3888", "3"), ("", "3")] {
-            assert_eq!(restore(dynamic, my_id, &stored()), None, "{dynamic}");
+            assert!(restored(dynamic, my_id).is_none(), "{dynamic}");
         }
     }
 }

@@ -34,12 +34,17 @@ pub fn lint(inputs: &[LintInput]) -> LintReport {
 
 /// Like [`lint`], for servers that get these properties on the command line.
 pub fn lint_with(inputs: &[LintInput], defines: &[(String, String)]) -> LintReport {
+    lint_drafts(inputs.iter().map(|input| (input, Draft::read(&input.file, &input.text, defines))))
+}
+
+/// Like [`lint`], for files that the caller has parsed.
+pub fn lint_drafts<'a>(inputs: impl Iterator<Item = (&'a LintInput, Draft)>) -> LintReport {
     let mut report = LintReport::default();
     let mut good: Vec<ServerConfig> = Vec::new();
-    for input in inputs {
+    for (input, draft) in inputs {
         let my_id = input.my_id.as_deref().map_or(MyId::Unchecked, MyId::Text);
         let dynamic = input.dynamic.as_ref().map(|(file, text)| DynamicFile { file, text });
-        match Draft::read(&input.file, &input.text, defines).finish(my_id, dynamic) {
+        match draft.finish(my_id, dynamic) {
             Ok((config, warnings)) => {
                 if !config.names_client_port() {
                     let problem = Problem::in_file(&config.file, "is not set, so no client can connect");

@@ -11,6 +11,8 @@ pub const MEMBERS: &str = "zkctl.members";
 /// Marks a database that lost data, and holds the reasons: its server does not vote until it has taken a leader's database. In
 /// the data directory.
 pub const UNTRUSTED: &str = "zkctl.untrusted";
+/// The whole content of `UNTRUSTED` in a database that is a copy. It is part of the format, and must not be reworded.
+pub const COPY_REASON: &[u8] = b"this database is a copy that may lack the server's last writes\n";
 /// Shows that `UNTRUSTED` is there only because the log directory is missing, which may still be mounted. In the data directory.
 pub const AWAITING_LOG: &str = "zkctl.awaiting-log";
 /// Names the ensemble and the node that a directory belongs to. In both directories. It does not begin with `zkctl.`, because

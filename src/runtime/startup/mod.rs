@@ -26,7 +26,7 @@ use zkctl_proto::config::{
     Draft, DynamicFile, KeyedSessions, MyId, Problem, Properties, SESSION_KEY_MIN, ServerConfig, TlsUse,
     last_line, text_of,
 };
-use zkctl_proto::format::files::{MEMBERS, UNTRUSTED};
+use zkctl_proto::format::files::UNTRUSTED;
 use zkctl_proto::text::{Kind, Text, raw_byte};
 use zkctl_proto::time::build_date;
 
@@ -96,7 +96,7 @@ pub(super) fn load_expecting(
         Some(path) if !is_missing(&path) => Some(text_of(read_bytes(&path, Kind::MyId, "myid")?)),
         _ => None,
     };
-    let dynamic = read_dynamic_file(&mut draft, my_id.as_deref())?;
+    let dynamic = read_dynamic_file(&mut draft)?;
     let my_id = my_id.as_deref().map_or(MyId::Missing, MyId::Text);
     let dynamic = dynamic.as_ref().map(|(file, text)| DynamicFile { file, text });
     let finished = draft.finish(my_id, dynamic);
@@ -116,15 +116,12 @@ pub(super) fn load_expecting(
 }
 
 /// The name and text of the dynamic file. If a reconfig has removed this server, the text gets the server's last line back.
-fn read_dynamic_file(draft: &mut Draft, my_id: Option<&str>) -> Result<Option<(String, String)>> {
+fn read_dynamic_file(draft: &mut Draft) -> Result<Option<(String, String)>> {
     let Some(name) = draft.dynamic_config_file().map(str::to_owned) else { return Ok(None) };
     let text = read_text(Path::new(&name), "dynamicConfigFile")?;
-    let stored = draft.data_dir().map(|dir| Path::new(dir).join("version-2").join(MEMBERS));
-    let stored = stored.and_then(|file| read_text(&file, "the members").ok());
-    let restored = my_id.zip(stored).and_then(|(my_id, stored)| last_line::restore(&text, my_id, &stored));
-    if let Some(restored) = &restored {
+    let restored = last_line::restore(draft, &text, |file| read_text(file, "the database").ok());
+    if restored.is_some() {
         tracing::info!("{name} does not list this server, which has no vote until a reconfig adds it again");
-        last_line::adapt(draft, restored);
     }
     Ok(Some((name, restored.unwrap_or(text))))
 }

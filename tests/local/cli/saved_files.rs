@@ -228,3 +228,16 @@ fn lint_refuses_a_port_that_the_server_needs_twice() {
         .write("zoo.cfg", &format!("dataDir=data\n{MEMBERS}clientPort=3888\nclientPortAddress=127.0.0.9\n"));
     project.expect("lint zoo.cfg", 0);
 }
+
+#[test]
+fn lint_reads_the_files_of_a_removed_server_as_serve_does() {
+    let project = Project::empty("lint-removed");
+    let dir = project.path.display();
+    let lines = "initLimit=5\nsyncLimit=2\npeerType=participant";
+    project.write("zoo.cfg", &format!("dataDir={dir}\n{lines}\ndynamicConfigFile={dir}/dynamic\n"));
+    project.write("dynamic", "server.1=127.0.0.1:2888:3888;2181\n");
+    project.write("myid", "3\n");
+    project.write("version-2/zkctl.members", "0\n0\n# last: server.3=127.0.0.3:2888:3888;2183\n");
+    let report = project.expect("lint zoo.cfg", 0);
+    assert!(!report.contains("peerType"), "{report}");
+}

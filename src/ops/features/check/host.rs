@@ -194,8 +194,7 @@ fn service(out: &mut Findings<'_>, view: &NodeView, report: &HostReport) {
     let name = std::slice::from_ref(&node.name);
     if let Err(unknown) = &view.facts {
         let what = format!("the contents of its directories were not checked: {}", unknown.reason);
-        // Missing permissions do not pass by themselves.
-        let severity = if view.extra.storage.is_some() { Severity::Error } else { Severity::Warning };
+        let severity = if unknown.fails_check { Severity::Error } else { Severity::Warning };
         return out.add(severity, name, what, "check again");
     }
     if service.manager == Manager::Systemd && !view.host.systemd {

@@ -15,7 +15,7 @@ use crate::base::finding::{Finding, Verdict};
 use crate::features::check::other_engine;
 use crate::hosts::facts::host_report::{HostReport, inspect, read};
 use crate::hosts::facts::{NodeView, live_members, named_files};
-use crate::inventory::{Connection, Ensemble, Inventory, Node};
+use crate::inventory::{Connection, Ensemble, Node};
 use crate::planner::converge::obstacles;
 use crate::planner::goal::Goal;
 use crate::planner::preparation::prepare;
@@ -26,7 +26,6 @@ use zkctl_proto::config::Role;
 /// A deploy that is to be checked.
 pub(crate) struct Preflight<'a> {
     pub(crate) job: &'a Job<'a>,
-    pub(crate) inventory: &'a Inventory,
     pub(crate) goal: &'a Goal,
     /// For `zkctl check`: says why hosts cannot be asked, and times each disk by writing a file, which nothing else may do before
     /// consent.
@@ -35,9 +34,9 @@ pub(crate) struct Preflight<'a> {
 
 impl Preflight<'_> {
     pub(crate) async fn verdict(&self, plan: &Plan, views: &[NodeView]) -> Verdict {
-        let Preflight { job, inventory, goal, .. } = *self;
-        let new_users = service_user::to_create(inventory, views);
-        let views = &service_user::as_if_created(inventory, views);
+        let Preflight { job, goal, .. } = *self;
+        let new_users = service_user::to_create(views);
+        let views = &service_user::as_if_created(views);
         let (mut hosts, mut conditions) = self.ask(views).await;
         conditions.new_users.clone_from(&new_users);
         let mut verdict = Verdict::default();

@@ -56,7 +56,7 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     let goal = inputs.goal(&views);
     let mut findings = Vec::from_iter(goal.certificate_failure.as_ref().map(Finding::of_ensemble));
     let situation = goal.trial(job.inquiry(), &inventory, &views).with_files(job);
-    let preflight = Preflight { job, inventory: &inventory, goal: &goal.state, is_check: true };
+    let preflight = Preflight { job, goal: &goal.state, is_check: true };
     let own_checks = async |plan: &Plan| preflight.verdict(plan, &views).await;
     let mut verdict = match checked_plan(job, situation, Extent::Everything, own_checks).await {
         Ok(ruling) => ruling.plan.verdict,

@@ -264,7 +264,7 @@ impl Operation for Converge<'_> {
     fn plan(&self, views: &Vec<NodeView>) -> Plan {
         let old_server = self.deployment.old_server.as_ref();
         let mut on_old_host = old_server.map(|server| server.plan(self.job)).unwrap_or_default();
-        let mut plan = self.goal.plan(&self.deployment.inventory, views, on_old_host.steps.pop());
+        let mut plan = self.goal.plan(views, on_old_host.steps.pop());
         plan.verdict.append(on_old_host.verdict);
         plan
     }
@@ -294,13 +294,13 @@ impl Operation for Converge<'_> {
 
     async fn check(&self, plan: &Plan, views: &Vec<NodeView>) -> Verdict {
         let job = self.job;
-        let Deployment { inventory, old_server, .. } = &self.deployment;
+        let old_server = &self.deployment.old_server;
         if views.iter().any(|view| view.in_inventory && lacks_server(view))
             && let Some(text) = unoptimized(&self.goal.state.program)
         {
             job.context.warning(text);
         }
-        let preflight = Preflight { job, inventory, goal: &self.goal.state, is_check: false };
+        let preflight = Preflight { job, goal: &self.goal.state, is_check: false };
         let mut verdict = preflight.verdict(plan, views).await;
         if let Some(old_server) = old_server {
             verdict.append(old_server.check(job).await);

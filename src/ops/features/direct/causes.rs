@@ -4,7 +4,7 @@ use super::{Asked, Login, Origin, ask_word};
 use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::Answer;
 use crate::hosts::agent::{Charset, Mode, Srvr, srvr_answer};
-use crate::hosts::facts::ANSWER;
+use crate::hosts::facts::ANSWER_TIMEOUT;
 use crate::planner::causes::{self, ExaminedServer};
 use crate::planner::divergence::{Census, Round, differing_digest};
 use crate::planner::status::Status;
@@ -23,7 +23,7 @@ pub(super) async fn ask_charsets(all: &mut [Asked]) {
     }) {
         for Asked { probe, .. } in all {
             if let (Some(session), Answer::Serving(srvr)) = (&probe.session, &probe.answer) {
-                probe.charset = Charset::ask(session, srvr, ANSWER).await;
+                probe.charset = Charset::ask(session, srvr, ANSWER_TIMEOUT).await;
             }
         }
     }
@@ -57,7 +57,7 @@ pub(super) async fn explain(status: &mut Status, all: &[Asked], login: &Login) -
     }
     let mut census = Census::new(servers.iter().any(|server| server.vitals.doubtful_mismatches > 0));
     while census.add(&answers) {
-        let texts = ask_word(&members, login, Word::Srvr, ANSWER).await;
+        let texts = ask_word(&members, login, Word::Srvr, ANSWER_TIMEOUT).await;
         let named = members.iter().zip(texts);
         answers = named
             .filter_map(|(address, text)| Some((address.to_string(), srvr_of(&srvr_answer(&text.ok()?))?)))

@@ -10,7 +10,7 @@ use crate::base::finding::Finding;
 use crate::hosts::agent::earlier_wording::Silence;
 use crate::hosts::agent::protocol::{Answer, NO_ANSWER};
 use crate::hosts::agent::{Charset, FullTree, Mntr, Mode, answer_to_srvr, ask_vitals};
-use crate::hosts::facts::ANSWER;
+use crate::hosts::facts::ANSWER_TIMEOUT;
 use zkctl_client::{
     Client, ClientError, ConnectFailure, ErrorCode, MEMBERS_ZNODE, Options, Stat, connect_with_cause,
     four_letter_word, mismatch,
@@ -55,8 +55,9 @@ pub(super) struct Probe {
 
 pub(super) async fn probe(address: &HostPort, login: &Login, writes: bool) -> Probe {
     let server = (address.host.clone(), address.port);
-    let send =
-        |text: &'static str| four_letter_word(&address.host, address.port, login.tls.as_ref(), text, ANSWER);
+    let send = |text: &'static str| {
+        four_letter_word(&address.host, address.port, login.tls.as_ref(), text, ANSWER_TIMEOUT)
+    };
     let word = |word: Word| send(word.text());
     let begun = Instant::now();
     let mut probe = Probe { answer: answer_to_srvr(word(Word::Srvr).await), ..Probe::default() };
@@ -72,7 +73,7 @@ pub(super) async fn probe(address: &HostPort, login: &Login, writes: bool) -> Pr
             (probe.uptime_ms, probe.learners) = (mntr.number("uptime"), mntr.number("followers"));
             probe.write = session(&mut probe, server, login, writes).await.transpose();
         }
-        Answer::Silent(_) | Answer::Strange(_) if begun.elapsed() < ANSWER => {
+        Answer::Silent(_) | Answer::Strange(_) if begun.elapsed() < ANSWER_TIMEOUT => {
             if let Some(why) = mismatch(&server, login.tls.is_some()).await {
                 probe.answer = Answer::Silent(why.into());
             } else if probe.answer.silence() == Some(Silence::Closed) {

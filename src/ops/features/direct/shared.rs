@@ -15,7 +15,7 @@ use super::probe::{Probe, SESSION_STEP_TIMEOUT, close, probe};
 use super::{Asked, Login, Memory, Origin};
 use crate::hosts::agent::protocol::Answer;
 use crate::hosts::agent::{Mode, answer_to_srvr};
-use crate::hosts::facts::ANSWER;
+use crate::hosts::facts::ANSWER_TIMEOUT;
 use crate::runner::job::in_order;
 use zkctl_client::four_letter_word;
 use zkctl_proto::config::{HostPort, Member};
@@ -37,7 +37,7 @@ pub(super) async fn resolve(named: &[HostPort]) -> Vec<Resolved> {
     let mut tasks = JoinSet::new();
     for (place, name) in named.iter().cloned().enumerate() {
         tasks.spawn(async move {
-            let found = timeout(ANSWER, lookup_host((name.host.clone(), name.port))).await;
+            let found = timeout(ANSWER_TIMEOUT, lookup_host((name.host.clone(), name.port))).await;
             let all = found.into_iter().flatten().flatten().map(|address| address.ip());
             let (v4, v6): (BTreeSet<IpAddr>, _) = all.partition(IpAddr::is_ipv4);
             let several = [v4, v6].into_iter().find(|family| family.len() > 1).unwrap_or_default();
@@ -126,8 +126,13 @@ async fn misfits(address: &HostPort, mut last: Answer, login: &Login) -> usize {
         if fitting == FITTING || misfits == MISFITS || begun.elapsed() > SESSION_STEP_TIMEOUT {
             break;
         }
-        let said =
-            four_letter_word(&address.host, address.port, login.tls.as_ref(), Word::Srvr.text(), ANSWER);
+        let said = four_letter_word(
+            &address.host,
+            address.port,
+            login.tls.as_ref(),
+            Word::Srvr.text(),
+            ANSWER_TIMEOUT,
+        );
         let answer = answer_to_srvr(said.await);
         let fits = match (&last, &answer) {
             (Answer::Serving(last), Answer::Serving(next)) => {

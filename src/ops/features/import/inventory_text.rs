@@ -449,8 +449,7 @@ fn service(server: &ImportedServer) -> Map {
         let manager = spec.systemd.map(|systemd| if systemd { "systemd" } else { "process" });
         let scope = spec.user_unit.then_some("user");
         let all = [("manager", manager), ("scope", scope), ("user", spec.user.as_deref())];
-        let method = spec.start_method();
-        let start = method.iter().flat_map(StartMethod::entries).map(|(key, value)| (key, Some(value)));
+        let start = spec.apache.iter().flat_map(StartMethod::entries).map(|(key, value)| (key, Some(value)));
         return all
             .into_iter()
             .chain(start)
@@ -519,7 +518,6 @@ mod tests {
     use super::super::tests::{THREE, apache, host};
     use super::super::{Asked, assemble};
     use super::*;
-    use crate::inventory::ApacheStart;
     use crate::inventory::parse;
 
     fn written(asked: &[Asked], login: &Login) -> String {
@@ -582,7 +580,7 @@ nodes:
         assert_eq!(third.paths.zoo_cfg.as_deref(), Some("/data/server/zk3/conf/zoo.cfg"));
         assert_eq!(
             third.service.apache,
-            Some(ApacheStart::Script("/data/server/zk3/bin/zkServer.sh".into()))
+            Some(StartMethod::Script("/data/server/zk3/bin/zkServer.sh".into()))
         );
     }
 
@@ -724,7 +722,7 @@ nodes:
             (2281, 2282, Some("10.0.0.1"))
         );
         assert_eq!((second.client_port, second.quorum_port, second.role), (2181, 2182, Role::Observer));
-        assert_eq!(first.service.apache, Some(ApacheStart::Unit("zookeeper@1.service".into())));
+        assert_eq!(first.service.apache, Some(StartMethod::Unit("zookeeper@1.service".into())));
         assert_eq!(first.config["ssl.keyStore.password"], "a: b");
         // Its host was not reached.
         assert_eq!(third.paths.zoo_cfg.as_deref(), Some("/data/server/zk3/conf/zoo.cfg"));

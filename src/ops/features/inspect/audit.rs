@@ -3,7 +3,7 @@
 use tokio::task::JoinSet;
 
 use crate::base::failure::Failure;
-use crate::hosts::facts::GLANCE;
+use crate::hosts::facts::STATUS_TIMEOUT;
 use crate::hosts::transport::by_host;
 use crate::runner::audit::{Entry, merged, read_here};
 use crate::runner::job::{Context, Job, NodeReply};
@@ -18,7 +18,7 @@ pub async fn audit(context: &Context, names: &[String]) -> Result<(Vec<Entry>, V
         let (fleet, node, base) = (job.fleet.clone(), names.join(","), here[0].paths.base());
         tasks.spawn(async move {
             let read = async {
-                fleet.reach_within(&target, GLANCE).await?;
+                fleet.reach_within(&target, STATUS_TIMEOUT).await?;
                 fleet.notes(&target, &base).await
             };
             NodeReply { node, result: read.await }

@@ -22,10 +22,11 @@ pub(super) async fn explain(
     // A host that has not answered would delay each round.
     let serving = views.iter().filter(|view| view.srvr().is_some());
     let serving: Vec<_> = serving.map(|view| view.node.clone()).collect();
-    let is_in_doubt = views.iter().any(|view| view.extra.vitals.doubtful_mismatches > 0);
+    let is_in_doubt =
+        views.iter().flat_map(|view| &view.facts).any(|facts| facts.vitals.doubtful_mismatches > 0);
     let (mut census, mut answers) = (Census::new(is_in_doubt), round(views));
     while census.add(&answers) {
-        let found = fleet.survey(ensemble, &serving, false, FactsTimeout::InAll(facts::GLANCE)).await;
+        let found = fleet.survey(ensemble, &serving, false, FactsTimeout::InAll(facts::STATUS_TIMEOUT)).await;
         answers = round(&facts::views(ensemble, &serving, &found, true));
     }
     for view in views {
@@ -46,8 +47,8 @@ fn round(views: &[NodeView]) -> Round {
 }
 
 fn examined(view: &NodeView) -> ExaminedServer {
-    let mut vitals = view.extra.vitals.clone();
     let facts = view.facts.as_ref().ok();
+    let mut vitals = facts.map(|facts| facts.vitals.clone()).unwrap_or_default();
     if vitals.max_buffer.is_none() {
         // The server has not reported on itself.
         vitals.max_buffer = max_buffer(view);
@@ -59,7 +60,7 @@ fn examined(view: &NodeView) -> ExaminedServer {
     if Lack::of(view).is_some_and(|lack| lack != Lack::NeverHadOne) {
         (vitals.is_empty, vitals.is_incomplete) = (false, false);
     }
-    let (name, charset) = (view.node.name.clone(), view.extra.charset.clone());
+    let (name, charset) = (view.node.name.clone(), facts.and_then(|facts| facts.charset.clone()));
     ExaminedServer { name, srvr: view.srvr().cloned(), vitals, charset }
 }
 
@@ -102,7 +103,7 @@ fn database_note(view: &NodeView, has_quorum: bool) -> Option<String> {
 /// Tells a server that was killed or has crashed from one that an operator has stopped. The table shows both as `stopped`.
 fn exit_note(view: &NodeView) -> Option<String> {
     let is_stopped = view.is_deployed() && view.srvr().is_none() && !view.is_crash_looping();
-    if !is_stopped || !view.extra.has_exited_unasked {
+    if !is_stopped || !view.facts.as_ref().ok()?.has_exited_unasked {
         return None;
     }
     let name = &view.node.name;

@@ -10,7 +10,7 @@ use crate::base::failure::{Failure, exit};
 use crate::base::stragglers::{LAG, Requests, SUSPECT};
 use crate::hosts::agent::protocol::{LogPart, LogPlace, NodeSpec, Request, Response};
 use crate::hosts::agent::{time_for, time_of};
-use crate::hosts::facts::{GLANCE, NodeView};
+use crate::hosts::facts::{NodeView, STATUS_TIMEOUT};
 use crate::hosts::transport::{Command, FactsTimeout, Fleet, Output, by_host};
 use crate::identity::{Inquiry, Project};
 use crate::inventory::{Ensemble, Node};
@@ -181,7 +181,9 @@ pub async fn order(
 
 /// The facts for a command that only reads: it waits no longer for a silent host than `status` does.
 pub(crate) async fn glance(fleet: &Arc<Fleet>, ensemble: &Ensemble) -> Vec<NodeView> {
-    Inquiry { fleet, ensemble, project: &Project::default() }.gather(false, FactsTimeout::InAll(GLANCE)).await
+    Inquiry { fleet, ensemble, project: &Project::default() }
+        .gather(false, FactsTimeout::InAll(STATUS_TIMEOUT))
+        .await
 }
 
 /// How much longer than the others a node may take: `usual`, unless its server has just failed to answer.

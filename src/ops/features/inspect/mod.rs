@@ -67,7 +67,7 @@ async fn survey(context: &Context, fleet: &Arc<Fleet>, names: &[String]) -> Resu
     let project = &Project::open(&context.directory, &inventory);
     let inquiry = Inquiry { fleet, ensemble, project };
     let (mut views, client_ports) = tokio::join!(
-        inquiry.gather(true, FactsTimeout::InAll(facts::GLANCE)),
+        inquiry.gather(true, FactsTimeout::InAll(facts::STATUS_TIMEOUT)),
         ClientPorts::ask(&context.transport, remote),
     );
     let is_slow = |view: &NodeView| view.facts.as_ref().is_err_and(|why| why.is_connected);

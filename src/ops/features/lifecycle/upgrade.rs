@@ -264,8 +264,11 @@ impl Operation for Upgrade<'_> {
                 verdict.append(downgrade::check(&self.fleet, ensemble, view, release, program).await);
             }
         }
-        verdict
-            .warn(views.iter().filter_map(|view| Some(view.extra.full_tree?.finding().on(&view.node.name))));
+        verdict.warn(
+            views
+                .iter()
+                .filter_map(|view| Some(view.facts.as_ref().ok()?.full_tree?.finding().on(&view.node.name))),
+        );
         verdict
     }
 

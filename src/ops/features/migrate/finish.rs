@@ -121,8 +121,7 @@ impl<'a> Survey<'a> {
     /// Fails if the node's host does not answer.
     async fn add(&mut self, job: &Job<'_>, node: &'a Node) -> Result<(), String> {
         let needed = needed_paths(job, node).await?;
-        let method = node.service.start_method();
-        let commands = method.iter().flat_map(StartMethod::entries).map(|(_, command)| command);
+        let commands = node.service.apache.iter().flat_map(StartMethod::entries).map(|(_, command)| command);
         let launcher = Vec::from_iter(commands.chain(node.paths.zoo_cfg.as_deref())).join("\n");
         let values = [node.apache_unit().unwrap_or_default(), &launcher];
         let values = values.into_iter().chain(needed.iter().map(|needed| needed.path.as_str()));

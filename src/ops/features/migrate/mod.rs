@@ -160,7 +160,7 @@ fn report_limits(context: &Context, nodes: &[Node], engine: Engine, views: &[Nod
     let moving = || nodes.iter().filter(|node| node.engine != engine);
     if engine == Engine::Apache {
         let has_script = |node: &&Node| {
-            matches!(node.service.start_method(), Some(StartMethod::Script(_) | StartMethod::Commands(_)))
+            matches!(node.service.apache, Some(StartMethod::Script(_) | StartMethod::Commands(_)))
         };
         let flags = |node: &Node| node.config.keys().any(|key| jvm_settings::is_jvm_only(key));
         if moving().filter(has_script).any(flags) {

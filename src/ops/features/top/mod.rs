@@ -22,7 +22,7 @@ use crate::features::direct::{Login, Survey};
 use crate::features::{UPLOAD_TIMEOUT, glance, lag_of};
 use crate::hosts::agent::give_in;
 use crate::hosts::agent::protocol::{NodeSpec, Request, Response};
-use crate::hosts::facts::GLANCE;
+use crate::hosts::facts::STATUS_TIMEOUT;
 use crate::hosts::transport::{Fleet, Target};
 use crate::inventory::{Ensemble, Node};
 use crate::planner::status::{NodeState, Row};
@@ -272,7 +272,7 @@ impl Top {
         let Some(NodeAgent { fleet, ensemble, .. }) = agents.first().filter(|_| is_due) else { return };
         let mut fleet = Arc::clone(fleet);
         for agent in &agents {
-            if fleet.reach_within(&Target::of(ensemble, &agent.node), GLANCE).await.is_err() {
+            if fleet.reach_within(&Target::of(ensemble, &agent.node), STATUS_TIMEOUT).await.is_err() {
                 fleet.close().await;
                 fleet = Arc::new(Fleet::new(Arc::clone(&context.transport)));
                 break;

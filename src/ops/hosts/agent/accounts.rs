@@ -9,15 +9,13 @@ use std::path::Path;
 use super::apply::{Done, write};
 use super::protocol::NodeSpec;
 use super::state::Unit;
-use super::{apache, units};
+use super::units;
 use crate::base::pinned;
-use crate::base::trust::{self, is_administrator, is_named, is_protected};
+use crate::base::trust::{self, is_administrator, is_named, is_protected, owns};
 use crate::base::walk::Walk;
 
-/// The system's units that may run the node's server.
-fn roots_units(node: &NodeSpec) -> impl Iterator<Item = Unit> {
-    let all = [Some(units::of_node(node)), apache::unit(node)].into_iter().flatten();
-    all.filter(|unit| !unit.of_user && !unit.name.is_empty())
+fn system_units(node: &NodeSpec) -> impl Iterator<Item = Unit> {
+    node.system_units().map(|name| Unit { name: name.to_owned(), of_user: false })
 }
 
 /// The file with the earlier values of `service.user`, from the deploy that changes it until the next start.
@@ -49,14 +47,16 @@ pub(super) fn forget_previous(node: &NodeSpec) {
     let _ = pinned::remove(previous_users_file(node));
 }
 
-/// Whether the inventory or root's unit names this user, or an earlier deploy has.
+/// Whether the inventory or root's unit names this user, or an earlier deploy has. The owner of the running binary counts too: that
+/// user has deployed the node whose `zkServer.sh` an administrator has called. An agent's binary belongs to an administrator.
 fn is_servers(node: &NodeSpec, uid: u32) -> bool {
     node.user.as_deref().is_some_and(|user| is_named(uid, user))
-        || roots_units(node).any(|unit| is_named(uid, &units::ask(&unit, "property", "User")))
+        || owns(uid, "/proc/self/exe")
+        || system_units(node).any(|unit| is_named(uid, &units::ask(&unit, "property", "User")))
         || deployed_users(node).iter().any(|user| is_named(uid, user))
 }
 
-/// The text of one of the node's records. Fails if it belongs to a stranger.
+/// The text of one of the node's records. Fails if it belongs to an untrusted user.
 pub(super) fn read_record(node: &NodeSpec, path: &str) -> io::Result<String> {
     trust::read_record(path, |uid| is_servers(node, uid))
 }
@@ -66,10 +66,10 @@ pub(super) fn deployed(node: &NodeSpec) -> Option<NodeSpec> {
     NodeSpec::from_node_file(&read_record(node, &node.node_file()).ok()?)
 }
 
-/// Whether a stranger's link is on the way to a path. Root then starts and stops the server without changing anything there.
-pub(super) fn is_behind_strangers_link(node: &NodeSpec, path: &str) -> bool {
-    let is_strangers = |uid| !is_administrator(uid) && !is_servers(node, uid);
-    Walk::along(Path::new(path)).is_ok_and(|walk| walk.links().any(|(_, link)| is_strangers(link.uid())))
+/// Whether an untrusted user's link is on the way to a path. Root then starts and stops the server without changing anything there.
+pub(super) fn is_behind_untrusted_link(node: &NodeSpec, path: &str) -> bool {
+    let is_untrusted = |uid| !is_administrator(uid) && !is_servers(node, uid);
+    Walk::along(Path::new(path)).is_ok_and(|walk| walk.links().any(|(_, link)| is_untrusted(link.uid())))
 }
 
 /// Whether a process can be the node's server. Any user can start one with the server's arguments, also through a setuid program.
@@ -81,8 +81,9 @@ pub(super) fn may_be_server(node: &NodeSpec, pid: i32) -> bool {
     let runs_in = |unit: Unit| {
         let group = units::ask(&unit, "property", "ControlGroup");
         let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
-        !group.is_empty() && groups.lines().any(|line| line.splitn(3, ':').nth(2) == Some(&group))
+        let is_in_group = |line: &str| matches!(Vec::from_iter(line.splitn(3, ':'))[..], [_, "" | "name=systemd", path] if path == group);
+        !group.is_empty() && groups.lines().any(is_in_group)
     };
     let is_trusted = |uid| is_administrator(uid) || is_servers(node, uid);
-    !is_setuid && (uid.is_some_and(is_trusted) || roots_units(node).any(runs_in))
+    !is_setuid && (uid.is_some_and(is_trusted) || system_units(node).any(runs_in))
 }

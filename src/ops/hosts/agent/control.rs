@@ -20,16 +20,17 @@ use super::protocol::{Answer, AwaitRequest, Awaited, NodeSpec, Started};
 use super::service_command::ServiceCommand;
 use super::state::{self, Unit};
 use super::{
-    Mntr, accounts, apply, dependants, launcher, owner, process, read_config, selinux, start_watch, units,
+    Mntr, accounts, apply, dependants, launcher, log_tail, owner, read_config, selinux, sockets, start_watch,
+    units,
 };
 use crate::base::pinned::{self, Name};
 use crate::base::trust::is_administrator;
 
 /// How long a server may take to stop before it is killed.
-const STOP: Duration = Duration::from_secs(30);
-pub(super) const POLL: Duration = Duration::from_millis(10);
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How many log lines a failed start shows.
-pub(super) const LINES: usize = 10;
+pub(super) const SHOWN_LOG_LINES: usize = 10;
 /// The file in `dataDir` into which `zkServer.sh` writes the server's pid.
 pub(super) const PID_FILE: &str = "zookeeper_server.pid";
 /// The flag with which opening a file fails if it is a link.
@@ -50,10 +51,10 @@ pub(super) async fn lock_directory(dir: &Path) -> Result<fs::File, String> {
     let file = opened.map_err(|e| format!("opening {}: {e}", dir.display()))?;
     let begun = Instant::now();
     while flock(&file, FlockOperation::NonBlockingLockExclusive) == Err(Errno::WOULDBLOCK) {
-        if begun.elapsed() > STOP * 3 {
+        if begun.elapsed() > STOP_TIMEOUT * 3 {
             return Err(format!("another command is starting or stopping the server of {}", dir.display()));
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(file)
 }
@@ -84,7 +85,7 @@ async fn start_locked(
     prepare()?;
     launcher::install_stand_in(node)?;
     launcher::follow_stand_in(node)?;
-    if let Some(taken) = process::taken_ports(node, None).into_iter().next() {
+    if let Some(taken) = sockets::taken_ports(node, None).into_iter().next() {
         let by = taken.by.map(|by| format!(" by {by}")).unwrap_or_default();
         return Err(format!(
             "port {} is taken{by}; free the port, or give the node another port",
@@ -116,7 +117,7 @@ async fn start_locked(
         if let Some(why) = launch.has_failed() {
             return Err(why + &launch.last_lines());
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -147,7 +148,7 @@ enum Supervisor {
 
 impl Launch<'_> {
     fn begin(node: &NodeSpec) -> Result<Launch<'_>, String> {
-        let (begun, since, log_ends) = (Instant::now(), SystemTime::now(), process::log_ends(node));
+        let (begun, since, log_ends) = (Instant::now(), SystemTime::now(), log_tail::log_ends(node));
         let launch = |supervisor| Launch { node, begun, since, log_ends, supervisor };
         if !under_systemd(node) {
             return Ok(launch(Supervisor::Parent(detached(node)?)));
@@ -185,11 +186,11 @@ impl Launch<'_> {
     /// The lines logged since the start, formatted as the end of an error message.
     fn last_lines(&self) -> String {
         let mut lines = match &self.supervisor {
-            Supervisor::Systemd(unit) => units::journal(unit, self.since, LINES),
+            Supervisor::Systemd(unit) => units::journal(unit, self.since, SHOWN_LOG_LINES),
             Supervisor::Parent(_) => Vec::new(),
         };
         if lines.is_empty() {
-            lines = process::lines_after(self.node, &self.log_ends, LINES);
+            lines = log_tail::lines_after(self.node, &self.log_ends, SHOWN_LOG_LINES);
         }
         if lines.is_empty() { String::new() } else { format!("; its last lines:\n{}", lines.join("\n")) }
     }
@@ -198,7 +199,7 @@ impl Launch<'_> {
 /// Spawns the server detached from the agent's session. Root starts a server that runs as root even if other users can change its
 /// files; the plan has warned of that.
 fn detached(node: &NodeSpec) -> Result<Child, String> {
-    let is_linked = accounts::is_behind_strangers_link(node, &node.logs);
+    let is_linked = accounts::is_behind_untrusted_link(node, &node.logs);
     let logs = if is_linked { format!("{}/run", node.dir) } else { node.logs.clone() };
     let console = Path::new(&logs).join("console.log");
     pinned::create_dir(&logs).map_err(|e| format!("creating {logs}: {e}"))?;
@@ -247,7 +248,7 @@ fn open_console(path: &Path) -> io::Result<fs::File> {
 
 /// The inventory's `service.start`, if it starts the node's server.
 fn start_line(node: &NodeSpec) -> Option<String> {
-    node.commands().filter(|_| node.is_foreign())?.start
+    node.commands().filter(|_| node.is_foreign())?.start.clone()
 }
 
 /// Stops the server. Returns whether it was running.
@@ -258,8 +259,8 @@ pub(super) async fn stop(node: &NodeSpec) -> Result<bool, String> {
 
 async fn stop_locked(node: &NodeSpec) -> Result<bool, String> {
     // If root must not run the command, the server gets a signal.
-    let stop_line = node.commands().and_then(|commands| commands.stop);
-    let stop_command = stop_line.map(|line| ServiceCommand::new(node, "stop", &line));
+    let stop_line = node.commands().and_then(|commands| commands.stop.as_ref());
+    let stop_command = stop_line.map(|line| ServiceCommand::new(node, "stop", line));
     let stop_command = stop_command.filter(|command| !command.endangers_root());
     let Some(state) = state::look(node)? else {
         // A supervisor may be between two attempts. Some report an error if there is nothing to stop.
@@ -298,10 +299,10 @@ async fn stop_locked(node: &NodeSpec) -> Result<bool, String> {
     Ok(true)
 }
 
-/// Behind a stranger's link, the server's account removes the file, as Apache's script would.
+/// Behind an untrusted user's link, the server's account removes the file, as Apache's script would.
 fn remove_pid_file(node: &NodeSpec) {
     let file = Path::new(&node.data).join(PID_FILE);
-    if !accounts::is_behind_strangers_link(node, &node.data) {
+    if !accounts::is_behind_untrusted_link(node, &node.data) {
         let _ = pinned::remove(file);
     } else if let Ok(mut rm) = owner::spawn(node, Command::new("rm").arg("-f").arg(file)) {
         let _ = rm.wait();
@@ -314,19 +315,19 @@ pub(super) async fn terminate(server: Identity) -> Result<(), String> {
     wait_for_exit(server).await
 }
 
-/// Waits for a server that was told to stop, and kills it after `STOP`.
+/// Waits for a server that was told to stop, and kills it after `STOP_TIMEOUT`.
 async fn wait_for_exit(server: Identity) -> Result<(), String> {
     let begun = Instant::now();
     let mut killed = false;
     while server.is_alive() {
-        if begun.elapsed() > STOP && !killed {
+        if begun.elapsed() > STOP_TIMEOUT && !killed {
             killed = true;
             signal(server, Signal::KILL)?;
         }
-        if begun.elapsed() > STOP * 2 {
+        if begun.elapsed() > STOP_TIMEOUT * 2 {
             return Err(format!("process {} does not exit, even after SIGKILL", server.pid));
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }
@@ -380,7 +381,7 @@ pub(crate) const NO_SESSIONS: &str =
 /// Time for a voter with room to join or to lead, while a server refuses writes.
 const FULL_DISKS_WAIT: Duration = Duration::from_secs(10);
 /// Time for the server to answer one question during a wait.
-const PROBE: Duration = Duration::from_millis(500);
+const QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Waits until the server serves and, if it takes clients, a session opens on it.
 async fn wait_for_server(wanted: &AwaitRequest) -> Result<Awaited, String> {
@@ -392,7 +393,7 @@ async fn wait_for_server(wanted: &AwaitRequest) -> Result<Awaited, String> {
         let state = state::running(node);
         let zoo_cfg = read_config(node.zoo_cfg()).ok();
         let server = ClientPort::of(node, state.as_ref(), zoo_cfg.as_deref());
-        let answer = server.ask(PROBE).await;
+        let answer = server.ask(QUERY_TIMEOUT).await;
         let reason = match &answer {
             Answer::Serving(_) if !takes_clients(&answer, zoo_cfg.as_deref()) => {
                 return Ok(Awaited { answer, session_ms: None, reason: None, alive: true });
@@ -422,7 +423,7 @@ async fn wait_for_server(wanted: &AwaitRequest) -> Result<Awaited, String> {
             let reason = if alive { reason } else { "its process has exited".into() };
             return Ok(Awaited { answer, session_ms: None, reason: Some(reason), alive });
         }
-        tokio::time::sleep(POLL * 2).await;
+        tokio::time::sleep(POLL_INTERVAL * 2).await;
     }
 }
 
@@ -437,7 +438,7 @@ async fn obstacle(
         Answer::NotServing => has_full_disk(node, zoo_cfg).then_some(FULL_DISK),
         Answer::Serving(_) if !node.engine.profile().runs_on_jvm => {
             if server
-                .word("mntr", PROBE)
+                .word("mntr", QUERY_TIMEOUT)
                 .await
                 .is_ok_and(|text| Mntr(&text).number("writes_refused") == Some(1))
             {
@@ -445,7 +446,7 @@ async fn obstacle(
             }
             // Only the leader knows why it refuses writes. Its learners just close the connection.
             let reason = if has_full_disk(node, zoo_cfg) { FULL_DISKS } else { NO_SESSIONS };
-            server.refuses_sessions(PROBE).await.then_some(reason)
+            server.refuses_sessions(QUERY_TIMEOUT).await.then_some(reason)
         }
         _ => None,
     }

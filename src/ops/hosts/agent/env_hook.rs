@@ -39,8 +39,8 @@ fn line(node: &NodeSpec, program: &str, zoo_cfg: &str) -> String {
 /// The directories in which `zkServer.sh` may look for the file: that of zoo.cfg, and the `conf` of the inventory's script. Those
 /// to which this user may not write are left out.
 fn directories(node: &NodeSpec, zoo_cfg: &str) -> Vec<PathBuf> {
-    let script = node.start_method().and_then(StartMethod::script);
-    let of_script = script.map(|script| durable::directory(Path::new(&script)).join("../conf"));
+    let script = node.apache.as_ref().and_then(StartMethod::script);
+    let of_script = script.map(|script| durable::directory(Path::new(script)).join("../conf"));
     let all = of_script.into_iter().chain([durable::directory(Path::new(zoo_cfg)).to_owned()]);
     all.filter(|dir| rustix::fs::access(dir, Access::WRITE_OK).is_ok()).collect()
 }

@@ -1,8 +1,8 @@
 //! Finds Java on a host. Commands over ssh run without a login shell, so `JAVA_HOME` and `PATH` may be incomplete.
 
-use std::process::Command;
-
 use serde::{Deserialize, Serialize};
+
+use crate::hosts::transport::Command;
 
 /// A Java installation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,16 +31,11 @@ impl Java {
 }
 
 /// Shell functions that define `find_java GIVEN BASE`, whose output `Java::parse` reads.
-pub const FIND_JAVA: &str = concat!(include_str!("../transport/trust.sh"), include_str!("java.sh"));
+pub(super) const FUNCTIONS: &str = include_str!("java.sh");
 
-/// Like `FIND_JAVA`, for a script that has the prelude.
-pub(crate) const FUNCTIONS: &str = include_str!("java.sh");
-
-/// Runs `find_java` (see `FIND_JAVA`) on this host.
+/// Runs `find_java` on this host.
 pub(super) fn find(given: &str, base: &str) -> Option<Java> {
-    let script = format!("{FIND_JAVA}\nfind_java \"$1\" \"$2\"");
-    let output = Command::new("sh").args(["-c", &script, "zkctl", given, base]).output().ok()?;
-    Java::parse(&String::from_utf8_lossy(&output.stdout))
+    Java::parse(&Command::host_scripts(&[FUNCTIONS, r#"find_java "$1" "$2""#], [given, base]).output_here()?)
 }
 
 #[cfg(test)]

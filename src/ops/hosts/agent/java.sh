@@ -1,7 +1,7 @@
 # `find_java GIVEN BASE` prints the version and home of the Java for the nodes below `BASE`: `GIVEN`
 # if it is not empty, else the one those nodes already use, else the first that is new enough. If none is new enough,
 # it prints an older one.
-# It follows transport/trust.sh.
+# It follows the prelude.
 
 # Runs the Java $1. If another user can change it, root lets the server's account or `nobody` do that.
 java_version() {

@@ -97,9 +97,10 @@ pub(super) fn settle(node: &NodeSpec, changed: &mut Vec<String>) -> Done<()> {
     if was_foreign != is_wanted
         && let Some(commands) = node.commands()
     {
-        let (key, line) = if is_wanted { ("enable", commands.enable) } else { ("disable", commands.disable) };
+        let (key, line) =
+            if is_wanted { ("enable", &commands.enable) } else { ("disable", &commands.disable) };
         if let Some(line) = line {
-            ServiceCommand::new(node, key, &line).run()?;
+            ServiceCommand::new(node, key, line).run()?;
             changed.push(format!("ran service.{key}"));
         }
     }
@@ -222,9 +223,9 @@ fn remove_stand_in(node: &NodeSpec, unit: &Unit, changed: &mut Vec<String>) -> D
 pub(super) fn release(node: &NodeSpec, changed: &mut Vec<String>) -> Done<()> {
     env_hook::remove(node, changed)?;
     if node.is_foreign()
-        && let Some(line) = node.commands().and_then(|commands| commands.disable)
+        && let Some(line) = node.commands().and_then(|commands| commands.disable.as_ref())
     {
-        ServiceCommand::new(node, "disable", &line).run()?;
+        ServiceCommand::new(node, "disable", line).run()?;
     }
     let Some(unit) = apache::unit(node).filter(|unit| ownership(node, unit) == Ownership::Own) else {
         return Ok(());

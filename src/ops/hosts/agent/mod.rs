@@ -16,11 +16,11 @@ mod destroy;
 mod drop_in;
 pub mod earlier_wording;
 mod env_hook;
-mod extra_facts;
-mod extra_facts_wire;
+mod full_tree;
 mod init_script;
 mod java;
 mod launcher;
+mod log_tail;
 mod logs;
 mod marks;
 mod mntr;
@@ -34,19 +34,22 @@ mod relay;
 mod removed_server;
 mod roles;
 pub(crate) mod saved_flags;
+pub(crate) mod script_facts;
 mod selinux;
 mod server_login;
 pub(crate) mod server_release;
 mod service_command;
 mod siblings;
+mod sockets;
 mod srvr;
 mod start_watch;
 mod state;
 mod storage_facts;
-mod stranger;
 mod units;
 mod unreadable_files;
+mod untrusted_user;
 mod vitals;
+mod wire;
 
 pub use crate::engine::ARCHIVE;
 pub use admin_commands::{give_in, time_for};
@@ -61,36 +64,37 @@ pub use client_port::ask;
 pub use config_file::{read_config, read_draft};
 pub(crate) use control::{FULL_DISK, FULL_DISKS, NO_SESSIONS};
 pub(crate) use dependants::list_name as dependants_list;
-pub use drop_in::{DropIn, ForwardedCall, client_address_of, drop_in};
-#[doc(hidden)]
 pub use drop_in::{
-    JvmFlags, ScriptCall, ScriptOutput, data_directories, script_settings, secure_client_address_of,
+    ForwardedCall, JvmFlags, ScriptCall, ScriptOutput, client_address_of, data_directories, script_settings,
+    secure_client_address_of,
 };
-pub(crate) use extra_facts::{ExtraFacts, FullTree, OldUnit};
-pub(crate) use java::FUNCTIONS as JAVA_FUNCTIONS;
-pub use java::{FIND_JAVA, Java};
+pub(crate) use full_tree::FullTree;
+pub use java::Java;
 pub use logs::time_of;
 pub use marks::foreign_database;
 pub use mntr::Mntr;
 pub(crate) use probe::has_systemd;
 pub use probe::{free_at, probe, process_facts, srvr_answer};
-pub(crate) use process::socket_address;
 pub use protocol::{Request, Response};
 pub use removed_server::read_dynamic;
 pub(crate) use roles::PathRole;
+pub(crate) use script_facts::OldUnit;
 pub(crate) use siblings::Sibling;
+pub(crate) use sockets::socket_address;
 pub use srvr::{Mode, Srvr};
 pub use state::{State, Unit, note_members, write_state};
 pub(crate) use state::{has_no_server, settings_sha256, sha256};
 pub(crate) use storage_facts::{Directory, DirectoryUser, Owner, Storage};
-pub(crate) use stranger::Stranger;
 pub(crate) use units::{FUNCTIONS as UNIT_FUNCTIONS, unit_word, working_directory};
 pub(crate) use unreadable_files::{NodeFile, UnreadableFiles, unreadable_files};
+pub(crate) use untrusted_user::UntrustedUser;
 pub(crate) use vitals::{ask_vitals, is_apache};
+pub(crate) use wire::read_probe;
 
 /// Answers one request of the operator's side.
 pub async fn answer(request: Request) -> Response {
     let result = match request {
+        Request::Survey(request) => probe::survey(&request).await.map(|host| Response::Facts(Box::new(host))),
         Request::Apply(wanted) => apply::apply(&wanted).map(Response::Applied),
         Request::Note { node, cluster_file } => apply::note(&node, cluster_file).map(Response::Applied),
         Request::Start(node) => control::start(&node).await.map(Response::Started),
@@ -116,7 +120,7 @@ pub async fn answer(request: Request) -> Response {
         Request::Word { node, word } => probe::word(&node, &word).await.map(Response::Word),
         Request::ReadLog { node, from, lines } => logs::read(&node, from, lines).map(Response::LogPart),
         Request::Changes { node, count } => changes::read(&node, count).map(Response::Changes),
-        Request::Log { node, lines } => Ok(Response::Log(process::last_lines(&node, lines))),
+        Request::Log { node, lines } => Ok(Response::Log(log_tail::last_lines(&node, lines))),
     };
     result.unwrap_or_else(|message| Response::Failed { message })
 }

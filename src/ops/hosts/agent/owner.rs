@@ -7,7 +7,7 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::path::Path;
 use std::process::{Child, Command};
 
-use super::accounts::is_behind_strangers_link;
+use super::accounts::is_behind_untrusted_link;
 use super::apply::{Account, Done, account_of, at};
 use super::protocol::NodeSpec;
 use super::roles::PathRole;
@@ -35,9 +35,9 @@ pub(super) fn settle(node: &NodeSpec) -> Done<usize> {
     Ok(given)
 }
 
-/// `None` if there is no such directory, or if a stranger's link leads there.
+/// `None` if there is no such directory, or if an untrusted user's link leads there.
 fn open_directory(node: &NodeSpec, path: &str) -> Done<Option<Entry>> {
-    if !Path::new(path).is_dir() || is_behind_strangers_link(node, path) {
+    if !Path::new(path).is_dir() || is_behind_untrusted_link(node, path) {
         return Ok(None);
     }
     at(path, "changing the owner of", pinned::open(path)).map(Some)

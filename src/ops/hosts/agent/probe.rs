@@ -7,15 +7,17 @@ use std::time::Duration;
 
 use tokio::task::{JoinError, spawn_blocking};
 
-use super::Mntr;
 use super::apply::{account_of, retired};
 use super::client_port::ClientPort;
-use super::extra_facts::{ExtraFacts, FullTree, has_process_file, truncated_copies};
+use super::control::PID_FILE;
 use super::protocol::{
     Answer, HostFacts, NO_ANSWER, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, SCHEMA,
 };
 use super::state::{self, State, sha256};
-use super::{Mode, accounts, apache, java, process, read_config, units, vitals};
+use super::{
+    FullTree, Mntr, Mode, accounts, apache, java, process, read_config, script_facts, sockets, units, vitals,
+    wire,
+};
 use crate::base::clock::unix_seconds;
 use crate::base::pem::{certificates_in, seconds_left};
 use crate::base::support::names_in;
@@ -25,13 +27,31 @@ use crate::inventory::Apache;
 use crate::inventory::kerberos::JAAS_FILE;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::config::Tls;
-use zkctl_proto::format::files::SnapshotName;
+use zkctl_proto::format::files::{SnapshotName, TRUNCATED};
 use zkctl_proto::text::Kind;
 use zkctl_proto::wire::words::{ReportError, ServerReport};
 use zkctl_security::{certificates, check_identity};
 
-/// Gathers the facts that a request asks for.
+/// Answers `Request::Survey`.
+pub(super) async fn survey(request: &ProbeRequest) -> Result<HostFacts, String> {
+    if request.schema != SCHEMA {
+        return Err(format!("this agent has schema {SCHEMA}, not {}", request.schema));
+    }
+    let output = script_facts::run(request)?;
+    let mut host = gather(request).await;
+    script_facts::add(&mut host, &output, request);
+    Ok(host)
+}
+
+/// Answers `zkctl probe`, by which an operator of another schema asks. That operator's script reports the `script_facts`.
 pub async fn probe(request: &ProbeRequest) -> HostFacts {
+    let mut host = gather(request).await;
+    host.java = request.java.as_ref().and_then(|given| java::find(given, &request.base()));
+    host.nodes.iter_mut().for_each(wire::pack);
+    host
+}
+
+async fn gather(request: &ProbeRequest) -> HostFacts {
     let within = Duration::from_millis(request.timeout_ms);
     let tasks: Vec<_> = request
         .nodes
@@ -42,19 +62,14 @@ pub async fn probe(request: &ProbeRequest) -> HostFacts {
     for task in tasks {
         nodes.extend(task.await.into_iter().flatten());
     }
-    let base = request.nodes.first().and_then(|node| Path::new(&node.dir).parent());
-    let base = base.map(|base| base.display().to_string()).unwrap_or_default();
     HostFacts {
         schema: SCHEMA,
-        agent: None,
         programs: programs(),
         arch: std::env::consts::ARCH.into(),
-        glibc: None,
         systemd: has_systemd(),
         uid: rustix::process::getuid().as_raw(),
-        unknown_names: Vec::new(),
-        java: request.java.as_ref().and_then(|given| java::find(given, &base)),
         nodes,
+        ..HostFacts::default()
     }
 }
 
@@ -83,16 +98,9 @@ async fn node_facts(
         if certificates {
             facts.peer_identity = facts.zoo_cfg.as_deref().and_then(peer_identity);
         }
-        let extra = ExtraFacts {
-            truncated: truncated_copies(&node),
-            has_exited_unasked: facts.process.is_none()
-                && facts.unknown.is_none()
-                && (has_process_file(&node) || units::has_lost_its_server(&node)),
-            ..ExtraFacts::default()
-        };
-        (facts, server, extra, node)
+        (facts, server, node)
     });
-    let (mut facts, server, mut extra, node) = looked.await?;
+    let (mut facts, server, node) = looked.await?;
     facts.answer = server.ask(within).await;
     if facts.answer == Answer::Refused && facts.unit.is_some() && facts.process.is_some() {
         let unit = units::of_node(&node);
@@ -109,7 +117,7 @@ async fn node_facts(
         mntr = server.word("mntr", within).await.unwrap_or_default();
         let mntr = Mntr(&mntr);
         facts.digest_mismatches = mntr.number("digest_mismatches_count").unwrap_or(0);
-        extra.full_tree = FullTree::find(&facts, mntr);
+        facts.full_tree = FullTree::find(&facts, mntr);
         let shadows = possible_shadows(&facts, mntr.number("synced_observers").unwrap_or(0));
         facts.learners = mntr.number("learners").unwrap_or(0).saturating_sub(shadows);
         // The connection on which `mntr` was asked may be one of them.
@@ -117,15 +125,14 @@ async fn node_facts(
         facts.plain_clients = mntr.number("connections_without_tls").map(|count| count.saturating_sub(own));
     }
     if session {
-        extra.vitals = vitals::ask_vitals(&facts.answer, Mntr(&mntr), |word| server.word(word, within)).await;
-        vitals::complete_on_host(&mut extra.vitals, &node, &facts, server.port);
+        facts.vitals = vitals::ask_vitals(&facts.answer, Mntr(&mntr), |word| server.word(word, within)).await;
+        vitals::complete_on_host(&mut facts, &node, server.port);
         if let (Answer::Serving(srvr), Some(Ok(_))) = (&facts.answer, &facts.session)
-            && (!extra.vitals.digests.is_empty() || extra.vitals.doubtful_mismatches > 0)
+            && (!facts.vitals.digests.is_empty() || facts.vitals.doubtful_mismatches > 0)
         {
-            extra.charset = server.charset(srvr, within).await;
+            facts.charset = server.charset(srvr, within).await;
         }
     }
-    extra.encode_into(&mut facts);
     Ok(facts)
 }
 
@@ -167,12 +174,16 @@ fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
         unit,
         node_file: accounts::read_record(node, &node.node_file()).ok(),
         cluster_file: accounts::read_record(node, &node.cluster_file()).ok(),
+        has_exited_unasked: state.is_none()
+            && unknown.is_none()
+            && (has_process_file(node) || units::has_lost_its_server(node)),
         unknown,
+        truncated: truncated_copies(node),
         has_data: has_data(&node.data) || has_data(&node.txlog),
         free_bytes: free_bytes(node),
         process: state.as_ref().map(|state| facts_of(state, process::up_ms(state))),
         last_members: if state.is_none() { last_members(node, zoo_cfg.as_deref()) } else { None },
-        taken_ports: process::taken_ports(node, state.as_ref().map(|s| s.pid)),
+        taken_ports: sockets::taken_ports(node, state.as_ref().map(|s| s.pid)),
         ..NodeFacts::default()
     };
     if let Some(finding) = of_server.or_else(|| Some(*account_of(node).err()?)) {
@@ -182,6 +193,18 @@ fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
     facts.retired = zoo_cfg.is_none() && Path::new(&retired(&node.zoo_cfg())).exists();
     facts.zoo_cfg = zoo_cfg;
     (facts, server)
+}
+
+/// Whether the node has a state file, or the pid file of Apache's `zkServer.sh`.
+fn has_process_file(node: &NodeSpec) -> bool {
+    Path::new(&node.state_file()).exists() || Path::new(&node.data).join(PID_FILE).exists()
+}
+
+/// The node's directories with writes that a leader lacked.
+fn truncated_copies(node: &NodeSpec) -> Vec<String> {
+    let dir = format!("{}/version-2", node.data);
+    let names = names_in(&dir).unwrap_or_default().into_iter().filter(|name| name.starts_with(TRUNCATED));
+    names.map(|name| format!("{dir}/{name}")).collect()
 }
 
 /// The certificate chain and the trusted certificates that a server with this zoo.cfg uses for its peers. `None` if they cannot

@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::java::Java;
+use super::{Charset, FullTree, Java, OldUnit, Sibling, Storage, UnreadableFiles, UntrustedUser};
 use crate::base::finding::Finding;
 use crate::engine::{Installation, Layout};
 use crate::inventory::{
-    ApacheStart, Commands, Engine, Ensemble, Manager, Node, Scope, StartMethod, may_clash, one_address,
+    Commands, Engine, Ensemble, Manager, Node, Scope, StartMethod, may_clash, one_address,
 };
+use zkctl_proto::vitals::Vitals;
 
 /// The version of these types. An agent of an earlier one is still asked, but it ignores fields that it does not know, so plans
 /// replace it before their first change. Raise it with each release that adds a field to a request, or carries one out in a safer way.
@@ -48,10 +50,10 @@ pub struct NodeSpec {
     pub zoo_cfg: Option<String>,
     /// How a foreign Apache ZooKeeper is started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub apache: Option<ApacheStart>,
+    pub apache: Option<StartMethod>,
 }
 
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
@@ -86,19 +88,21 @@ impl NodeSpec {
         self.engine.installation(self.zoo_cfg.is_some()) == Installation::Foreign
     }
 
-    pub(crate) fn start_method(&self) -> Option<StartMethod> {
-        self.apache.as_ref().map(StartMethod::from)
+    /// The inventory's commands for a foreign Apache ZooKeeper, whichever engine the node has now.
+    pub(crate) fn commands(&self) -> Option<&Commands> {
+        self.apache.as_ref()?.commands()
     }
 
-    /// The inventory's commands for a foreign Apache ZooKeeper, whichever engine the node has now.
-    pub(crate) fn commands(&self) -> Option<Commands> {
-        self.start_method()?.commands()
+    /// The system's units that may run the node's server: its own, and that of a foreign Apache ZooKeeper.
+    pub(crate) fn system_units(&self) -> impl Iterator<Item = &str> {
+        let all = [Some(self.unit.as_str()), self.apache.as_ref().and_then(StartMethod::unit)];
+        all.into_iter().flatten().filter(|unit| !self.user_unit && !unit.is_empty())
     }
 
     /// The node as its engine's driver sees it.
     pub(crate) fn layout(&self) -> Layout<'_> {
         let script = if self.is_foreign() {
-            self.start_method().and_then(StartMethod::script)
+            self.apache.as_ref().and_then(StartMethod::script).map(str::to_owned)
         } else {
             Some(format!("{}/bin/zkServer.sh", self.dir))
         };
@@ -106,7 +110,7 @@ impl NodeSpec {
         let (zoo_cfg, state_file) = (self.zoo_cfg(), self.state_file());
         let (user, is_adopted) = (user.as_deref(), self.zoo_cfg.is_some());
         let foreign_unit =
-            if self.user_unit { None } else { self.apache.as_ref().and_then(ApacheStart::unit) };
+            if self.user_unit { None } else { self.apache.as_ref().and_then(StartMethod::unit) };
         Layout { dir, data, txlog, logs, zoo_cfg, state_file, script, user, is_adopted, foreign_unit }
     }
 
@@ -171,7 +175,7 @@ impl NodeSpec {
     }
 }
 
-/// The request of `zkctl probe`.
+/// A request for the facts of one host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(Default))]
 pub struct ProbeRequest {
@@ -182,9 +186,6 @@ pub struct ProbeRequest {
     pub session: bool,
     /// The timeout of each query.
     pub timeout_ms: u64,
-    /// Host names that the servers will have to resolve. Only hosts without an agent look them up.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub names: Vec<String>,
     /// The directory in which to look for Java: anywhere if empty, not at all if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub java: Option<String>,
@@ -193,105 +194,96 @@ pub struct ProbeRequest {
     pub certificates: bool,
 }
 
+impl ProbeRequest {
+    /// The base directory of the first node, below which the host has its agents.
+    pub(crate) fn base(&self) -> String {
+        let base = self.nodes.first().and_then(|node| Path::new(&node.dir).parent());
+        base.unwrap_or(Path::new("/")).display().to_string()
+    }
+}
+
 /// The facts of one host.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct HostFacts {
     pub schema: u32,
     /// The path of the agent; absent if the shell script, or an agent of an earlier `SCHEMA`, gathered these facts.
-    #[serde(default)]
     pub agent: Option<String>,
     /// The releases that were uploaded to this host.
-    #[serde(default)]
     pub programs: Vec<String>,
     /// The architecture, as `uname -m` prints it.
     pub arch: String,
     /// Version of the GNU C library, such as `2.36`, where it has one.
-    #[serde(default)]
     pub glibc: Option<String>,
     /// Whether systemd is PID 1.
     pub systemd: bool,
     /// The user that ran the probe.
     pub uid: u32,
-    /// The requested `names` that do not resolve.
-    #[serde(default)]
-    pub unknown_names: Vec<String>,
     /// The Java for Apache ZooKeeper, if it was requested and found.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub java: Option<Java>,
     /// In the order of the request.
     pub nodes: Vec<NodeFacts>,
 }
 
-/// The facts of one node. Fields named after a file hold its content.
+/// The facts of one node. Fields named after a file hold its content. A field that an agent does not know has its default.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct NodeFacts {
     pub name: String,
     /// The release that `bin` points at.
     pub release: Option<String>,
     /// The release that was in use before.
-    #[serde(default)]
     pub previous: Option<String>,
     /// The completely installed releases.
     pub releases: Vec<String>,
     pub zoo_cfg: Option<String>,
-    /// The contents of `Apache::FILES`, of the JVM options of a foreign server and of zkctl's JAAS file, by name. One entry
-    /// is no file, and holds further facts.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    /// The contents of `Apache::FILES`, of the JVM options of a foreign server and of zkctl's JAAS file, by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub apache_files: BTreeMap<String, String>,
     /// The certificate chain that zkctl deployed, as PEM.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
     /// SHA-256 of the file with the node's key and certificate.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate_sha256: Option<String>,
     /// Why that file cannot be used.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate_problem: Option<String>,
     /// Seconds until the node's certificate expires; negative afterwards.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate_left_s: Option<i64>,
     /// The CA certificate that the node trusts, as PEM.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub authority: Option<String>,
     /// The certificates that the server presents to its peers, and those it trusts, as PEM. Reported only if the inventory has
     /// `tls`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub peer_identity: Option<(String, String)>,
     pub my_id: Option<String>,
     /// The content of the unit file.
     pub unit: Option<String>,
     /// `zkctl-node.json`.
-    #[serde(default)]
     pub node_file: Option<String>,
     /// `zkctl-cluster.json`.
-    #[serde(default)]
     pub cluster_file: Option<String>,
     /// What keeps the server from running here, such as a user that does not exist.
-    #[serde(default)]
     pub problem: Option<String>,
     /// The fix for `problem`.
-    #[serde(default)]
     pub problem_fix: String,
     /// Why it is unknown whether a server runs, such as an unreadable state file.
-    #[serde(default)]
     pub unknown: Option<String>,
     /// Whether systemd starts the server at boot; absent without systemd.
-    #[serde(default)]
     pub enabled: Option<bool>,
     /// How often the server's tree has differed from the leader's since it started. Queried only with `session`.
-    #[serde(default)]
     pub digest_mismatches: u64,
     /// How many servers follow or observe it, if it leads.
-    #[serde(default)]
     pub learners: u64,
     /// How many clients are connected without TLS, if it accepts TLS.
-    #[serde(default)]
     pub plain_clients: Option<u64>,
     /// Whether the unit is active though no server was found: the server keeps crashing, or its state file was deleted.
-    #[serde(default)]
     pub unit_alone: bool,
     /// Whether the server was removed from its ensemble, which makes its data stale.
-    #[serde(default)]
     pub retired: bool,
     /// Whether the directories hold txns. The snapshot of an empty tree does not count.
     pub has_data: bool,
@@ -299,7 +291,6 @@ pub struct NodeFacts {
     pub free_bytes: Option<u64>,
     pub process: Option<ProcessFacts>,
     /// The last member list of a stopped server.
-    #[serde(default)]
     pub last_members: Option<String>,
     /// The node's ports on which another process listens.
     pub taken_ports: Vec<TakenPort>,
@@ -307,6 +298,31 @@ pub struct NodeFacts {
     pub answer: Answer,
     /// The milliseconds that opening a session took, or the error.
     pub session: Option<Result<u64, String>>,
+    /// The directories with writes that the server has discarded, because a leader lacked them.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) truncated: Vec<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) full_tree: Option<FullTree>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) vitals: Vitals,
+    /// No server runs, and the last one has left a file or a unit's state that a stop would have removed.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) has_exited_unasked: bool,
+    /// Known only if the server is Apache's, and reports digests or mismatches.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) charset: Option<Charset>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) old_unit: Option<OldUnit>,
+    /// `None` if it is unknown what the node's directories hold.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) storage: Option<Storage>,
+    /// With an untrusted user in the node's place, the node has no other facts.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) untrusted_user: Option<UntrustedUser>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) unreadable_files: UnreadableFiles,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) siblings: Vec<Sibling>,
 }
 
 impl NodeFacts {
@@ -321,6 +337,19 @@ impl NodeFacts {
     /// What keeps the server from running here.
     pub(crate) fn finding(&self) -> Option<Finding> {
         Some(Finding::error(self.problem.as_ref()?, self.problem_fix.as_str()))
+    }
+
+    /// The warnings about discarded writes and a full tree, which `status` shows.
+    pub(crate) fn database_warnings(&self) -> Vec<Finding> {
+        let discarded = |dir| {
+            let what = format!(
+                "{dir} contains writes that this server discarded because the leader did not have them"
+            );
+            Finding::warning(what, "see docs/operating/disaster-recovery.md")
+        };
+        // The limit of an undersized server need not stop the tree, and has a finding of its own.
+        let tree = self.full_tree.filter(|tree| tree.is_enforced && self.vitals.undersized.is_none());
+        self.truncated.iter().map(discarded).chain(tree.map(FullTree::finding)).collect()
     }
 
     pub(crate) fn set_finding(&mut self, finding: Finding) {
@@ -434,6 +463,8 @@ pub struct AwaitRequest {
 /// A request to `zkctl host`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
+    /// Gather all facts of the host. Only an agent of the request's `schema` does that.
+    Survey(ProbeRequest),
     /// Write the node's files and links.
     Apply(ApplyRequest),
     /// Start the server unless it runs.
@@ -475,6 +506,7 @@ pub const NO_ANSWER: &str = "the connection was closed without an answer";
 /// A response of `zkctl host`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Response {
+    Facts(Box<HostFacts>),
     /// A description of each change.
     Applied(Vec<String>),
     Started(Started),

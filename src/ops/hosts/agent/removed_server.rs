@@ -9,18 +9,16 @@ use super::{read_config, read_draft};
 use crate::base::durable::{self, Access};
 use crate::base::pinned;
 use zkctl_proto::config::{Draft, last_line};
-use zkctl_proto::format::files::MEMBERS;
 
 /// The name and text of the dynamic file as the server reads it: with the last line of a removed server.
-pub fn read_dynamic(draft: &Draft) -> Option<(String, String)> {
-    let file = draft.dynamic_config_file()?;
-    let text = read_config(file).ok()?;
-    Some((file.to_owned(), with_last_line(draft, &text).unwrap_or(text)))
+pub fn read_dynamic(draft: &mut Draft) -> Option<(String, String)> {
+    let file = draft.dynamic_config_file()?.to_owned();
+    let text = read_config(&file).ok()?;
+    Some((file, with_last_line(draft, &text).unwrap_or(text)))
 }
 
-fn with_last_line(draft: &Draft, dynamic: &str) -> Option<String> {
-    let read = |name: &str| read_config(Path::new(draft.data_dir()?).join(name)).ok();
-    last_line::restore(dynamic, &read("myid")?, &read(&format!("version-2/{MEMBERS}"))?)
+fn with_last_line(draft: &mut Draft, dynamic: &str) -> Option<String> {
+    last_line::restore(draft, dynamic, |file| read_config(file).ok())
 }
 
 /// Writes the server's last line into its dynamic file before a start. Apache ZooKeeper and the release of a rollback do not start
@@ -39,7 +37,7 @@ fn restore_beside(zoo_cfg: &Path) -> io::Result<()> {
     let is_servers =
         |file: &&str| file.strip_prefix(&prefix).is_some_and(|end| u64::from_str_radix(end, 16).is_ok());
     let Some(file) = draft.dynamic_config_file().filter(is_servers) else { return Ok(()) };
-    let Some(text) = read_config(file).ok().and_then(|text| with_last_line(&draft, &text)) else {
+    let Some(text) = read_config(file).ok().and_then(|text| with_last_line(&mut draft.clone(), &text)) else {
         return Ok(());
     };
     let name = pinned::Name::of(file)?;
@@ -51,6 +49,7 @@ fn restore_beside(zoo_cfg: &Path) -> io::Result<()> {
 mod tests {
     use super::*;
     use zkctl_proto::config::{DynamicFile, MyId};
+    use zkctl_proto::format::files::MEMBERS;
 
     /// `Draft::finish` reads the files as earlier releases do.
     #[test]

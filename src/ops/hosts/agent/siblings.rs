@@ -1,5 +1,5 @@
 //! The other node directories on a node's host that have its cluster id, or a unit with its cluster's name.
-//! `transport/siblings.sh` reports them with every survey.
+//! `siblings.sh` reports them with every survey.
 
 use serde::{Deserialize, Serialize};
 

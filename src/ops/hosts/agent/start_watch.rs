@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use super::apply::{self, Done, write};
-use super::control::POLL;
+use super::control::POLL_INTERVAL;
 use super::probe::file_of_unit;
 use super::protocol::NodeSpec;
 use super::state::Unit;
@@ -76,7 +76,7 @@ pub(super) fn request(node: &NodeSpec) -> Done<()> {
             apply::remove(Path::new(&file))?;
             return Err(format!("systemd has not started {0}; see `systemctl status {0}`", node.unit));
         }
-        std::thread::sleep(POLL);
+        std::thread::sleep(POLL_INTERVAL);
     }
     Ok(())
 }

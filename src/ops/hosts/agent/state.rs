@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 use super::protocol::NodeSpec;
 use super::{accounts, apache, process, read_config, read_draft};
 use crate::base::durable::{self, Access};
-use crate::base::trust::StrangersRecord;
+use crate::base::trust::UntrustedRecord;
 use crate::inventory::Engine;
 use zkctl_proto::config::{DynamicFile, MemberList, MyId, Properties, names_members};
 use zkctl_proto::ids::Sid;
@@ -102,9 +102,9 @@ pub(crate) fn settings_sha256(text: &str) -> String {
 
 /// Writes the state file of the current process.
 pub fn write_state(file: &Path, config: &Path, unit: Option<Unit>) -> io::Result<()> {
-    let (text, draft) = read_draft(config, &[])?;
+    let (text, mut draft) = read_draft(config, &[])?;
     let my_id = draft.data_dir().and_then(|dir| read_config(Path::new(dir).join("myid")).ok());
-    let dynamic = super::read_dynamic(&draft);
+    let dynamic = super::read_dynamic(&mut draft);
     let dynamic = dynamic.as_ref().map(|(file, text)| DynamicFile { file, text });
     let parsed = draft.finish(my_id.as_deref().map_or(MyId::Missing, MyId::Text), dynamic).ok();
     let only_tls = parsed.as_ref().is_some_and(|(c, _)| c.client.is_none());
@@ -175,8 +175,8 @@ fn by_state_file(node: &NodeSpec) -> Result<Option<State>, String> {
     let file = node.state_file();
     let text = match accounts::read_record(node, &file) {
         Ok(text) => text,
-        // A stranger's server is only a neighbour that holds a port.
-        Err(error) if StrangersRecord::is_cause_of(&error) => return Ok(None),
+        // An untrusted user's server is only a neighbour that holds a port.
+        Err(error) if UntrustedRecord::is_cause_of(&error) => return Ok(None),
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidData) => {
             return Ok(None);
         }

@@ -1,11 +1,12 @@
 //! What a node's data and log directories hold, and whose they are.
-//!
-//! `transport/storage.sh` reports these facts on every host, because they are needed before an agent is there.
+//! `storage.sh` reports these facts.
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::support::keyed_lines;
+use crate::hosts::transport::decoded;
 use crate::inventory::{Node, Paths};
+use zkctl_proto::format::files::COPY_REASON;
 
 /// The content of `zkctl-owner`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,7 +96,7 @@ pub(crate) struct Directory {
     /// The number in `zkctl.database`.
     pub(crate) database: Option<String>,
     pub(crate) owner: Option<Owner>,
-    /// The user who has written `owner`, if that is a stranger and the node is not deployed.
+    /// The user who has written `owner`, if that is an untrusted user and the node is not deployed.
     #[serde(default)]
     pub(crate) marked_by: Option<String>,
     /// Whether the owner is another node on this host, whose configuration names this directory.
@@ -206,8 +207,10 @@ impl Directory {
             "members_version" => {
                 self.members_version = self.members_version.max(u64::from_str_radix(value, 16).unwrap_or(0));
             }
-            "untrusted" => self.is_untrusted = true,
-            "copy" => self.is_copy = true,
+            "untrusted" => {
+                self.is_untrusted = true;
+                self.is_copy = decoded(value).is_some_and(|reasons| reasons.as_bytes() == COPY_REASON);
+            }
             "replaced" => self.has_replaced_files = true,
             "awaits_log" => self.awaits_log = true,
             "database" => self.database = Some(value.to_owned()),

@@ -10,8 +10,8 @@ use super::probe::{file_of_unit, unit_file};
 use super::protocol::NodeSpec;
 use super::state::{self, Unit};
 use super::{accounts, selinux};
-use crate::base::durable;
 use crate::base::trust::is_protected;
+use crate::base::{durable, pinned};
 
 /// Shell functions about what a unit runs, and what depends on it.
 pub(crate) const FUNCTIONS: &str = include_str!("units.sh");
@@ -212,7 +212,7 @@ fn install(node: &NodeSpec, content: &str, changed: &mut Vec<String>) -> Done<()
 }
 
 /// The first systemd that knows `ReadWritePaths=` and `ProtectSystem=strict`.
-const STRICT_SINCE: u32 = 232;
+const STRICT_SINCE_VERSION: u32 = 232;
 
 fn old_systemd_drop_in(unit_file: &str) -> String {
     format!("{unit_file}.d/zkctl-old-systemd.conf")
@@ -243,7 +243,7 @@ fn adapt(node: &NodeSpec, unit_file: &str, unit: &str) -> Done<bool> {
         String::from_utf8_lossy(&said).split_whitespace().nth(1).and_then(|word| word.parse::<u32>().ok());
     let (for_old, for_logs) = (old_systemd_drop_in(unit_file), logs_drop_in(unit_file));
     let (wanted, text, unwanted) = match version {
-        Some(..STRICT_SINCE) => (for_old, for_old_systemd(unit, selinux::is_enabled()), for_logs),
+        Some(..STRICT_SINCE_VERSION) => (for_old, for_old_systemd(unit, selinux::is_enabled()), for_logs),
         _ => (for_logs, making_log_directory(node)? + &linked_databases(node), for_old),
     };
     Ok(write(&wanted, text, 0o644, None)? | remove(Path::new(&unwanted))?)
@@ -266,10 +266,12 @@ fn making_log_directory(node: &NodeSpec) -> Done<String> {
 }
 
 /// Lets the server write to a `version-2` that is a link to another disk, and so lies outside of the unit's `ReadWritePaths=`.
+/// The server's account can make such a link, so only those count through which root would write.
 fn linked_databases(node: &NodeSpec) -> String {
-    let databases = [&node.data, &node.txlog].map(|dir| Path::new(dir).join("version-2"));
-    let targets =
-        databases.iter().filter(|path| path.is_symlink()).filter_map(|link| fs::canonicalize(link).ok());
+    let databases = [&node.data, &node.txlog].map(|dir| format!("{dir}/version-2"));
+    let links = databases.iter().filter(|path| Path::new(path).is_symlink());
+    let links = links.filter(|link| !accounts::is_behind_untrusted_link(node, link));
+    let targets = links.filter_map(|link| Some(pinned::open(link).ok()?.location));
     targets
         .map(|target| format!("ReadWritePaths={}\n", unit_word(&format!("-{}", target.display()))))
         .collect()
@@ -348,4 +350,36 @@ fn enable_lingering() -> Done<bool> {
          logout. Enabling lingering failed: {why}; run `loginctl enable-linger {me}` as root on this \
          host"
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::{lchown, symlink};
+
+    use super::*;
+
+    #[test]
+    fn the_servers_account_gets_write_access_only_to_its_own_files_by_a_link() {
+        // Only root can give files to other users.
+        if !rustix::process::geteuid().is_root() {
+            return;
+        }
+        let place = crate::base::scratch::dir("linked");
+        let (link, disk) = (place.join("version-2"), fs::canonicalize(&*place).unwrap().join("disk"));
+        fs::create_dir(&disk).unwrap();
+        symlink(&disk, &link).unwrap();
+        let (data, txlog) = (place.display().to_string(), disk.display().to_string());
+        let node = NodeSpec { data, txlog, user: Some("4001".into()), ..NodeSpec::default() };
+        for (link_owner, disk_owner, is_writable) in
+            [(0, 0, true), (0, 4001, true), (4001, 4001, true), (4001, 0, false), (4002, 4002, false)]
+        {
+            lchown(&link, Some(link_owner), None).unwrap();
+            lchown(&disk, Some(disk_owner), None).unwrap();
+            assert_eq!(
+                linked_databases(&node).contains(&node.txlog),
+                is_writable,
+                "{link_owner} {disk_owner}"
+            );
+        }
+    }
 }

@@ -1,4 +1,4 @@
-//! The files of a node that exist, and whose text its host could not send. `transport/storage.sh` says which files exist, because
+//! The files of a node that exist, and whose text its host could not send. `storage.sh` says which files exist, because
 //! `NodeFacts` has `None` for an absent file and for an unreadable one.
 
 use std::collections::BTreeMap;

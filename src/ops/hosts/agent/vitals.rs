@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use super::protocol::{Answer, NodeFacts, NodeSpec};
-use super::{Mntr, Mode, Srvr, process, static_settings};
+use super::{Mntr, Mode, Srvr, sockets, static_settings};
 use zkctl_client::WordError;
 use zkctl_proto::vitals::{CrowdedAddress, Election, LISTED_MAX, LargeItem, LargeKind, REQUEST, Vitals};
 use zkctl_proto::wire::words::ServerReport;
@@ -85,10 +85,11 @@ fn crowded(hosts: impl Iterator<Item = String>, limit: u64) -> Vec<CrowdedAddres
 }
 
 /// Adds what the server's host shows, whatever the whitelist is.
-pub(super) fn complete_on_host(vitals: &mut Vitals, node: &NodeSpec, facts: &NodeFacts, port: u16) {
+pub(super) fn complete_on_host(facts: &mut NodeFacts, node: &NodeSpec, port: u16) {
     if facts.process.is_none() {
         return;
     }
+    let vitals = &mut facts.vitals;
     if vitals.election.is_none() {
         let written =
             fs::metadata(format!("{}/version-2/currentEpoch", node.data)).and_then(|file| file.modified());
@@ -99,7 +100,7 @@ pub(super) fn complete_on_host(vitals: &mut Vitals, node: &NodeSpec, facts: &Nod
         static_settings(facts.zoo_cfg.as_deref()).map_or(0, |config| u64::from(config.max_client_cnxns));
     let has_few = matches!(&facts.answer, Answer::Serving(srvr) if srvr.connections <= limit);
     if limit > 0 && !has_few && vitals.crowded.iter().all(|crowded| crowded.address.is_none()) {
-        let found = crowded(process::clients_of(node, port).iter().map(ToString::to_string), limit);
+        let found = crowded(sockets::clients_of(node, port).iter().map(ToString::to_string), limit);
         if !found.is_empty() {
             vitals.crowded = found;
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use super::{ANSWER, NodeView};
+use super::{ANSWER_TIMEOUT, NodeView};
 use crate::hosts::agent::protocol::Answer;
 use crate::hosts::agent::{Mode, Srvr};
 use crate::hosts::transport::{Fleet, Transport};
@@ -21,7 +21,7 @@ impl ClientPorts {
         for node in nodes {
             let transport = Arc::clone(transport);
             tasks.spawn(async move {
-                match transport.ask_server(&node.address, node.client_port, ANSWER).await {
+                match transport.ask_server(&node.address, node.client_port, ANSWER_TIMEOUT).await {
                     Answer::Serving(srvr) => Some((node.name, srvr)),
                     _ => None,
                 }

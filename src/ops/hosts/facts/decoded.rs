@@ -9,7 +9,7 @@ use serde_json::error::Category;
 
 use super::{ClusterFile, Fact, MemberHistory};
 use crate::hosts::agent::protocol::{NodeFacts, NodeSpec};
-use crate::hosts::agent::{NodeFile, UnreadableFiles, configuration, static_settings};
+use crate::hosts::agent::{NodeFile, configuration, static_settings};
 use crate::inventory::normal;
 use zkctl_proto::config::{MemberList, Properties, ServerConfig, my_id_from_text};
 use zkctl_proto::ids::Sid;
@@ -18,7 +18,6 @@ use zkctl_proto::ids::Sid;
 #[derive(Clone, Debug)]
 pub struct Facts {
     sent: NodeFacts,
-    unreadable: UnreadableFiles,
     decoded: Arc<OnceLock<Decoded>>,
 }
 
@@ -41,16 +40,12 @@ pub(crate) struct Decoded {
 }
 
 impl Facts {
-    pub(super) fn new(sent: NodeFacts, unreadable: UnreadableFiles) -> Facts {
-        Facts { sent, unreadable, decoded: Arc::default() }
-    }
-
     pub(crate) fn decoded(&self) -> &Decoded {
         self.decoded.get_or_init(|| self.decode())
     }
 
     fn text(&self, file: NodeFile) -> Fact<&str> {
-        match self.unreadable.get(&file) {
+        match self.sent.unreadable_files.get(&file) {
             Some(why) => Fact::Unreadable(why.clone()),
             None => file.text_in(&self.sent).into(),
         }
@@ -113,7 +108,7 @@ fn from_json<T: DeserializeOwned>(text: &str) -> Result<T, String> {
 
 impl From<NodeFacts> for Facts {
     fn from(sent: NodeFacts) -> Facts {
-        Facts::new(sent, UnreadableFiles::new())
+        Facts { sent, decoded: Arc::default() }
     }
 }
 

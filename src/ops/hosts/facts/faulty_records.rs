@@ -28,7 +28,7 @@ impl NodeView {
         if !self.in_inventory || self.judgement.finding.is_some() {
             return Vec::new();
         }
-        let fix = match self.extra.unreadable_files.is_empty() {
+        let fix = match self.facts.iter().all(|facts| facts.unreadable_files.is_empty()) {
             true => advice!("`{}` writes it anew", zkctl!("deploy")),
             false => advice!("let the ssh user read it, or run `{}` to write it anew", zkctl!("deploy")),
         };

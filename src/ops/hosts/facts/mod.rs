@@ -34,7 +34,7 @@ pub(crate) use standing::{Judgement, Standing};
 use self::search::Whereabouts;
 use super::agent::earlier_wording::Silence;
 use super::agent::protocol::{Answer, HostFacts, NodeFacts, NodeSpec, ProcessFacts};
-use super::agent::{ExtraFacts, Mode, OldUnit, Srvr, Storage, working_directory};
+use super::agent::{Mode, OldUnit, Sibling, Srvr, Storage, UntrustedUser, working_directory};
 use super::transport::{Found, NoFacts, Target};
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
@@ -46,9 +46,9 @@ use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Zxid;
 
 /// Timeout of each query while facts are gathered.
-pub const ANSWER: Duration = Duration::from_millis(1500);
+pub const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Time limit for commands that only read, so that `status` ends within two seconds even with a dead host or a hung server.
-pub(crate) const GLANCE: Duration = Duration::from_millis(1800);
+pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_millis(1800);
 /// Why nothing is known of a node.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Unreachable {
@@ -57,15 +57,32 @@ pub struct Unreachable {
     pub is_connected: bool,
     /// The server's response to `srvr` from the operator's machine. Only `status` queries it.
     pub srvr: Option<Srvr>,
+    /// Whether `check` reports an error instead of a warning, as for missing permissions, which do not pass by themselves.
+    pub(crate) fails_check: bool,
+    pub(crate) untrusted_user: Option<Box<UntrustedUser>>,
 }
 
 impl Unreachable {
     pub fn new(reason: String) -> Unreachable {
-        Unreachable { reason, is_connected: false, srvr: None }
+        Unreachable { reason, is_connected: false, srvr: None, fails_check: false, untrusted_user: None }
     }
 
     pub(crate) fn without_answer(reason: String) -> Unreachable {
         Unreachable { is_connected: true, ..Unreachable::new(reason) }
+    }
+
+    /// Why nothing may be concluded from the facts that a host has sent.
+    fn despite(sent: &NodeFacts) -> Option<Unreachable> {
+        if let Some(untrusted_user) = &sent.untrusted_user {
+            let unknown = Unreachable::without_answer(untrusted_user.finding().to_string());
+            return Some(Unreachable { untrusted_user: Some(Box::new(untrusted_user.clone())), ..unknown });
+        }
+        let mut unknown = Unreachable::without_answer(sent.unknown.clone()?);
+        if sent.storage.as_ref().is_some_and(|storage| storage.unreadable.is_some()) {
+            unknown.reason += "; set `ssh.become: sudo`, or give the ssh user access";
+            unknown.fails_check = true;
+        }
+        Some(unknown)
     }
 }
 
@@ -89,8 +106,6 @@ pub struct NodeView {
     /// The host's facts, without `nodes`.
     pub host: HostFacts,
     pub facts: Result<Facts, Unreachable>,
-    /// If `facts` are unknown, it has at most the reason: `stranger`, or `storage` with an unreadable path.
-    pub(crate) extra: ExtraFacts,
     pub(crate) whereabouts: Whereabouts,
     pub(crate) judgement: Judgement,
 }
@@ -115,30 +130,36 @@ impl NodeView {
 }
 
 impl NodeView {
-    /// A node of the inventory, from facts as its host has sent them. If a part cannot be decoded, the node's facts are unknown.
-    pub(crate) fn new(node: Node, host: HostFacts, mut facts: Result<NodeFacts, Unreachable>) -> NodeView {
-        let mut extra = ExtraFacts::default();
-        if let Ok(sent) = &mut facts {
-            match (ExtraFacts::take_from(sent), sent.unknown.clone()) {
-                (decoded, Some(mut why)) => {
-                    extra.storage =
-                        decoded.ok().and_then(|it| it.storage).filter(|it| it.unreadable.is_some());
-                    if extra.storage.is_some() {
-                        why += "; set `ssh.become: sudo`, or give the ssh user access";
-                    }
-                    facts = Err(Unreachable::without_answer(why));
-                }
-                (Ok(ExtraFacts { stranger: Some(stranger), .. }), None) => {
-                    facts = Err(Unreachable::without_answer(stranger.finding().to_string()));
-                    extra.stranger = Some(stranger);
-                }
-                (Ok(decoded), None) => extra = decoded,
-                (Err(why), None) => facts = Err(Unreachable::without_answer(why)),
-            }
-        }
-        let facts = facts.map(|sent| Facts::new(sent, extra.unreadable_files.clone()));
+    /// A node of the inventory, with the facts that its host has sent.
+    pub(crate) fn new(node: Node, host: HostFacts, facts: Result<NodeFacts, Unreachable>) -> NodeView {
+        let facts = match facts.as_ref().ok().and_then(Unreachable::despite) {
+            Some(unknown) => Err(unknown),
+            None => facts.map(Facts::from),
+        };
         let (whereabouts, judgement) = Default::default();
-        NodeView { node, in_inventory: true, host, facts, extra, whereabouts, judgement }
+        NodeView { node, in_inventory: true, host, facts, whereabouts, judgement }
+    }
+
+    /// Makes the facts unknown, because the search for the node's directory has had no result.
+    pub(crate) fn discard_facts(&mut self, reason: String) {
+        let unknown = Unreachable::without_answer(reason);
+        self.facts = Err(match &self.facts {
+            Ok(_) => Unreachable { fails_check: true, ..unknown },
+            Err(before) => Unreachable {
+                fails_check: before.fails_check,
+                untrusted_user: before.untrusted_user.clone(),
+                ..unknown
+            },
+        });
+    }
+
+    /// The other user who has records or a server in the node's place.
+    pub(crate) fn untrusted_user(&self) -> Option<&UntrustedUser> {
+        self.facts.as_ref().err()?.untrusted_user.as_deref()
+    }
+
+    pub(crate) fn siblings(&self) -> &[Sibling] {
+        self.facts.as_ref().map_or(&[], |facts| &facts.siblings)
     }
 
     pub(crate) fn process(&self) -> Option<&ProcessFacts> {
@@ -194,7 +215,7 @@ impl NodeView {
 
     /// `None` if it is unknown what the node's directories hold.
     pub(crate) fn storage(&self) -> Option<&Storage> {
-        self.extra.storage.as_ref().filter(|storage| storage.unreadable.is_none())
+        self.facts.as_ref().ok()?.storage.as_ref().filter(|storage| storage.unreadable.is_none())
     }
 
     pub(crate) fn has_data(&self) -> bool {
@@ -271,7 +292,7 @@ impl NodeView {
 
     /// How the unit of the Apache ZooKeeper that zkctl's server has replaced is still in use.
     pub(crate) fn old_unit_problem(&self) -> Option<Finding> {
-        let how = match self.extra.old_unit? {
+        let how = match self.facts.as_ref().ok()?.old_unit? {
             OldUnit::Enabled => "is enabled again",
             OldUnit::Required => "would be started by a unit that depends on it",
         };
@@ -397,7 +418,9 @@ impl NodeView {
 
     /// Whether the server stays out of the ensemble until its disk has room.
     pub(crate) fn waits_for_room(&self) -> bool {
-        self.is_running() && self.service() == Service::No && self.extra.vitals.is_disk_full
+        self.is_running()
+            && self.service() == Service::No
+            && self.facts.as_ref().is_ok_and(|facts| facts.vitals.is_disk_full)
     }
 
     /// Whether a write was acknowledged through this server just now.

@@ -45,8 +45,8 @@ pub(crate) struct OtherUsers {
     pub(crate) login: String,
     /// The user as whom the server runs.
     pub(crate) runs_as: String,
-    /// A stranger's files among those that zkctl would run, believe or take over.
-    pub(crate) strangers_files: Vec<Held>,
+    /// An untrusted user's files among those that zkctl would run, believe or take over.
+    pub(crate) untrusted_files: Vec<Held>,
     /// Links that zkctl does not write through, on the way to the node's files.
     pub(crate) links: Vec<Held>,
     /// The same on the way to an installation that zkctl did not make. A mere start writes nothing there.
@@ -113,7 +113,7 @@ pub(crate) fn command(view: &NodeView, unit: &str, spots: SpotsOf) -> Command {
         ask("own", vec![paths.base(), uploads.clone(), paths.dir.clone()]);
         ask("own_entries", vec![uploads, paths.programs(), paths.dir.clone(), paths.conf()]);
     }
-    let launch_files = match node.service.start_method().filter(|_| node.is_foreign()) {
+    let launch_files = match node.service.apache.clone().filter(|_| node.is_foreign()) {
         Some(StartMethod::Unit(unit)) if node.service.scope == Scope::System => {
             ask("unit", vec![unit]);
             Vec::new()
@@ -160,7 +160,7 @@ impl OtherUsers {
 
     fn add(&mut self, kind: &str, entry: Held, position: &str) {
         let opening = match kind {
-            "stranger" => return add_once(&mut self.strangers_files, entry),
+            "untrusted_user" => return add_once(&mut self.untrusted_files, entry),
             "link" if position == "configured" => return add_once(&mut self.links_of_installation, entry),
             "link" => return add_once(&mut self.links, entry),
             "needs_root" => return add_once(&mut self.needs_root, entry),

@@ -9,7 +9,7 @@ login=$(id -un)
 runs_as=${server_users:-${unit_user:-$login}}
 echo "login $login"
 echo "runs_as $runs_as"
-print_stranger() { ! is_strangers "$1" || echo "stranger $(name_of "${stranger:?}") - $1"; }
+print_untrusted_user() { ! has_untrusted_owner "$1" || echo "untrusted_user $(name_of "${untrusted_user:?}") - $1"; }
 # Prints the links on the way to $1 that zkctl does not write through. $2 says when it would write there.
 print_links() {
   walk "$1" links && [ -n "${way:-}" ] || return 0
@@ -43,8 +43,8 @@ case $spots_of:$runs_as in all:* | root:root) wants_spots=yes ;; *) wants_spots=
 while [ $# -gt 0 ]; do
   case $wants_spots:$1 in :of_* | :jars | :unit) shift 2 && continue ;; esac
   case $1 in
-    own) print_stranger "$2" ;;
-    own_entries) for entry in "$2"/* "$2"/.zkctl*; do print_stranger "$entry"; done ;;
+    own) print_untrusted_user "$2" ;;
+    own_entries) for entry in "$2"/* "$2"/.zkctl*; do print_untrusted_user "$entry"; done ;;
     written) print_links "$2" always ;;
     configured) print_links "$2" configured ;;
     written_by_server)

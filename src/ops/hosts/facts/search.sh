@@ -19,7 +19,7 @@ shift 3
   is_record "$dir/conf/zkctl-node.json" || continue
   is_record "$dir/conf/zkctl-cluster.json" || continue
   # The owner of the directory could exchange the files after they were examined.
-  ! is_strangers "$dir/conf" || continue
+  ! has_untrusted_owner "$dir/conf" || continue
   echo "node $dir"
   print_file node_file "$dir/conf/zkctl-node.json"
   print_file cluster_file "$dir/conf/zkctl-cluster.json"

@@ -1,5 +1,5 @@
 # Finds the jobs that start Apache ZooKeeper or look for its process by name: those of cron, monit, systemd's timers and rc.local, and
-# scripts that run in a loop. It reads them and the scripts that they name, and runs none. A stranger's job is not read.
+# scripts that run in a loop. It reads them and the scripts that they name, and runs none. An untrusted user's job is not read.
 
 # Reads a job or script in directory $1, of a user with the home $2; $3 is the server's unit. Prints `found`, or else the paths that
 # its words may stand for.
@@ -145,7 +145,7 @@ timer_jobs() {
 
 # Scripts that run now, and sleep in a loop.
 looping_jobs() {
-  # One pass leaves out strangers' processes, however many there are.
+  # One pass leaves out untrusted users' processes, however many there are.
   uids=$(for user in root "$(id -u)" ${SUDO_UID:-} ${server_users:-}; do id -u "$user"; done | tr '\n' '|')
   processes_with '^([^ ]*/)?((ba|da|a|k|z)?sh|python[0-9.]*|perl)$' | sed 's|.*|/proc/&/status|' |
     xargs grep -lE "^Uid:[[:space:]](${uids%|})[[:space:]]" /dev/null | cut -d / -f 3 | while read -r pid; do

@@ -3,7 +3,7 @@ trust_server '' 'zkctl-*' ''
 # shellcheck disable=SC2317 # choose_place calls it
 print_logs() {
   for file in "$1.1" "$1"; do
-    [ ! -f "$file" ] || is_strangers "$file" || cat "$file" || exit
+    [ ! -f "$file" ] || has_untrusted_owner "$file" || cat "$file" || exit
   done
   return 1
 }

@@ -9,7 +9,7 @@ use tokio::sync::OnceCell;
 
 use super::fleet::NoFacts;
 use super::keyring::Keyring;
-use super::login::{JumpHostGate, Refusal};
+use super::login::{JumpHostGate, RecentFailure};
 use super::ssh::{Remote, Target};
 use super::{Host, Reply, Transport};
 use crate::base::support::locked;
@@ -77,7 +77,7 @@ pub(super) struct LoginMemory {
     /// By ProxyJump or ProxyCommand.
     pub(super) gates: Table<(String, Ssh), JumpHostGate>,
     /// By host.
-    pub(super) refused_logins: Table<(String, Ssh), Refusal>,
+    pub(super) refused_logins: Table<(String, Ssh), RecentFailure>,
     /// Why sudo cannot be used, by host.
     pub(super) refused_sudo: Table<(String, Ssh), OnceCell<String>>,
     /// By the value of `ssh.become_password`.

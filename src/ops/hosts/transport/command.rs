@@ -4,6 +4,9 @@ use std::path::PathBuf;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+/// The part of the prelude that finds a protected program. It is all that a script needs to run the agent.
+pub(super) const PROTECTED_PATHS: &str = include_str!("protected.sh");
+
 /// What a command reads on its standard input.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Input {
@@ -39,7 +42,7 @@ impl Command {
         Command::new(head.into_iter().chain(values.into_iter().map(Into::into)))
     }
 
-    /// Like `script`, for one of the crate's `.sh` files. It can call the functions of `prelude.sh` and `trust.sh`.
+    /// Like `script`, for one of the crate's `.sh` files. It can call the functions of `prelude.sh`, `protected.sh` and `trust.sh`.
     pub(crate) fn host_script<S: Into<String>>(
         script: &'static str,
         values: impl IntoIterator<Item = S>,
@@ -52,8 +55,9 @@ impl Command {
         parts: &[&str],
         values: impl IntoIterator<Item = S>,
     ) -> Command {
-        static PRELUDE: LazyLock<String> =
-            LazyLock::new(|| without_comments(&[include_str!("prelude.sh"), include_str!("trust.sh")]));
+        static PRELUDE: LazyLock<String> = LazyLock::new(|| {
+            without_comments(&[include_str!("prelude.sh"), PROTECTED_PATHS, include_str!("trust.sh")])
+        });
         Command::script(&[PRELUDE.as_str(), &parts.concat()].concat(), values)
     }
 
@@ -83,6 +87,13 @@ impl Command {
     pub fn timeout(mut self, timeout: Duration) -> Command {
         self.timeout = timeout;
         self
+    }
+
+    /// Runs the command as a child of the agent, without input or timeout. Returns its output if it has succeeded.
+    pub(crate) fn output_here(&self) -> Option<String> {
+        let (program, arguments) = self.words.split_first()?;
+        let output = std::process::Command::new(program).args(arguments).output().ok()?;
+        String::from_utf8(output.stdout).ok().filter(|_| output.status.success())
     }
 }
 

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::client::SshClient;
 use super::command::{Command, Output};
-use super::login::{SLOW, limit, log_in};
+use super::login::{LOGIN_NOTICE_DELAY, limit, log_in};
 use super::login_log::Phase;
 use super::shell::{Mark, Privilege, Process, line, within};
 use super::ssh_errors::LoginError;
@@ -21,7 +21,7 @@ use crate::inventory::{Become, Ssh};
 /// Maximum concurrent commands per host; further ones wait. By default sshd allows ten sessions on a connection.
 pub(super) const COMMANDS_AT_ONCE: usize = 6;
 /// The pauses before a refused session is asked for again. sshd counts the last one until its channel has closed.
-const AFTER_REFUSAL: [Duration; 3] =
+const PAUSES_AFTER_REFUSAL: [Duration; 3] =
     [Duration::from_millis(20), Duration::from_millis(60), Duration::from_millis(200)];
 
 pub(super) enum Started {
@@ -132,7 +132,7 @@ impl Connection {
 
     async fn with_progress<T>(&self, work: impl Future<Output = T>) -> T {
         tokio::pin!(work);
-        if let Ok(done) = timeout(SLOW, &mut work).await {
+        if let Ok(done) = timeout(LOGIN_NOTICE_DELAY, &mut work).await {
             return done;
         }
         self.client
@@ -157,7 +157,7 @@ impl Connection {
             self.is_narrow.store(true, Ordering::Relaxed);
         }
         let all = slots.acquire_many(COMMANDS_AT_ONCE as u32).await.map_err(|e| e.to_string())?;
-        for pause in AFTER_REFUSAL {
+        for pause in PAUSES_AFTER_REFUSAL {
             if let Some(process) = open().await? {
                 return Ok((process, all));
             }

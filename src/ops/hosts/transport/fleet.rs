@@ -21,13 +21,13 @@ use crate::inventory::{Ensemble, Node};
 /// Concurrent ssh logins per local core. A login costs CPU here too: of fifty at once, many would time out.
 const LOGINS_PER_CORE: usize = 4;
 /// A server has at least this long to answer.
-const ANSWER_MIN: Duration = Duration::from_secs(1);
+const ANSWER_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 /// Allowance for a command's round trip.
-const COMMAND: Duration = Duration::from_millis(300);
+const ROUND_TRIP_TIME: Duration = Duration::from_millis(300);
 /// Timeout for taking a host's locks.
-const LOCK: Duration = Duration::from_secs(20);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(20);
 /// A lag that no request reaches before its own timeout.
-const UNLIMITED: Duration = Duration::from_secs(24 * 3600);
+const UNLIMITED_LAG: Duration = Duration::from_secs(24 * 3600);
 
 type Connected = Result<Arc<dyn Host>, NoFacts>;
 
@@ -45,7 +45,7 @@ impl FactsTimeout {
     fn for_answer(self) -> Duration {
         match self {
             FactsTimeout::ForAnswers(within) => within,
-            FactsTimeout::InAll(within) => within.saturating_sub(COMMAND).max(ANSWER_MIN),
+            FactsTimeout::InAll(within) => within.saturating_sub(ROUND_TRIP_TIME).max(ANSWER_TIMEOUT_MIN),
         }
     }
 }
@@ -135,14 +135,12 @@ impl Fleet {
     ) -> Found {
         let (mut requests, hosts) = (Requests::default(), by_host(ensemble, nodes));
         for (at, (target, here)) in hosts.iter().cloned().enumerate() {
-            let base = here[0].paths.base();
             let with_java = here.iter().find(|node| node.needs_java());
             let request = ProbeRequest {
                 schema: SCHEMA,
                 nodes: here.iter().map(|node| NodeSpec::for_request(ensemble, node)).collect(),
                 session,
                 timeout_ms: timeout.for_answer().as_millis() as u64,
-                names: Vec::new(),
                 java: with_java.map(|node| node.apache.java.clone().unwrap_or_default()),
                 certificates: ensemble.tls.is_some(),
             };
@@ -153,10 +151,10 @@ impl Fleet {
             };
             // An open connection does not notice that its host has gone. A login has its own timeouts, and may prompt.
             let is_open = locked(&self.hosts).get(&target).is_some_and(Result::is_ok);
-            let lag = within.filter(|_| is_open).map_or(UNLIMITED, |within| within + LAG);
+            let lag = within.filter(|_| is_open).map_or(UNLIMITED_LAG, |within| within + LAG);
             requests.send(at, lag, async move {
                 Ok(match fleet.connect(&target, within).await {
-                    Ok(host) => host.survey(&base, &request).await.map_err(NoFacts::Unanswered),
+                    Ok(host) => host.survey(&request).await.map_err(NoFacts::Unanswered),
                     Err(why) => Err(why),
                 })
             });
@@ -239,9 +237,9 @@ impl Fleet {
             let name = |at: usize| here.get(at).map(|n| n.name.clone()).unwrap_or_default();
             let host = self.host(&target).await.map_err(|e| (name(0), LockError::Failed(e)))?;
             let dirs: Vec<&str> = here.iter().map(|n| n.paths.dir.as_str()).collect();
-            let taken = tokio::time::timeout(LOCK, host.lock(&dirs, who)).await;
+            let taken = tokio::time::timeout(LOCK_TIMEOUT, host.lock(&dirs, who)).await;
             let taken = taken.unwrap_or_else(|_| {
-                Err((0, LockError::Failed(format!("nothing came back within {} s", LOCK.as_secs()))))
+                Err((0, LockError::Failed(format!("nothing came back within {} s", LOCK_TIMEOUT.as_secs()))))
             });
             let lock = Arc::new(taken.map_err(|(at, error)| (name(at), error))?);
             let mut known = locked(&self.locks);

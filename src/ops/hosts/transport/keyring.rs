@@ -12,7 +12,7 @@ use super::client::{Table, Terminal};
 use crate::base::support::locked;
 
 /// After this many wrong answers in a row, the operator is not asked again.
-const TRIES: usize = 3;
+const TRIES_MAX: usize = 3;
 
 /// What a secret is for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,12 +62,12 @@ impl Attempt {
         }
         let secret = match &mut self.turn {
             None => self.known()?,
-            Some(unconfirmed) if **unconfirmed >= TRIES => return None,
+            Some(unconfirmed) if **unconfirmed >= TRIES_MAX => return None,
             Some(unconfirmed) => {
                 let refused = if self.tried.is_empty() { "" } else { "That was not accepted. " };
                 let typed = terminal.ask(&format!("{refused}{prompt}"), echo).await;
                 let typed = typed.filter(|typed| !typed.is_empty());
-                **unconfirmed = if typed.is_some() { **unconfirmed + 1 } else { TRIES };
+                **unconfirmed = if typed.is_some() { **unconfirmed + 1 } else { TRIES_MAX };
                 typed?
             }
         };
@@ -84,7 +84,7 @@ impl Attempt {
 
     /// Whether the last secret has used up the tries, so that the lack of another prompt proves nothing.
     pub(super) fn is_last_try(&self) -> bool {
-        self.tried.len() >= TRIES
+        self.tried.len() >= TRIES_MAX
     }
 
     /// Records that the last secret was accepted.

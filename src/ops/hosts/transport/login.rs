@@ -25,24 +25,24 @@ use crate::base::support::locked;
 use crate::inventory::Ssh;
 
 /// Default timeout for a host to accept the connection, and the least one behind a jump host, which also resolves the name.
-const ACCEPT: Duration = Duration::from_secs(5);
+const ACCEPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout where ssh does not show whether the host has accepted the connection.
-const APPROACH: Duration = Duration::from_secs(15);
+const APPROACH_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for each stage of a login after the host has accepted the connection.
-const LOGIN: Duration = Duration::from_secs(30);
+const LOGIN_STAGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for sshd's first line if the caller is in a hurry: the kernel of a hung host still accepts connections.
-const GREETING: Duration = Duration::from_secs(3);
+const GREETING_TIMEOUT: Duration = Duration::from_secs(3);
 /// After this long, the operator is told that a login is being waited for.
-pub(super) const SLOW: Duration = Duration::from_millis(1500);
+pub(super) const LOGIN_NOTICE_DELAY: Duration = Duration::from_millis(1500);
 /// Concurrent logins to a jump host. From ten on, sshd drops some (`MaxStartups`).
-const AT_GATE: usize = 6;
+const JUMP_HOST_LOGINS_MAX: usize = 6;
 /// The pauses before a connection that sshd has dropped is tried again.
-const AFTER_DROP: [Duration; 3] =
+const PAUSES_AFTER_DROP: [Duration; 3] =
     [Duration::from_millis(200), Duration::from_millis(600), Duration::from_millis(1500)];
 /// How long a host that has refused a key is not tried again. Repeated failures get this machine banned.
-const AFTER_DENIAL: Duration = Duration::from_secs(60);
+const PAUSE_AFTER_DENIAL: Duration = Duration::from_secs(60);
 /// How long the failure of a jump host stands for all hosts behind it.
-const AFTER_GATE_FAILURE: Duration = Duration::from_secs(1);
+const PAUSE_AFTER_JUMP_HOST_FAILURE: Duration = Duration::from_secs(1);
 
 /// A master connection. It ends when the last `Session` is dropped, or after two idle minutes.
 pub(super) struct Master {
@@ -55,9 +55,9 @@ pub(super) struct Master {
 
 /// A failed login that is not repeated for a while: its error, and until when it stands (`None`: permanently).
 #[derive(Default)]
-pub(super) struct Refusal(Mutex<Option<(LoginError, Option<Instant>)>>);
+pub(super) struct RecentFailure(Mutex<Option<(LoginError, Option<Instant>)>>);
 
-impl Refusal {
+impl RecentFailure {
     fn check(&self) -> Result<(), LoginError> {
         match &*locked(&self.0) {
             Some((why, until)) if until.is_none_or(|until| Instant::now() < until) => Err(why.clone()),
@@ -74,7 +74,7 @@ impl Refusal {
 pub(super) struct JumpHostGate {
     turns: Semaphore,
     is_open: AtomicBool,
-    refusal: Refusal,
+    failure: RecentFailure,
 }
 
 impl Default for JumpHostGate {
@@ -82,7 +82,7 @@ impl Default for JumpHostGate {
         JumpHostGate {
             turns: Semaphore::new(1),
             is_open: AtomicBool::new(false),
-            refusal: Refusal::default(),
+            failure: RecentFailure::default(),
         }
     }
 }
@@ -90,7 +90,7 @@ impl Default for JumpHostGate {
 impl JumpHostGate {
     fn open(&self) {
         if !self.is_open.swap(true, Ordering::Relaxed) {
-            self.turns.add_permits(AT_GATE - 1);
+            self.turns.add_permits(JUMP_HOST_LOGINS_MAX - 1);
         }
     }
 }
@@ -99,10 +99,10 @@ impl JumpHostGate {
 pub(super) fn limit(ssh: &Ssh, within: Option<Duration>, phase: Phase) -> Duration {
     let given = ssh.connect_timeout_s.map(|seconds| Duration::from_secs(seconds.into()));
     match phase {
-        Phase::Dialing => given.or(within).unwrap_or(ACCEPT),
-        Phase::Relaying => given.unwrap_or(ACCEPT),
-        Phase::Approaching => given.unwrap_or_default().max(APPROACH),
-        Phase::LoggingIn => given.unwrap_or_default().max(LOGIN),
+        Phase::Dialing => given.or(within).unwrap_or(ACCEPT_TIMEOUT),
+        Phase::Relaying => given.unwrap_or(ACCEPT_TIMEOUT),
+        Phase::Approaching => given.unwrap_or_default().max(APPROACH_TIMEOUT),
+        Phase::LoggingIn => given.unwrap_or_default().max(LOGIN_STAGE_TIMEOUT),
     }
 }
 
@@ -115,7 +115,7 @@ pub(super) async fn log_in(
 ) -> Result<Master, LoginError> {
     let refusal = client.memory.refused_logins.get((host.to_owned(), ssh.clone()));
     refusal.check()?;
-    let settings = timeout(LOGIN, Settings::of(client, host, ssh)).await;
+    let settings = timeout(LOGIN_STAGE_TIMEOUT, Settings::of(client, host, ssh)).await;
     let mut settings = settings
         .map_err(|_| "`ssh -G` does not finish; does a `Match exec` in your ssh configuration hang?")??;
     let gate = settings.host.proxy.as_ref().map(|proxy| {
@@ -128,13 +128,13 @@ pub(super) async fn log_in(
         gate
     });
     let mut turn = None;
-    let mut pauses = AFTER_DROP.into_iter();
+    let mut pauses = PAUSES_AFTER_DROP.into_iter();
     loop {
         if let Some(gate) = &gate {
             if turn.is_none() {
                 turn = gate.turns.acquire().await.ok().map(|permit| (&**gate, permit));
             }
-            gate.refusal.check()?;
+            gate.failure.check()?;
         }
         let mut login = Login::new(client, host, ssh, &settings, within);
         let why = match login.run(&mut turn).await {
@@ -151,13 +151,13 @@ pub(super) async fn log_in(
             sleep(pause).await;
             continue;
         }
-        let at_gate = turn.as_ref().filter(|_| log.has_dialed).map(|(gate, _)| &gate.refusal);
+        let at_gate = turn.as_ref().filter(|_| log.has_dialed).map(|(gate, _)| &gate.failure);
         if has_asked_for_password && !log.host.is_empty() {
             at_gate.unwrap_or(&refusal).set(&why, None);
         } else if log.is_denied() {
-            at_gate.unwrap_or(&refusal).set(&why, Some(AFTER_DENIAL));
+            at_gate.unwrap_or(&refusal).set(&why, Some(PAUSE_AFTER_DENIAL));
         } else if let Some(refusal) = at_gate {
-            refusal.set(&why, Some(AFTER_GATE_FAILURE));
+            refusal.set(&why, Some(PAUSE_AFTER_JUMP_HOST_FAILURE));
         }
         return Err(why);
     }
@@ -262,11 +262,12 @@ impl<'a> Login<'a> {
         turn: &mut JumpHostTurn<'_>,
     ) -> Result<(), LoginError> {
         let mut lines = stderr.split(b'\n');
-        let (mut advanced, mut slow, mut is_open) = (Instant::now(), Some(Instant::now() + SLOW), true);
+        let (mut advanced, mut slow, mut is_open) =
+            (Instant::now(), Some(Instant::now() + LOGIN_NOTICE_DELAY), true);
         let status = loop {
             let limit = match self.within {
                 Some(_) if self.log.phase == Phase::LoggingIn && self.log.host.is_empty() => {
-                    limit(self.ssh, Some(GREETING), Phase::Dialing)
+                    limit(self.ssh, Some(GREETING_TIMEOUT), Phase::Dialing)
                 }
                 within => limit(self.ssh, within, self.log.phase),
             };
@@ -284,7 +285,7 @@ impl<'a> Login<'a> {
                         self.answer(prompt).await?;
                     }
                     advanced = Instant::now();
-                    slow = slow.map(|_| advanced + SLOW);
+                    slow = slow.map(|_| advanced + LOGIN_NOTICE_DELAY);
                 }
                 () = sleep_until(slow.unwrap_or(advanced)), if slow.is_some() && self.log.phase != Phase::Dialing => {
                     slow = None;

@@ -15,6 +15,7 @@ mod keyring;
 mod lock;
 mod login;
 mod login_log;
+mod plain_facts;
 mod prelude;
 mod release_archive;
 mod shell;
@@ -55,8 +56,7 @@ pub type Reply<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 /// A connected host.
 pub trait Host: Send + Sync {
     /// Gathers facts. Without an agent it returns fewer.
-    fn survey<'a>(&'a self, base: &'a str, request: &'a ProbeRequest)
-    -> Reply<'a, Result<HostFacts, String>>;
+    fn survey<'a>(&'a self, request: &'a ProbeRequest) -> Reply<'a, Result<HostFacts, String>>;
 
     /// Sends a request to the agent.
     fn ask<'a>(

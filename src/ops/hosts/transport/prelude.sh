@@ -1,5 +1,5 @@
-# Functions for the scripts that run on hosts, under dash, BusyBox or bash. `Command::host_script` puts this file and trust.sh
-# before each.
+# Functions for the scripts that run on hosts, under dash, BusyBox or bash. `Command::host_script` puts this file,
+# protected.sh and trust.sh before each.
 
 # Prints one line: a name that another user has chosen must not add lines to a report. The echo of dash and of some BusyBox builds
 # would also expand backslashes, which a path may contain.

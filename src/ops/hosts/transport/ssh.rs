@@ -1,13 +1,14 @@
 //! Runs commands on a host through the user's own ssh, or on this machine.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use thiserror::Error;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::client::SshClient;
-use super::command::{Command, Input, Output};
+use super::command::{Command, Input, Output, PROTECTED_PATHS, without_comments};
 use super::connection::{COMMANDS_AT_ONCE, Connection, Started};
 use super::heartbeat::LockStart;
 use super::lock::{HostLock, LockError};
@@ -19,9 +20,9 @@ use crate::hosts::agent::protocol::{HostFacts, ProbeRequest, Request, Response};
 use crate::inventory::{self, Ensemble, Node, Ssh};
 
 /// The host enforces a command's timeout. This much later, the host counts as unresponsive.
-const GRACE: Duration = Duration::from_secs(5);
+const UNRESPONSIVE_DELAY: Duration = Duration::from_secs(5);
 /// How often a local sh is started that a signal terminates before its command begins.
-const LOCAL_STARTS: usize = 3;
+const LOCAL_STARTS_MAX: usize = 3;
 
 /// A host and its ssh settings. Nodes with the same target share a connection.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,6 +65,8 @@ pub struct Remote {
     /// `None` for this machine.
     connection: Option<Connection>,
     slots: Semaphore,
+    /// Whether the last survey has found no agent of the current schema. The next survey then needs only one command.
+    pub(super) lacks_current_agent: AtomicBool,
 }
 
 impl Remote {
@@ -86,21 +89,22 @@ impl Remote {
                 Some(Connection::open(client, host, ssh, within).await?)
             }
         };
-        Ok(Remote { host: target.name().to_owned(), connection, slots: Semaphore::new(COMMANDS_AT_ONCE) })
+        Ok(Remote::new(target, connection))
+    }
+
+    fn new(target: &Target, connection: Option<Connection>) -> Remote {
+        let (host, slots) = (target.name().to_owned(), Semaphore::new(COMMANDS_AT_ONCE));
+        Remote { host, connection, slots, lacks_current_agent: AtomicBool::new(false) }
     }
 
     #[cfg(test)]
     pub(super) fn local() -> Remote {
-        Remote {
-            host: Target::Local.name().to_owned(),
-            connection: None,
-            slots: Semaphore::new(COMMANDS_AT_ONCE),
-        }
+        Remote::new(&Target::Local, None)
     }
 
     /// Runs a command to completion.
     pub async fn run(&self, command: Command) -> Result<Output, RemoteError> {
-        let limit = command.timeout + GRACE;
+        let limit = command.timeout + UNRESPONSIVE_DELAY;
         let run = async {
             let (started, _slot) = self.start(&command, true, limit).await?;
             match started {
@@ -161,19 +165,15 @@ async fn start_local(command: &Command, limited: bool) -> Result<Started, String
             return Ok(Started::Running(Box::new(process)));
         }
         let output = process.not_begun().await?;
-        if output.code.is_some() || starts == LOCAL_STARTS {
+        if output.code.is_some() || starts == LOCAL_STARTS_MAX {
             return Ok(Started::Refused(output));
         }
     }
 }
 
 impl Host for Remote {
-    fn survey<'a>(
-        &'a self,
-        base: &'a str,
-        request: &'a ProbeRequest,
-    ) -> Reply<'a, Result<HostFacts, String>> {
-        Box::pin(survey::gather(self, base, request))
+    fn survey<'a>(&'a self, request: &'a ProbeRequest) -> Reply<'a, Result<HostFacts, String>> {
+        Box::pin(survey::gather(self, request))
     }
 
     fn ask<'a>(
@@ -184,9 +184,8 @@ impl Host for Remote {
     ) -> Reply<'a, Result<Response, String>> {
         Box::pin(async move {
             let body = serde_json::to_vec(request).map_err(|e| e.to_string())?;
-            let command = Command::host_script(include_str!("run_agent.sh"), [agent])
-                .input(Input::Bytes(body))
-                .timeout(within);
+            let script = without_comments(&[PROTECTED_PATHS, include_str!("run_agent.sh")]);
+            let command = Command::script(&script, [agent]).input(Input::Bytes(body)).timeout(within);
             let output = self.run(command).await.map_err(|e| e.to_string())?;
             // The response is the last line: a script that the agent runs may print before it.
             let answer =

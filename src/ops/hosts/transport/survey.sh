@@ -1,45 +1,22 @@
-# Prints a host's facts: those of an agent if one answers, else what sh can find out. It follows agent/java.sh, units.sh, storage.sh
-# and siblings.sh.
-# `$1` the base directory, `$2` the request, `$3` the operator's release, `$4` names to resolve, `$5` whether to open
-# sessions, `$6` where to look for Java, or `no`, `$7` the units of replaced Apache servers; then nine values per node: name,
-# directory, data, txlog, user, unit, external zoo.cfg, client address and port.
-# The agent is the operator's release if present, else one of its version, else any. It is one that no other user can change.
-# Among those, one that servers run comes before the newest, which may be a broken one.
-base=$1 programs="$1/.zkctl/programs" request=$2 own=$3 names=$4 sessions=$5 given_java=$6 old_units=$7
-for unit in $old_units; do
-  # An alias alone makes a unit count as enabled.
-  if [ "$(systemctl is-enabled "$unit" 2>/dev/null)" = enabled ] &&
-    { [ "$(property "$unit" Names)" = "$unit" ] || property "$unit" WantedBy,RequiredBy | grep -q '[.]target'; }; then
-    state=enabled
-  elif ! is_stand_in "$unit" && property "$unit" RequiredBy,WantedBy,BoundBy | grep -q '[.]service'; then
-    state=required
-  else
-    continue
-  fi
-  [ "$(ownership "$unit" "")" != own ] || echo "old_unit $unit $state"
-done
-shift 7
-print_storage "$@" 2>/dev/null
-print_siblings "$@" 2>/dev/null
-# The agent of an earlier release would run a Java that another user has named.
-trust_server "$5" "$6 $old_units" "$2"
-[ "$given_java" = no ] || echo "java $(find_java "$given_java" "$base")"
-# Ends the script if the agent of release $1 answers.
-ask_agent() {
-  agent=$(choose_place "$programs/$1/zkctl" is_protected_program) && facts=$("$agent" probe "$request" 2>/dev/null) || return 0
+# Prints the facts of a host that has no agent of the current schema: those of another agent if one answers, else what sh can find out.
+# It follows agent/script_facts.sh and agents.sh.
+# `$1` to `$3` are for `for_each_agent`, `$4` says whether to open sessions; then the values of `print_script_facts`.
+# The request is on stdin.
+IFS= read -r request
+agents_base=$1 own_release=$2 node_dirs=$3 sessions=$4
+shift 4
+print_script_facts "$@"
+shift 3
+# Ends the script if the agent $1 answers.
+# shellcheck disable=SC2317 # for_each_agent calls it
+probe() {
+  facts=$("$1" probe "$request" 2>/dev/null) || return 0
   # The first release reports less than this script does.
   case $facts in '{"schema":1,'*) return 0 ;; esac
-  printf 'agent %s\nfacts %s\n' "$agent" "$facts"
+  printf 'agent %s\nfacts %s\n' "$1" "$facts"
   exit 0
 }
-# shellcheck disable=SC2317 # choose_place calls it
-list_uploads() { [ -d "$1" ] && could_be_protected "$1" && ls -t "$1"; return 1; }
-ask_agent "$own"
-agents=$(
-  while [ $# -gt 0 ]; do readlink "$2/bin" | sed 's|/bin$||; s|.*/||'; shift 9; done
-  choose_place "$programs" list_uploads
-)
-for release in $(printf '%s\n' "$agents" | grep "^${own%-*}-") $agents; do ask_agent "$release"; done
+for_each_agent "$agents_base" "$own_release" "$node_dirs" probe
 # Apache's server that reads zoo.cfg $1, in unit $2: its process, how long it runs and how old the file is, in seconds.
 apache() {
   file=$(readlink -f "$1")
@@ -81,13 +58,9 @@ echo "arch $(uname -m)"
 echo "glibc $(getconf GNU_LIBC_VERSION 2>/dev/null)"
 echo "uid $(id -u)"
 [ -d /run/systemd/system ] && echo "systemd yes"
-if has getent; then
-  for name in $names; do (timeout 2 getent ahosts "$name" >/dev/null || echo "unknown_name $name") & done
-  wait
-fi
 while [ $# -gt 0 ]; do
   echo "node $1"
-  trust_server "$5" "$6 $old_units" "$2"
+  trust_server "$5" "${10}" "$2"
   zoo_cfg=${7:-$2/conf/zoo.cfg}
   print_file zoo_cfg "$zoo_cfg"
   [ ! -f "$zoo_cfg" ] && [ -f "$2/conf/zoo.cfg.retired" ] && echo "retired yes"
@@ -110,7 +83,7 @@ while [ $# -gt 0 ]; do
   [ -z "$5" ] || id -u "$5" >/dev/null 2>&1 || echo "no_user $5"
   said=$(LC_ALL=C cat "$2/run/server.json" 2>&1 >/dev/null)
   case $said in "" | *"No such file"*) ;; *) echo "unknown ${said#cat: }" ;; esac
-  if [ -f "$2/run/server.json" ] && ! is_strangers "$2/run/server.json"; then
+  if [ -f "$2/run/server.json" ] && ! has_untrusted_owner "$2/run/server.json"; then
     print_file state "$2/run/server.json"
     pid=$(sed -n 's/.*"pid": *\([0-9]*\).*/\1/p' "$2/run/server.json")
     port=$(sed -n 's/.*"client_port": *\([0-9]*\).*/\1/p' "$2/run/server.json")
@@ -127,7 +100,7 @@ while [ $# -gt 0 ]; do
   for unit in "/etc/systemd/system/$6" "$HOME/.config/systemd/user/$6"; do
     print_file unit "$unit" && break
   done
-  shift 9
+  shift 10
 done
 for file in /proc/net/tcp /proc/net/tcp6; do
   [ -r "$file" ] && awk '$4 == "0A" { print "listen " $2 }' "$file"

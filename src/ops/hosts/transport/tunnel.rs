@@ -16,9 +16,9 @@ use super::login::{Master, log_in};
 use crate::inventory::Ssh;
 
 /// How long the host has to accept the ssh connection. Other servers can be used meanwhile.
-const ACCEPT: Duration = Duration::from_secs(2);
+const ACCEPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait for sshd's answer whether it forwards at all.
-const FORWARDS: Duration = Duration::from_secs(5);
+const FORWARDING_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) struct Tunnel {
     client: SshClient,
@@ -56,13 +56,14 @@ impl Tunnel {
     }
 
     async fn open(&self) -> Result<Master, String> {
-        let mut master =
-            log_in(&self.client, &self.host, &self.ssh, Some(ACCEPT)).await.map_err(|error| error.reason)?;
+        let mut master = log_in(&self.client, &self.host, &self.ssh, Some(ACCEPT_TIMEOUT))
+            .await
+            .map_err(|error| error.reason)?;
         self.forward(&master, socket(&master).into()).await?;
         // ssh accepts every connection, and closes it if the host refuses. Only its output says why.
         master.channels.mark_unchanged();
         let _probe = UnixStream::connect(socket(&master)).await;
-        let _ = timeout(FORWARDS, master.channels.changed()).await;
+        let _ = timeout(FORWARDING_TIMEOUT, master.channels.changed()).await;
         if master.channels.borrow().as_ref().is_err_and(|why| why.starts_with("administratively prohibited"))
         {
             let (host, port) = &self.to;

@@ -2,7 +2,7 @@
 //! and only then renamed into place.
 //!
 //! Each host has one copy, in `BASE/.zkctl/programs/RELEASE`. The nodes' releases are installed from it, and it serves as the
-//! agent. If other users can change that directory, the host's scripts use its twin in a private one (`choose_place` in trust.sh).
+//! agent. If other users can change that directory, the host's scripts use its twin in a private one (`choose_place` in protected.sh).
 
 use std::fs;
 use std::io::{self, Read};
@@ -57,7 +57,7 @@ impl ProgramError {
 struct Content {
     sha256: String,
     bytes: u64,
-    /// The first `HEAD` bytes.
+    /// The first `HEAD_BYTES` bytes.
     head: Vec<u8>,
     is_zkctl: bool,
 }
@@ -71,7 +71,7 @@ impl Content {
             // The marker may span two reads.
             window.drain(..window.len().saturating_sub(MARK.len()));
             let kept = window.len();
-            if source.take(HEAD as u64).read_to_end(&mut window)? == 0 {
+            if source.take(HEAD_BYTES as u64).read_to_end(&mut window)? == 0 {
                 return Ok(Content { sha256: hex::encode(hash.finish()), bytes, head, is_zkctl });
             }
             if bytes == 0 {
@@ -260,7 +260,7 @@ fn embedded_version(binary: &[u8]) -> Option<String> {
 const MARK: &[u8] = b"/conf/zkctl-node.json";
 
 /// How much of a binary is searched for its ELF header and symbol names.
-const HEAD: usize = 1 << 20;
+const HEAD_BYTES: usize = 1 << 20;
 /// The `e_machine` field of an ELF header.
 const MACHINE: std::ops::Range<usize> = 18..20;
 

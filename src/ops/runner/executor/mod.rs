@@ -17,7 +17,7 @@ use self::files::{Data, NewFiles};
 use self::servers::{RETIRE, STOP};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::protocol::Response;
-use crate::hosts::facts::{ANSWER, NodeView};
+use crate::hosts::facts::{ANSWER_TIMEOUT, NodeView};
 use crate::hosts::transport::{FactsTimeout, Fleet, Program, Target};
 use crate::identity::{Inquiry, MemberHistory, Project};
 use crate::inventory::{Ensemble, Node};
@@ -66,7 +66,7 @@ impl Executor {
 
     /// The facts of this moment, which may be that of an election. With `session`, servers are asked to acknowledge a write.
     pub(super) async fn glance(&self, session: bool) -> Vec<NodeView> {
-        self.inquiry().gather(session, FactsTimeout::ForAnswers(ANSWER)).await
+        self.inquiry().gather(session, FactsTimeout::ForAnswers(ANSWER_TIMEOUT)).await
     }
 
     /// Executes `step`, the first step of a plan that was made from `views`.

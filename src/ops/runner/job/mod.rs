@@ -14,7 +14,7 @@ pub(crate) use goal::{archive, goal, program, renderer};
 use super::event::{Approval, Approver, Event, Question, Reporter};
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
-use crate::hosts::facts::{ANSWER, NodeView, Standing};
+use crate::hosts::facts::{ANSWER_TIMEOUT, NodeView, Standing};
 use crate::hosts::transport::{FactsTimeout, Fleet, Transport};
 use crate::identity::{self, Inquiry, Intent, MemberHistory, Project};
 use crate::inventory::{self, Ensemble, Inventory, InventoryError, InventoryProblem, Node, locate};
@@ -205,7 +205,7 @@ impl Job<'_> {
 
     /// The current facts, without a test write.
     pub(crate) async fn facts(&self) -> Vec<NodeView> {
-        self.inquiry().gather(false, FactsTimeout::ForAnswers(ANSWER)).await
+        self.inquiry().gather(false, FactsTimeout::ForAnswers(ANSWER_TIMEOUT)).await
     }
 
     /// The facts, after waiting some seconds for a running election.

@@ -6,9 +6,10 @@ use super::with_sshd;
 
 const SCRIPT: &str = concat!(
     include_str!("../../../../src/ops/hosts/transport/prelude.sh"),
+    include_str!("../../../../src/ops/hosts/transport/protected.sh"),
     include_str!("../../../../src/ops/hosts/transport/trust.sh"),
-    include_str!("../../../../src/ops/hosts/transport/siblings.sh"),
-    "print_siblings zk1 /data/own/zk1 - - '' zkctl-prod-zk1.service '' - - 2>/dev/null\n",
+    include_str!("../../../../src/ops/hosts/agent/siblings.sh"),
+    "print_siblings zk1 /data/own/zk1 - - '' zkctl-prod-zk1.service '' - - zkctl-prod-zk1.service 2>/dev/null\n",
 );
 
 /// Directories of zk1 that a unit, the index or a process names. Those below /data/nobody are another user's.

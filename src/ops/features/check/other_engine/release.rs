@@ -34,7 +34,7 @@ pub(crate) async fn of_apache(job: &Job<'_>, view: &NodeView, entries: &[String]
         |kind: &'static str| keyed_lines(&said).filter(move |(key, _)| *key == kind).map(|(_, value)| value);
     let release = if let Some(srvr) = running {
         release_numbers(&srvr.version)
-    } else if view.node.service.start_method().is_none() {
+    } else if view.node.service.apache.is_none() {
         view.node.apache.archive.as_deref().and_then(release_in_name)
     } else {
         let of_kind = |kind| BTreeSet::from_iter(values(kind).filter_map(release_in_name));
@@ -48,7 +48,7 @@ pub(crate) async fn of_apache(job: &Job<'_>, view: &NodeView, entries: &[String]
 /// The output of `release.sh`, for an installation that zkctl did not make.
 async fn describe(job: &Job<'_>, view: &NodeView, entries: &[String]) -> Option<String> {
     let node = &view.node;
-    let (unit, command) = match node.service.start_method()? {
+    let (unit, command) = match node.service.apache.clone()? {
         StartMethod::Unit(unit) => (unit, String::new()),
         StartMethod::Script(script) => (String::new(), script),
         StartMethod::Commands(commands) => (String::new(), commands.start?),

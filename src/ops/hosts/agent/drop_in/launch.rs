@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use super::super::control::{LINES, POLL};
-use super::super::process;
+use super::super::control::{POLL_INTERVAL, SHOWN_LOG_LINES};
+use super::super::{log_tail, sockets};
 use super::call::ScriptCall;
 use super::flags;
 use super::target::{Target, absolute, canonical};
@@ -16,7 +16,7 @@ use crate::engine::Engine;
 use zkctl_client::four_letter_word;
 
 /// How long a server that listens but cannot be asked must stay alive to count as started. Apache's script waits as long.
-const SETTLE: Duration = Duration::from_secs(1);
+const SETTLE_TIME: Duration = Duration::from_secs(1);
 
 /// Where a server's output goes.
 pub(super) struct Logs {
@@ -119,25 +119,25 @@ impl Launch {
         let mut limit = Instant::now() + Engine::Zkctl.profile().start_timeout;
         loop {
             if let Ok(Some(status)) = self.child.try_wait() {
-                let lines = process::lines_of(&self.out, self.out_end, LINES).join("\n");
+                let lines = log_tail::lines_of(&self.out, self.out_end, SHOWN_LOG_LINES).join("\n");
                 return Err(format!("the server exited at once ({status}); its last lines:\n{lines}"));
             }
             if Instant::now() > limit {
                 return Ok(());
             }
-            let ports = process::listening_ports(self.pid());
+            let ports = sockets::listening_ports(self.pid());
             // It may still fail to open another port, or to read its JAAS file. Once it answers, it is past that.
             match plain {
                 Some((host, port)) if ports.contains(&port) => {
-                    let answer = four_letter_word(host, port, None, "srvr", SETTLE).await;
+                    let answer = four_letter_word(host, port, None, "srvr", SETTLE_TIME).await;
                     if answer.is_ok_and(|text| !text.is_empty()) {
                         return Ok(());
                     }
                 }
-                None if !ports.is_empty() => limit = limit.min(Instant::now() + SETTLE),
+                None if !ports.is_empty() => limit = limit.min(Instant::now() + SETTLE_TIME),
                 _ => {}
             }
-            tokio::time::sleep(POLL * 2).await;
+            tokio::time::sleep(POLL_INTERVAL * 2).await;
         }
     }
 }

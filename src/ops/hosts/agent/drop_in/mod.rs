@@ -30,44 +30,25 @@ pub use target::{client_address_of, data_directories, secure_client_address_of};
 const STARTING: &str = "Starting zookeeper ... ";
 const STOPPING: &str = "Stopping zookeeper ... ";
 
-/// A subcommand of `zkServer.sh`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DropIn {
-    Start,
-    Stop,
-    Status,
-    PrintCmd,
-}
-
-/// Runs the subcommand for an installation's `conf/zoo.cfg`, without JVM flags. Returns all text and the exit code.
-pub async fn drop_in(verb: DropIn, config: &Path, log_dir: Option<&Path>) -> (String, u8) {
-    let program = canonical(&absolute(config).with_file_name("..")).join("bin/zkctl");
-    let call = ScriptCall {
-        config: config.into(),
-        program,
-        log_dir: log_dir.map(Path::to_owned),
-        ..ScriptCall::default()
-    };
-    let ScriptOutput { stdout, stderr, code } = call.run(verb).await;
-    (stdout + &stderr, code)
-}
-
 impl ScriptCall {
-    /// Runs a subcommand.
-    pub async fn run(&self, verb: DropIn) -> ScriptOutput {
+    /// Runs `start`, `stop`, `status` or `print-cmd`.
+    pub async fn run(&self, command: &str) -> ScriptOutput {
         let (target, complaint) = match self.target() {
             Ok(found) => found,
             Err(output) => return output,
         };
-        let output = match verb {
-            DropIn::Start => self.start(&target).await.unwrap_or_else(|why| {
+        let output = match command {
+            "start" => self.start(&target).await.unwrap_or_else(|why| {
                 ScriptOutput::new(format!("{STARTING}FAILED TO START\n"), 1).because(&why)
             }),
-            DropIn::Stop => self.stop(&target).await.unwrap_or_else(|why| {
+            "stop" => self.stop(&target).await.unwrap_or_else(|why| {
                 ScriptOutput::new(format!("{STOPPING}FAILED TO STOP\n"), 1).because(&why)
             }),
-            DropIn::Status => status::status(self, &target).await,
-            DropIn::PrintCmd => ScriptOutput::new(self.print_cmd(&target), 0),
+            "status" => status::status(self, &target).await,
+            "print-cmd" => ScriptOutput::new(self.print_cmd(&target), 0),
+            other => {
+                return ScriptOutput::new("", 2).because(&format!("{other} is not a command of zkServer.sh"));
+            }
         };
         ScriptOutput { stderr: complaint + &output.stderr, ..output }
     }

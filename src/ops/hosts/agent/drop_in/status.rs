@@ -9,7 +9,7 @@ use zkctl_client::{Tls, four_letter_word};
 use zkctl_proto::config::TlsSettings;
 
 /// How long the server may take to answer, as for Apache's script.
-const ANSWER: Duration = Duration::from_secs(5);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) async fn status(call: &ScriptCall, target: &Target) -> ScriptOutput {
     let mut said = String::new();
@@ -37,7 +37,7 @@ pub(super) async fn status(call: &ScriptCall, target: &Target) -> ScriptOutput {
 async fn ask(call: &ScriptCall, target: &Target, endpoint: &Endpoint) -> Result<String, String> {
     let port = endpoint.port.parse().map_err(|_| format!("`{}` is not a port", endpoint.port))?;
     let tls = endpoint.is_tls.then(|| tls(call, target)).transpose()?;
-    four_letter_word(endpoint.host(), port, tls.as_ref(), "srvr", ANSWER)
+    four_letter_word(endpoint.host(), port, tls.as_ref(), "srvr", ANSWER_TIMEOUT)
         .await
         .map_err(|error| error.to_string())
 }

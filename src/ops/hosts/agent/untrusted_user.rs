@@ -1,4 +1,4 @@
-//! Another user's record or server in the place of a node's own. `transport/storage.sh` reports it, before any agent is asked.
+//! Another user's record or server in the place of a node's own. `storage.sh` reports it.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,8 +6,8 @@ use crate::base::finding::Finding;
 use crate::base::support::keyed_lines;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Stranger {
-    user: String,
+pub(crate) struct UntrustedUser {
+    name: String,
     /// The path of the record, or the process of the server.
     has: Holding,
 }
@@ -18,10 +18,10 @@ enum Holding {
     Server(i32),
 }
 
-impl Stranger {
+impl UntrustedUser {
     /// Reads the script's line about one node.
-    pub(crate) fn read(output: &str, node: &str) -> Option<Stranger> {
-        let mut lines = keyed_lines(output).filter(|(key, _)| *key == "stranger");
+    pub(crate) fn read(output: &str, node: &str) -> Option<UntrustedUser> {
+        let mut lines = keyed_lines(output).filter(|(key, _)| *key == "untrusted_user");
         let line = lines.find_map(|(_, line)| line.strip_prefix(node)?.strip_prefix(' '))?;
         let (user, has) = match line.split_once(" file ") {
             Some((user, path)) => (user, Holding::Record(path.to_owned())),
@@ -30,11 +30,11 @@ impl Stranger {
                 (user, Holding::Server(pid.parse().unwrap_or(0)))
             }
         };
-        Some(Stranger { user: user.to_owned(), has })
+        Some(UntrustedUser { name: user.to_owned(), has })
     }
 
     pub(crate) fn finding(&self) -> Finding {
-        let user = &self.user;
+        let user = &self.name;
         let (what, if_ours) = match &self.has {
             Holding::Record(path) => (
                 format!("{path} belongs to the user {user}, so zkctl does not believe it"),

@@ -1,4 +1,4 @@
-# Functions that print the other directories in which a node's server may run, for agent/siblings.rs. Every survey calls them, so they
+# Functions that print the other directories in which a node's server may run, for siblings.rs. Every survey calls them, so they
 # read files with few processes.
 
 # Sets $value to what follows $1 on the first line of file $2 that begins with it, apart from spaces.
@@ -51,15 +51,15 @@ print_of_same_cluster() {
 }
 note_asked_dirs() {
   asked_dirs=
-  while [ $# -gt 0 ]; do asked_dirs="$asked_dirs<$2>" && shift 9; done
+  while [ $# -gt 0 ]; do asked_dirs="$asked_dirs<$2>" && shift 10; done
 }
-# Takes nine values for each node, as survey.sh does.
+# Takes ten values for each node, as script_facts.sh does.
 print_siblings() {
   note_asked_dirs "$@"
   # A line break in an argument must not begin a line that names another process.
   state_files=$(grep -HazE '/run/server[.]json$' /proc/[0-9]*/cmdline | tr '\n\0' '?\n')
   while [ $# -gt 0 ]; do
-    trust_server "$5" "$6 ${old_units:-}" "$2"
+    trust_server "$5" "${10}" "$2"
     # zkctl names its units `zkctl-CLUSTER-NODE.service`.
     prefix=${6%"$1".service}
     case $prefix in zkctl-*-) ;; *) prefix=none ;; esac
@@ -69,6 +69,6 @@ print_siblings() {
       print_sibling "$1" unit "$value"
     done
     print_of_same_cluster "$1" "$2"
-    shift 9
+    shift 10
   done
 }

@@ -1,7 +1,7 @@
-# Functions that print what a node's data and log directories hold, for agent/storage_facts.rs. Every survey calls them, so they
+# Functions that print what a node's data and log directories hold, for storage_facts.rs. Every survey calls them, so they
 # start few processes for a node that runs on its own directories.
 
-# The first value of the key $1 in the JSON file $2, as zkctl writes it. A stranger's file has none.
+# The first value of the key $1 in the JSON file $2, as zkctl writes it. An untrusted user's file has none.
 json_value() { is_record "$2" && sed -n "s/^  \"$1\": \"\(.*\)\",*\$/\1/p" "$2" 2>/dev/null; }
 # The id of the last recovery in the cluster file $1. It is the only one without a comma.
 last_recovery() { sed -n '/^  "recoveries"/,/]/s/^    "\(.*\)"$/\1/p' "$1" 2>/dev/null; }
@@ -73,7 +73,7 @@ is_named_by() {
 }
 # Prints the mark in $1/version-2, for the node whose directory is $2.
 print_owner() {
-  [ -e "$2/conf/zkctl-node.json" ] || ! is_strangers "$1/version-2/zkctl-owner" || echo "$subject marked_by $(name_of "${stranger:?}")"
+  [ -e "$2/conf/zkctl-node.json" ] || ! has_untrusted_owner "$1/version-2/zkctl-owner" || echo "$subject marked_by $(name_of "${untrusted_user:?}")"
   while read -r key value; do
     echo "$subject owner $key $value"
     if [ "$key" = node-dir ] && ! [ "$value" -ef "$2" ] && is_named_by "$1" "$value"; then echo "$subject used_by_owner"; fi
@@ -121,10 +121,7 @@ print_directory() {
       snapshot.*) snapshot=yes txns=yes ;;
       log.*) txns=yes ;;
       zkctl.replaced.*) echo "$subject replaced" ;;
-      zkctl.untrusted)
-        echo "$subject untrusted"
-        [ "$(head -c 100 "$file" 2>/dev/null)" != "this database is a copy that may lack the server's last writes" ] || echo "$subject copy"
-        ;;
+      zkctl.untrusted) echo "$subject untrusted $(head -c 100 "$file" 2>/dev/null | encode)" ;;
       zkctl.awaiting-log) echo "$subject awaits_log" ;;
       zkctl.database) read -r _ number _ <"$file" && echo "$subject database $number" ;;
       zkctl.members)
@@ -152,21 +149,21 @@ print_directory() {
   if [ -z "$user" ] && [ -n "$of_apache" ]; then user=$(apache_in "$database"); fi
   [ -z "$user" ] || print_user "$user"
 }
-# Prints the owner and the path of a record that belongs to a stranger, or the owner and the id of a stranger's process that runs
+# Prints the owner and the path of a record that belongs to an untrusted user, or the owner and the id of an untrusted user's process that runs
 # the node's server. Nothing at the node's paths is evidence then. Takes the node's values.
-print_stranger() {
+print_untrusted_user() {
   conf=$2/conf
   # The zoo.cfg of a deployed node may have been edited by any user. That of an imported server is no record of zkctl's.
   if [ -n "$7" ] || [ -e "$conf/zkctl-node.json" ]; then own_zoo_cfg=''; else own_zoo_cfg=$conf/zoo.cfg; fi
   for file in "$conf/zkctl-node.json" "$conf/zkctl-cluster.json" "$own_zoo_cfg"; do
-    ! is_strangers "$file" || { echo "stranger $1 $(name_of "$stranger") file $file" && return; }
+    ! has_untrusted_owner "$file" || { echo "untrusted_user $1 $(name_of "$untrusted_user") file $file" && return; }
   done
-  if [ -d "/proc/$server" ] && is_strangers "$2/run/server.json" && grep -qa '/run/server[.]json' "/proc/$server/cmdline"; then
-    echo "stranger $1 $(name_of "$stranger") process $server"
+  if [ -d "/proc/$server" ] && has_untrusted_owner "$2/run/server.json" && grep -qa '/run/server[.]json' "/proc/$server/cmdline"; then
+    echo "untrusted_user $1 $(name_of "$untrusted_user") process $server"
   fi
   [ -z "$of_apache" ] || printf '%s\n' "$of_apache" | while read -r holder dir; do
     if [ "$dir" = own ] && ! is_trusted_process "$holder" && [ -n "$process_uid" ] && may_use "$holder" "$3/version-2"; then
-      echo "stranger $1 $(name_of "$process_uid") process $holder"
+      echo "untrusted_user $1 $(name_of "$process_uid") process $holder"
     fi
   done
 }
@@ -178,11 +175,11 @@ print_presence() {
     echo "node_has $1 denied"
   fi
 }
-# Takes nine values for each node, as survey.sh does.
+# Takes ten values for each node, as script_facts.sh does.
 print_storage() {
   apache_servers=$(processes_with "$apache_main") of_apache=''
   while [ $# -gt 0 ]; do
-    trust_server "$5" "$6 ${old_units:-}" "$2"
+    trust_server "$5" "${10}" "$2"
     server=none
     if [ -f "$2/run/server.json" ]; then
       while read -r key value; do
@@ -190,7 +187,7 @@ print_storage() {
       done <"$2/run/server.json"
     fi
     [ -z "$apache_servers" ] || of_apache=$(other_apache_databases "$server" "${7:-$2/conf/zoo.cfg}")
-    print_stranger "$@"
+    print_untrusted_user "$@"
     print_presence "$1 cluster" "$2/conf/zkctl-cluster.json"
     print_presence "$1 node" "$2/conf/zkctl-node.json"
     print_presence "$1 zoo_cfg" "${7:-$2/conf/zoo.cfg}"
@@ -213,6 +210,6 @@ print_storage() {
     fi
     subject="storage $1 txlog"
     print_directory "$4" "$2" "$server"
-    shift 9
+    shift 10
   done
 }
