@@ -528,7 +528,7 @@ fn lock_stays_ms(stage: &mut MemoryCluster, sid: i64, disturb: fn(&mut MemoryClu
 }
 
 #[test]
-fn a_flapping_member_delays_no_session_of_another_server() {
+pub(crate) fn a_flapping_member_delays_no_session_of_another_server() {
     let flap = |stage: &mut MemoryCluster| stage.reset(1, 3);
     for sid in [2, 3] {
         let mut stage = ensemble(by_default::<20_000>);
@@ -631,4 +631,19 @@ fn each_stalling_leader_is_replaced_while_no_dead_client_has_a_lock() {
         live(&mut stage, &SERVERS, 1000);
     }
     assert_all_connected(&stage);
+}
+
+/// The leader still has its lease, and cannot know whether the others have elected another one.
+#[test]
+pub(crate) fn a_sync_waits_until_a_quorum_confirms_the_leader() {
+    let mut stage = ensemble(by_default::<20_000>);
+    take(&mut stage, 3, CONN);
+    [1, 2].into_iter().for_each(|follower| stage.stall(follower, 3));
+    let mut path = Vec::new();
+    zkctl_proto::jute::put_string(&mut path, "/");
+    stage.client_says(3, CONN, &request(3, OpCode::Sync, &path));
+    stage.pass(100);
+    assert!(take(&mut stage, 3, CONN).is_empty());
+    stage.heal();
+    assert!(!take(&mut stage, 3, CONN).is_empty());
 }

@@ -62,9 +62,8 @@ const OF_HOLDERS: [Mutant; 4] = [
 ];
 
 /// Bugs in holding clients and in leases.
-const OF_FAILOVER: [Mutant; 15] = [
+const OF_FAILOVER: [Mutant; 14] = [
     Mutant::OldBytesRenewLease,
-    Mutant::JoiningRenewsSessions,
     Mutant::HeldAfterSyncLimit,
     Mutant::OutsidersSessionsExpire,
     Mutant::InheritedSessionsExpire,
@@ -81,7 +80,10 @@ const OF_FAILOVER: [Mutant; 15] = [
 ];
 
 /// Bugs that a script shows, whatever the seed is.
-const SCRIPTS: [(Mutant, fn()); 23] = [
+const SCRIPTS: [(Mutant, fn()); 26] = [
+    (Mutant::FailedCutIgnored, scripts::a_server_exits_if_its_log_cannot_be_truncated),
+    (Mutant::SyncWithoutQuorum, hiccups::a_sync_waits_until_a_quorum_confirms_the_leader),
+    (Mutant::JoiningRenewsSessions, hiccups::a_flapping_member_delays_no_session_of_another_server),
     (Mutant::PermitOutlivesConnection, scripts::an_io_thread_does_not_answer_a_closed_connection),
     (Mutant::WatchOfClosedClientKept, scripts::the_noted_watch_of_a_closed_connection_is_dropped),
     (Mutant::CutOffLeaderKeepsClients, hiccups::old_bytes_from_its_followers_renew_no_leader),
@@ -241,11 +243,6 @@ fn world_for(mutant: Option<Mutant>, seed: u64) -> World {
             if mutant == Some(Mutant::OldBytesRenewLease) {
                 (options.throttle_every, options.limits.1, options.cut_every) = (300, 5, 0);
             }
-            if mutant == Some(Mutant::JoiningRenewsSessions) {
-                (options.flap_every, options.reset_every, options.limits.1) = (1000, 100, 5);
-                (options.observers, options.naps, options.steps) = (2, true, STEPS_MAX);
-                (options.cut_every, options.crash_every, options.pause_every) = (0, 0, 0);
-            }
             let of_sync_limit = [
                 Mutant::SilentLearnersSessionsExpire,
                 Mutant::OutsidersSessionsExpire,
@@ -298,10 +295,14 @@ fn without_failover(options: &mut Options) {
 /// Makes the situation common that a rarely seen mutant needs.
 fn provoke(options: &mut Options, mutant: Mutant) {
     match mutant {
-        Mutant::SyncWithoutQuorum => {
-            // A leader that is replaced early still has its lease.
-            options.with_many_failovers();
-            (options.failover.silence_ms, options.limits.1) = (Some(300), 20);
+        Mutant::SnapPointAheadOfTree => {
+            // The leader's disk lags behind those of a quorum, while learners join often and are far behind.
+            (options.voters, options.observers, options.clients, options.one_writer) = (3, 2, 4, false);
+            (options.window, options.slow_disk, options.reset_every) = ((3, 1 << 20), 4, 100);
+            (options.crash_every, options.cut_every, options.fill_every) = (1000, 0, 0);
+        }
+        Mutant::LogReadOverSnapHole => {
+            (options.voters, options.crash_every, options.snap_count, options.counter_max) = (3, 300, 20, 30);
         }
         Mutant::LostReconfigKept => {
             (options.voters, options.reconfig_every, options.slow_disk) = (3, 30, 4);
@@ -314,20 +315,25 @@ fn provoke(options: &mut Options, mutant: Mutant) {
             (options.voters, options.observers, options.observer_masters) = (5, 2, true);
             (options.cut_every, options.crash_every, options.slow_disk) = (300, 300, 4);
         }
-        Mutant::ReloadSweepsFiles | Mutant::FailedCutIgnored => {
+        Mutant::ReloadSweepsFiles => {
             (options.voters, options.crash_every, options.cut_every, options.slow_disk) = (3, 100, 300, 4);
             (options.prealloc, options.snap_count, options.slice) = (16 << 10, 20, 100);
-            options.disk_fault_every = if mutant == Mutant::FailedCutIgnored { 100 } else { 0 };
+            options.disk_fault_every = 0;
         }
         Mutant::ContainerWithChildRemoved => {
             (options.expiring, options.clients, options.one_writer, options.slow_disk) = (true, 4, false, 4);
             (options.crash_every, options.cut_every, options.reset_every, options.fill_every) =
                 (0, 0, 2000, 0);
         }
-        Mutant::MissingBeginningIgnored | Mutant::EmptyTreeWithLogs => {
+        Mutant::MissingBeginningIgnored => {
             (options.voters, options.deletes, options.crash_every) = (3, true, 100);
-            options.rot = mutant == Mutant::EmptyTreeWithLogs;
-            (options.wipes, options.rot_small) = (false, false);
+            (options.wipes, options.rot, options.rot_small) = (false, false, false);
+        }
+        Mutant::EmptyTreeWithLogs => {
+            // The newest snapshot is often one from a leader.
+            (options.voters, options.rot, options.crash_every) = (3, true, 300);
+            (options.wipes, options.deletes, options.rot_small) = (false, false, false);
+            (options.window, options.snap_count) = ((3, 1 << 20), 100);
         }
         Mutant::RecoveredNotWrittenAgain => {
             (options.disk_fault_every, options.crash_every, options.power_cuts) = (100, 300, true);

@@ -4,6 +4,7 @@
 use harness::client::ephemeral_body;
 use harness::memory::client::{connect, connect_to_learner, create, exists, request, take};
 use harness::memory::cluster::{MemoryCluster, hello};
+use harness::memory::disk::{DiskFault, Kind};
 use harness::memory::earlier_release::MissingFeatures;
 use harness::memory::scripted_leader::{LEARNER, Leader};
 use harness::memory::settings::TICK_MS;
@@ -146,16 +147,30 @@ pub(crate) fn no_client_is_held_unless_the_leader_has_announced_it() {
     assert!(stage.clients[&(LEARNER, 1)].closed);
 }
 
-#[test]
-pub(crate) fn a_tail_is_copied_before_it_is_truncated() {
+/// A learner with one txn that its next leader lacks, before that leader's TRUNC. Also returns the last txn that stays.
+fn before_a_trunc() -> (MemoryCluster, Leader, Zxid) {
     let (mut stage, mut leader) = learner_with(7);
     let kept = stage.server(LEARNER).zab().durable();
     leader.propose(&mut stage, (SessionId(7), 1), OpCode::Error, Txn::Error { err: ErrorCode::NOAUTH }, None);
     stage.give(LEARNER, Event::PeerClosed(leader.link));
     leader.link = stage.follows_played(LEARNER);
     leader.say(&mut stage, &[Message::LeaderInfo { epoch: Epoch(2), zkctl: true }]);
+    (stage, leader, kept)
+}
+
+#[test]
+pub(crate) fn a_tail_is_copied_before_it_is_truncated() {
+    let (mut stage, leader, kept) = before_a_trunc();
     leader.say(&mut stage, &[Message::Trunc(kept)]);
     assert_eq!(stage.disk(LEARNER).copies, [(kept, Zxid(kept.0 + 1))]);
+}
+
+#[test]
+pub(crate) fn a_server_exits_if_its_log_cannot_be_truncated() {
+    let (mut stage, leader, kept) = before_a_trunc();
+    stage.disk(LEARNER).fault = Some((0, DiskFault::Error(Some(Kind::SetLen))));
+    leader.say(&mut stage, &[Message::Trunc(kept)]);
+    assert!(stage.exits[&LEARNER].1.contains("SetLen"), "{:?}", stage.exits);
 }
 
 fn with_a_megabyte(mut parts: ServerParts) -> Server {
