@@ -4,8 +4,8 @@
 
 use std::path::Path;
 
+use super::draft::{Draft, my_id_from_text};
 use super::members::MemberList;
-use super::server::{Draft, my_id_from_text};
 use super::server_line::{Member, Role};
 use crate::format::files::MEMBERS;
 

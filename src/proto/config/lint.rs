@@ -4,8 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::draft::MyId;
 use super::error::Problem;
-use super::server::{MyId, ServerConfig};
+use super::server::ServerConfig;
 use super::{Draft, DynamicFile, Member};
 use crate::ids::Sid;
 

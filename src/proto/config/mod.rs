@@ -7,6 +7,7 @@ mod appearance;
 mod auth_to_local;
 mod cause;
 mod defaults;
+mod draft;
 mod error;
 mod groups;
 mod jaas;
@@ -39,6 +40,7 @@ pub use auth_to_local::NameMapping;
 pub use cause::{Cause, Causes};
 pub(crate) use defaults::intended_key;
 pub use defaults::{DEFAULTS, Defaults, FOUR_LETTER_WORDS};
+pub use draft::{Draft, DynamicFile, MyId, finish_with_causes, my_id_from_text};
 pub use error::{ConfigErrors, Problem};
 pub use groups::{Groups, is_quorum, weights_of};
 pub use jaas::{Jaas, JaasSection, refusal_by_java};
@@ -51,8 +53,8 @@ pub use nearest::nearest;
 pub use observation::Observation;
 pub use properties::{Entry, Properties, bytes_like, text_of, without};
 pub use server::{
-    Autopurge, ClientAddress, ContainerSettings, Draft, DynamicFile, KeyedSessions, MyId, ServerConfig,
-    SyncsMax, Whitelist, ZkctlSettings, finish_with_causes, my_id_from_text,
+    Autopurge, ClientAddress, ContainerSettings, KeyedSessions, ServerConfig, SyncsMax, Whitelist,
+    ZkctlSettings,
 };
 pub use server_line::{HostPort, Member, PeerAddress, Role, is_loopback};
 pub use spelling::escaped;

@@ -10,9 +10,9 @@ use std::os::unix::ffi::OsStringExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use super::draft::Draft;
 use super::error::Problem;
 use super::properties::Properties;
-use super::server::Draft;
 use crate::format::files::{SnapshotName, parse};
 use crate::text::{Text, latin1};
 

@@ -5,7 +5,7 @@
 //! which repeat it in their PINGs, and the next leader has it.
 
 use super::Fit;
-use crate::server::common::session_pairs;
+use crate::zab::session_pairs;
 use std::collections::{BTreeMap, BTreeSet};
 use zkctl_proto::ids::{SessionId, Sid};
 use zkctl_proto::time::Millis;
@@ -127,7 +127,7 @@ impl VoterLimits {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::server::common::encode_session_pairs;
+    use crate::zab::encode_session_pairs;
 
     const ABSENT: Sid = Sid((5 << 32) - 1);
 

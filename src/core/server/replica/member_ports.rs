@@ -3,7 +3,8 @@
 //! They cannot go into the member list, since Curator would adopt them. So each learner repeats its table in its PINGs, and is
 //! sent its leader's if that has more. A server that has sent no table gets none.
 
-use crate::server::common::{Settings, session_pairs};
+use crate::server::common::Settings;
+use crate::zab::session_pairs;
 use std::collections::BTreeMap;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::{SessionId, Sid};

@@ -6,8 +6,8 @@ mod warnings;
 
 pub(crate) use member_ports::own_ports;
 
-use crate::server::common::{Action, RareWarning, Settings, encode_session_pairs};
-use crate::zab::{self, Input, Service, TxnBlocks, Zab};
+use crate::server::common::{Action, RareWarning, Settings};
+use crate::zab::{self, Input, Service, TxnBlocks, Zab, encode_session_pairs};
 use bytes::Bytes;
 use member_ports::MemberPorts;
 use read_only::ReadOnly;

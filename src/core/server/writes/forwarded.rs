@@ -9,11 +9,11 @@
 use super::{Answer, Ctx, Requester, WritePath};
 use crate::failover::{Features, Report};
 use crate::pipeline::WriteRequest;
-use crate::server::common::{Action, Level, SessionScope, encode_session_pairs, session_pairs};
+use crate::server::common::{Action, Level, SessionScope};
 use crate::server::memory::Fit;
 use crate::server::metrics::Counter;
 use crate::server::sessions::ABANDONED;
-use crate::zab::{DiskSpace, Input, Message, Service};
+use crate::zab::{DiskSpace, Input, Message, Service, encode_session_pairs, session_pairs};
 use std::collections::BTreeSet;
 use zkctl_proto::ids::{LinkId, SessionId, Sid};
 use zkctl_proto::jute::{self, Reader};

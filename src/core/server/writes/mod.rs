@@ -13,16 +13,14 @@ pub(crate) use moves::SessionMove;
 use crate::keeper;
 use crate::pipeline::prepare::Job;
 use crate::pipeline::{Prepare, WriteRequest};
-use crate::server::common::{
-    Action, AfterFrame, Level, SessionScope, Settings, encode_session_pairs, shown_path,
-};
+use crate::server::common::{Action, AfterFrame, Level, SessionScope, Settings, shown_path};
 use crate::server::database::Database;
 use crate::server::metrics::Metrics;
 use crate::server::peers::Peers;
 use crate::server::replica::Replica;
 use crate::server::sessions::Sessions;
 use crate::tree::ExceededLimit;
-use crate::zab::{Message, Proposal, Service};
+use crate::zab::{Message, Proposal, Service, encode_session_pairs};
 use bytes::Bytes;
 use expiry::Expiry;
 use std::collections::{BTreeMap, VecDeque};
