@@ -37,10 +37,10 @@ const READ_BYTES: usize = 4 << 10;
 const BATCH_READ_BYTES: usize = 256 << 10;
 
 /// The pause after the client could get no Kerberos ticket.
-const TICKET_RETRY_PAUSE: Duration = Duration::from_secs(1);
+const TICKET_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// How long a server of another ensemble may take to close the session, and the pause before that server is tried again.
-const OTHER_ENSEMBLE_PAUSE: Duration = Duration::from_secs(1);
+const OTHER_ENSEMBLE_DELAY: Duration = Duration::from_secs(1);
 
 /// What a client reports without being asked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -132,7 +132,7 @@ enum End {
     Lost,
     Closed,
     /// The server belongs to another ensemble. The text says so to the user.
-    Stranger(String),
+    OtherEnsemble(String),
 }
 
 /// How far the `EnsembleCheck` of a connection has come.
@@ -194,7 +194,7 @@ pub(super) struct Driver {
     /// A write that waits until a server has passed the check.
     held: Option<Request>,
     /// The first server that has failed the check since one has passed it, and the reason.
-    stranger: Option<((String, u16), String)>,
+    foreign_server: Option<((String, u16), String)>,
 }
 
 impl Driver {
@@ -222,7 +222,7 @@ impl Driver {
             refuses_sessions: false,
             check: None,
             held: None,
-            stranger: None,
+            foreign_server: None,
         }
     }
 
@@ -242,10 +242,12 @@ impl Driver {
             let server_name = name(server);
             let round = self.next / self.servers.len();
             // Every other server has been tried since this one failed the check.
-            if let Some((_, why)) = self.stranger.take_if(|(stranger, _)| stranger == server) {
+            if let Some((_, why)) =
+                self.foreign_server.take_if(|(foreign_server, _)| foreign_server == server)
+            {
                 self.link.send_replace(Link::Refused(why.clone()));
                 self.fail_held(ClientError::Refused(why));
-                sleep(OTHER_ENSEMBLE_PAUSE).await;
+                sleep(OTHER_ENSEMBLE_DELAY).await;
                 continue;
             }
             self.next = self.next.wrapping_add(1);
@@ -345,7 +347,7 @@ impl Driver {
         };
         self.link.send_replace(link);
         if cause.is_some() {
-            sleep(TICKET_RETRY_PAUSE).await;
+            sleep(TICKET_RETRY_DELAY).await;
         }
         Ok(false)
     }
@@ -401,19 +403,19 @@ impl Driver {
                 (End::Lost, Some(server)) => Link::Connecting(format!("{server}: the connection was lost")),
                 (End::Lost, None) => Link::Connecting(String::new()),
                 (End::Closed, _) => Link::Closed,
-                (End::Stranger(why), _) => Link::Connecting(why.clone()),
+                (End::OtherEnsemble(why), _) => Link::Connecting(why.clone()),
             });
-            if let End::Stranger(why) = &end {
+            if let End::OtherEnsemble(why) = &end {
                 waiting.fail_requests(&ClientError::Refused(why.clone()));
             }
             waiting.fail();
             match end {
                 End::Closed => return,
                 End::Lost => self.fail_held(ClientError::ConnectionLoss),
-                End::Stranger(why) => {
+                End::OtherEnsemble(why) => {
                     // The session was the other ensemble's.
                     self.identity = Identity { last_zxid: self.identity.last_zxid, ..Identity::default() };
-                    self.stranger = self.stranger.take().or(Some((self.server(), why)));
+                    self.foreign_server = self.foreign_server.take().or(Some((self.server(), why)));
                 }
             }
             if let Some(server) = lost {
@@ -488,10 +490,10 @@ impl Driver {
                         while !read_frame(&mut answers).await?.starts_with(&xid.to_be_bytes()) {}
                         Ok::<_, std::io::Error>(())
                     };
-                    let _ = timeout(OTHER_ENSEMBLE_PAUSE, close).await;
-                    return End::Stranger(why);
+                    let _ = timeout(OTHER_ENSEMBLE_DELAY, close).await;
+                    return End::OtherEnsemble(why);
                 }
-                (waiting.check, self.stranger) = (CheckState::Passed, None);
+                (waiting.check, self.foreign_server) = (CheckState::Passed, None);
                 lost_at = Instant::now() + silence_max;
                 if let Some(request) = self.held.take() {
                     self.submit(request, waiting, &mut unsent);

@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use super::stream::Stream;
 
 /// How long an address of a name is tried alone. The next one is then tried beside it, as in RFC 8305.
-const HEAD_START: Duration = Duration::from_millis(150);
+const NEXT_ATTEMPT_DELAY: Duration = Duration::from_millis(150);
 
 type Dial = Arc<dyn Fn() -> Pin<Box<dyn Future<Output = io::Result<UnixStream>> + Send>> + Send + Sync>;
 
@@ -83,7 +83,7 @@ pub(crate) async fn dial_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream
                 Some(Err(error)) => failure = error,
                 None => return Err(failure),
             },
-            () = sleep(HEAD_START), if untried.len() > 0 => {}
+            () = sleep(NEXT_ATTEMPT_DELAY), if untried.len() > 0 => {}
         }
     }
 }

@@ -12,7 +12,7 @@ use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::wire::connect::ConnectResponse;
 use zkctl_proto::wire::reply::ReplyHeader;
 
-const SESSION: Duration = Duration::from_secs(9);
+const SESSION_TIMEOUT: Duration = Duration::from_secs(9);
 
 /// A server list with the address of a socket on which nothing is answered yet.
 async fn listen() -> (TcpListener, ServerList) {
@@ -26,7 +26,7 @@ async fn accept(listener: &TcpListener) -> TcpStream {
     let (mut stream, _) = listener.accept().await.unwrap();
     read_frame(&mut stream).await.unwrap();
     let response = ConnectResponse {
-        timeout_ms: SESSION.as_millis() as i32,
+        timeout_ms: SESSION_TIMEOUT.as_millis() as i32,
         session: 1,
         password: [0; 16],
         read_only: None,
@@ -54,7 +54,7 @@ enum Busy {
     Writing,
 }
 
-/// How long a client stays with a server that has answered its first ping and then nothing more; at most about `SESSION`.
+/// How long a client stays with a server that has answered its first ping and then nothing more; at most about `SESSION_TIMEOUT`.
 async fn time_until_left(busy: Busy) -> Duration {
     let (listener, list) = listen().await;
     let (client, mut stream) =
@@ -66,7 +66,7 @@ async fn time_until_left(busy: Busy) -> Duration {
         let client = client.clone();
         tokio::spawn(async move { client.set("/a", &vec![0; 16 << 20], -1).await });
     }
-    while matches!(client.link(), Link::Connected { .. }) && frozen.elapsed() < SESSION {
+    while matches!(client.link(), Link::Connected { .. }) && frozen.elapsed() < SESSION_TIMEOUT {
         if busy == Busy::Reading {
             let client = client.clone();
             tokio::spawn(async move { client.exists("/a").await });
@@ -84,7 +84,7 @@ async fn a_frozen_server_is_left_before_the_session_can_expire() {
         time_until_left(Busy::Writing),
     );
     let longest = idle.max(reading).max(writing);
-    assert!(longest < SESSION * 5 / 6, "idle: {idle:?}, reading: {reading:?}, writing: {writing:?}");
+    assert!(longest < SESSION_TIMEOUT * 5 / 6, "idle: {idle:?}, reading: {reading:?}, writing: {writing:?}");
 }
 
 #[tokio::test]

@@ -22,7 +22,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a server may be silent before the next one is asked too, and before it is given up.
-const HEAD_START: Duration = Duration::from_millis(250);
+const NEXT_ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An identity for `addauth`. It has no `Debug`, because it holds a password.
@@ -74,7 +74,7 @@ pub async fn put_responsive_first(
     for (at, (host, port)) in servers.iter().cloned().enumerate() {
         let tls = tls.cloned();
         probes.spawn(async move {
-            sleep(HEAD_START * at as u32).await;
+            sleep(NEXT_ATTEMPT_DELAY * at as u32).await;
             let answer = four_letter_word(&host, port, tls.as_ref(), "srvr", SILENCE_TIMEOUT).await;
             (at, answer.is_ok_and(|text| !text.is_empty() && !text.contains("not currently serving")))
         });

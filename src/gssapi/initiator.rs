@@ -16,7 +16,7 @@ use super::ffi::{Context, Credential, Krb5, Name, Usage};
 use super::library::Library;
 
 /// A ticket with less time left could expire while the library reads it.
-const REMAINING_MIN: Duration = Duration::from_secs(2);
+const REMAINING_LIFETIME_MIN: Duration = Duration::from_secs(2);
 
 /// Where an initiator's tickets come from. A principal without a realm is in the default realm.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,8 +112,11 @@ impl Initiator {
 
     /// Begins an exchange, and returns its first token. Asks the KDC only if no valid ticket is kept.
     pub fn start(&self, target: &str, is_mutual: bool) -> Result<(ClientExchange, Vec<u8>), Error> {
-        let kept =
-            self.tickets().get(target).filter(|ticket| ticket.remaining() >= Some(REMAINING_MIN)).cloned();
+        let kept = self
+            .tickets()
+            .get(target)
+            .filter(|ticket| ticket.remaining() >= Some(REMAINING_LIFETIME_MIN))
+            .cloned();
         if let Some(cache) = kept.and_then(|ticket| ticket.cache) {
             // With the real keytab, the library would ask the KDC for a new TGT after half of its lifetime.
             let store = [(c"ccache", cache.1.as_bytes()), (c"client_keytab", b"MEMORY:zkctl-empty")];

@@ -12,7 +12,7 @@ use zkctl_ops::base::failure::exit;
 use zkctl_runtime::is_ignored;
 
 /// `timeout` sends two signals at once, which count as one.
-const AT_ONCE: Duration = Duration::from_millis(500);
+const SAME_SIGNAL_PERIOD: Duration = Duration::from_millis(500);
 
 /// The first SIGINT, SIGTERM or SIGHUP sets `stop`, and a later SIGINT or SIGTERM terminates the process. Under `nohup`,
 /// SIGHUP stays ignored. Returns a flag that SIGHUP sets.
@@ -26,7 +26,7 @@ pub(super) fn stop_on_interrupt(stop: &Arc<AtomicBool>) -> std::io::Result<Arc<A
     thread::Builder::new().name("signals".into()).spawn(move || {
         let mut first = None;
         for signal in signals.forever() {
-            let is_later = first.get_or_insert_with(Instant::now).elapsed() > AT_ONCE;
+            let is_later = first.get_or_insert_with(Instant::now).elapsed() > SAME_SIGNAL_PERIOD;
             if signal == SIGHUP {
                 hang_up.store(true, Ordering::Relaxed);
             } else if is_later {

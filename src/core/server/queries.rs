@@ -1,6 +1,6 @@
 //! What callers can ask a server without changing it: the runtime, its admin server, and tests.
 //!
-//! Each query takes less than a millisecond. So long lists come in slices, and the caller asks for the next one.
+//! Each query takes less than a millisecond. Long lists therefore come in slices, and the caller asks for the next one.
 
 use super::admin::View;
 use super::connections::Client;

@@ -7,9 +7,9 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 /// How much longer than the others a server may take before a live view goes on without it.
-pub const LAG: Duration = Duration::from_secs(2);
+pub const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The same for a server that has just failed to answer.
-pub const SUSPECT: Duration = Duration::from_millis(300);
+pub const SUSPECT_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Requests to numbered servers. One that is late goes on, and its answer is taken when it comes.
 pub struct Requests<T> {
@@ -61,7 +61,7 @@ impl<T: Send + 'static> Requests<T> {
             results.insert(server, result);
         }
         for (server, (sent, lag)) in &mut self.open {
-            *lag = SUSPECT;
+            *lag = SUSPECT_TIMEOUT;
             let why = format!(
                 "no answer after {:.1} s, although other servers have answered",
                 sent.elapsed().as_secs_f64()
@@ -80,7 +80,7 @@ mod tests {
     async fn round(requests: &mut Requests<()>, seconds: [u64; 3]) -> (Vec<usize>, u128) {
         let begun = Instant::now();
         for (server, seconds) in seconds.into_iter().enumerate() {
-            requests.send(server, LAG, async move {
+            requests.send(server, STRAGGLER_TIMEOUT, async move {
                 tokio::time::sleep(Duration::from_secs(seconds)).await;
                 Ok(())
             });

@@ -167,7 +167,7 @@ fn is_member(view: &NodeView) -> bool {
 /// The finding if nodes that a recovery has given up serve under a leader of their own, and no survivor could be asked.
 fn among_the_nodes(views: &[NodeView]) -> Option<Finding> {
     let serves_though_lost = |view: &&NodeView| {
-        view.judgement.standing == Standing::GivenUp
+        view.judgement.standing == Standing::DeclaredLost
             && view.judgement.is_in_doubt
             && matches!(view.service(), Service::As(_))
     };

@@ -7,10 +7,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::records::{MemberHistory, cluster_id, joined};
-use super::recoveries::given_up;
+use super::recoveries::declared_lost;
 use super::{Project, judge, units};
 use crate::hosts::agent::protocol::NodeFacts;
-use crate::hosts::facts::settling::{self, SLOW};
+use crate::hosts::facts::settling::{self, SLOW_NOTICE_DELAY};
 use crate::hosts::facts::{self, ANSWER_TIMEOUT, Lack, NodeView, own_line};
 use crate::hosts::transport::{FactsTimeout, Fleet};
 use crate::inventory::{Ensemble, Node};
@@ -50,7 +50,7 @@ impl Inquiry<'_> {
         let (begun, mut has_told) = (Instant::now(), false);
         loop {
             let mut gathered = Box::pin(self.gather(true, FactsTimeout::ForAnswers(ANSWER_TIMEOUT)));
-            let views = match tokio::time::timeout(SLOW, &mut gathered).await {
+            let views = match tokio::time::timeout(SLOW_NOTICE_DELAY, &mut gathered).await {
                 Ok(views) => views,
                 Err(_) => {
                     let awaited = self.fleet.awaited(self.ensemble);
@@ -63,7 +63,7 @@ impl Inquiry<'_> {
             let wait =
                 settling::wait(&views).filter(|wait| begun.elapsed() <= wait.patience && !interrupted());
             let Some(wait) = wait else { return views };
-            if begun.elapsed() > settling::ELECTION && !std::mem::replace(&mut has_told, true) {
+            if begun.elapsed() > settling::ELECTION_TIMEOUT && !std::mem::replace(&mut has_told, true) {
                 tell(wait.reason);
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
@@ -137,13 +137,13 @@ impl Inquiry<'_> {
         views.extend(others.into_iter().chain(leaving));
         // Once the recovered ensemble has a leader, only outdated cluster files name the nodes that it has given up. A node without a
         // database stays, so that the recovery can stop it.
-        let given_up = given_up(&ensemble.name, views);
+        let declared_lost = declared_lost(&ensemble.name, views);
         if views
             .iter()
-            .any(|view| view.in_inventory && view.says_it_leads() && !given_up.contains(&view.node.sid))
+            .any(|view| view.in_inventory && view.says_it_leads() && !declared_lost.contains(&view.node.sid))
         {
             views.retain(|view| {
-                view.in_inventory || !given_up.contains(&view.node.sid) || Lack::of(view).is_some()
+                view.in_inventory || !declared_lost.contains(&view.node.sid) || Lack::of(view).is_some()
             });
         }
     }
@@ -178,11 +178,12 @@ fn outside(ensemble: &Ensemble, views: &[NodeView]) -> Vec<Node> {
     if !views.iter().filter_map(NodeView::cluster_file).any(|file| file.nodes.keys().any(is_outside)) {
         return Vec::new();
     }
-    let (history, given_up) = (MemberHistory::of(&ensemble.name, views), given_up(&ensemble.name, views));
+    let (history, declared_lost) =
+        (MemberHistory::of(&ensemble.name, views), declared_lost(&ensemble.name, views));
     let mut nodes = BTreeMap::new();
     for (view, record) in MemberHistory::of_each(&ensemble.name, views) {
         let file = view.cluster_file().filter(|file| file.name == ensemble.name);
-        let Some(file) = file.filter(|_| !given_up.contains(&view.node.sid)) else { continue };
+        let Some(file) = file.filter(|_| !declared_lost.contains(&view.node.sid)) else { continue };
         for node in
             file.nodes.keys().copied().filter(is_outside).filter_map(|id| file.node(Sid(id), ensemble))
         {

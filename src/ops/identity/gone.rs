@@ -26,9 +26,9 @@ pub(crate) fn rejoined<'v>(cluster: &str, views: &'v [NodeView], gone: &BTreeSet
     let records = MemberHistory::oldest_first(cluster, views);
     let Some((_, newest)) = records.last() else { return Vec::new() };
     let has_rejoined = |(view, record): &&(&NodeView, MemberHistory)| {
-        let was_given_up =
+        let was_declared_lost =
             gone.contains(&view.node.sid) && newest.recovered_without.contains(&view.node.sid.0);
-        was_given_up && view.in_inventory && !record.has_missed(newest) && view.acknowledges_writes()
+        was_declared_lost && view.in_inventory && !record.has_missed(newest) && view.acknowledges_writes()
     };
     records.iter().filter(has_rejoined).map(|(view, _)| &view.node).collect()
 }

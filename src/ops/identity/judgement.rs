@@ -84,7 +84,7 @@ fn table(standing: Standing) -> [Permit; 6] {
     match standing {
         Standing::Current | Standing::Joining | Standing::Unknown => [Yes, Yes, Yes, Yes, Yes, Yes],
         Standing::Behind => [Certain, Yes, Yes, Yes, Yes, Yes],
-        Standing::GivenUp | Standing::Forked => [No, Yes, No, No, Yes, Yes],
+        Standing::DeclaredLost | Standing::Forked => [No, Yes, No, No, Yes, Yes],
         Standing::Misplaced => [Certain, Certain, Certain, No, Certain, No],
         Standing::ForeignDatabase => [No, Yes, No, No, Yes, No],
         Standing::SharedDirectory => [No, Yes, No, No, No, No],
@@ -121,7 +121,7 @@ mod tests {
             (Standing::Joining, "joining"),
             (Standing::Unknown, "unknown"),
             (Standing::Behind, "behind"),
-            (Standing::GivenUp, "given up"),
+            (Standing::DeclaredLost, "given up"),
             (Standing::Forked, "forked"),
             (Standing::Misplaced, "misplaced"),
             (Standing::ForeignDatabase, "foreign database"),

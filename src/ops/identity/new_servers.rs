@@ -40,9 +40,9 @@ impl Inquiry<'_> {
             return Ok(Some(finding));
         }
         let is_named = |view: &NodeView| gone.contains(&view.node.sid) && has_own_id(view.node.sid, views);
-        let (given_up, new): (Vec<NodeView>, Vec<NodeView>) =
+        let (declared_lost, new): (Vec<NodeView>, Vec<NodeView>) =
             new.into_iter().partition(|view| view.facts.is_err() && (names_survivor || is_named(view)));
-        for view in &given_up {
+        for view in &declared_lost {
             self.refuse_unless_silent(views, &view.node).await?;
         }
         if names_survivor {

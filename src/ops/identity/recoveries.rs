@@ -194,7 +194,9 @@ impl<'a> Recoveries<'a> {
     pub(super) fn judge(&self, view: &NodeView) -> Option<Judgement> {
         let (_, own) = self.nodes.iter().find(|(node, _)| node.node.sid == view.node.sid)?;
         let standing = self.by_other_nodes(view, own);
-        if let Some(unconfirmed) = self.unconfirmed.as_ref().filter(|_| !standing.is_some_and(is_given_up)) {
+        if let Some(unconfirmed) =
+            self.unconfirmed.as_ref().filter(|_| !standing.is_some_and(is_declared_lost))
+        {
             return Some(self.by_unconfirmed(view, unconfirmed));
         }
         let what = "the ensemble was recovered without this node. The node still has its old database and member list, so it \
@@ -206,13 +208,13 @@ impl<'a> Recoveries<'a> {
         let is_joining =
             || self.nodes.iter().any(|(_, record)| record.joining.values().any(|it| it.shows(view)));
         let standing = standing.or_else(|| is_joining().then_some(Standing::Joining))?;
-        let finding = is_given_up(standing).then(|| Finding::error(what, fix).on(&view.node.name));
+        let finding = is_declared_lost(standing).then(|| Finding::error(what, fix).on(&view.node.name));
         Some(Judgement { standing, is_in_doubt: false, finding })
     }
 
     fn by_other_nodes(&self, view: &NodeView, own: &MemberHistory) -> Option<Standing> {
         if earlier::was_removed_by_hand(view, self.nodes.iter().map(|(view, _)| *view)) {
-            return Some(Standing::GivenUp);
+            return Some(Standing::DeclaredLost);
         }
         let is_recorded = self.nodes.iter().any(|(_, record)| !record.recoveries.is_empty());
         let has_survived = |(other, record): &&(&NodeView, MemberHistory)| {
@@ -228,7 +230,7 @@ impl<'a> Recoveries<'a> {
         } else if witnesses.iter().any(|witness| witness.history.has_missed(own)) {
             Some(Standing::Forked)
         } else {
-            Some(Standing::GivenUp)
+            Some(Standing::DeclaredLost)
         }
     }
 
@@ -265,7 +267,7 @@ impl<'a> Recoveries<'a> {
         } else {
             "the reachable nodes have missed the last recovery, so their data may be outdated".to_owned()
         };
-        let standing = if is_lost(view) { Standing::GivenUp } else { Standing::Behind };
+        let standing = if is_lost(view) { Standing::DeclaredLost } else { Standing::Behind };
         Judgement {
             standing,
             is_in_doubt: true,
@@ -274,16 +276,16 @@ impl<'a> Recoveries<'a> {
     }
 }
 
-fn is_given_up(standing: Standing) -> bool {
-    matches!(standing, Standing::GivenUp | Standing::Forked)
+fn is_declared_lost(standing: Standing) -> bool {
+    matches!(standing, Standing::DeclaredLost | Standing::Forked)
 }
 
 /// The ids of the nodes that a reachable survivor has given up.
-pub(super) fn given_up(cluster: &str, views: &[NodeView]) -> BTreeSet<Sid> {
+pub(super) fn declared_lost(cluster: &str, views: &[NodeView]) -> BTreeSet<Sid> {
     let recoveries = Recoveries { nodes: MemberHistory::of_each(cluster, views), unconfirmed: None };
     let lost = recoveries
         .nodes
         .iter()
-        .filter(|(view, own)| recoveries.by_other_nodes(view, own).is_some_and(is_given_up));
+        .filter(|(view, own)| recoveries.by_other_nodes(view, own).is_some_and(is_declared_lost));
     lost.map(|(view, _)| view.node.sid).collect()
 }

@@ -86,8 +86,9 @@ impl Control {
 
     /// Whether the node is chosen. `start` does nothing to a member that runs, whatever recovery it has missed.
     pub(crate) fn acts_on(&self, view: &NodeView) -> bool {
-        let is_left_alone =
-            self.verb == Verb::Start && view.is_running() && view.judgement.standing == Standing::GivenUp;
+        let is_left_alone = self.verb == Verb::Start
+            && view.is_running()
+            && view.judgement.standing == Standing::DeclaredLost;
         self.nodes.contains(&view.node.name) && !is_left_alone
     }
 

@@ -24,15 +24,15 @@ pub(crate) fn prepare(goal: &Goal, views: &[NodeView]) -> Preparation {
     let (mut stopped, mut set_aside, mut adopted) = (Vec::new(), Vec::new(), Vec::new());
     // A copied zoo.cfg may name a port on which the original answers.
     let is_idle = |view: &NodeView| !view.is_running() || view.service() == Service::No;
-    let may_stop = |view: &NodeView| is_idle(view) || is_given_up(view);
+    let may_stop = |view: &NodeView| is_idle(view) || is_declared_lost(view);
     for view in preparation.views.iter_mut().filter(|view| view.in_inventory && may_stop(view)) {
         let owner = Owner::new(&goal.ensemble.name, &goal.cluster_id, &view.node);
         let is_named = goal.request.set_aside.iter().flatten().any(|name| *name == view.node.name);
         let is_gone = goal.request.gone.contains(&view.node.sid);
-        let was_given_up = is_given_up(view);
+        let was_declared_lost = is_declared_lost(view);
         let is_set_aside = match view.judgement.standing {
             // By stopping these servers, the operator has chosen the leader's data.
-            _ if was_given_up => is_named || was_removed_by_hand(view, views.iter()),
+            _ if was_declared_lost => is_named || was_removed_by_hand(view, views.iter()),
             Standing::ForeignDatabase => is_named,
             _ if !identity::permits(Intent::Deploy, view) => false,
             _ if is_named && Lack::of(view).is_some_and(|lack| lack != Lack::NeverHadOne) => true,
@@ -41,7 +41,7 @@ pub(crate) fn prepare(goal: &Goal, views: &[NodeView]) -> Preparation {
                     || can_rejoin(view, &goal.ensemble.members(), views)
             }
         };
-        if is_set_aside && was_given_up {
+        if is_set_aside && was_declared_lost {
             preparation.notes.push(format!(
                 "{} was declared lost when the ensemble was recovered. If it has since accepted writes as part of a second \
                  ensemble, clients will no longer see those writes",
@@ -55,7 +55,7 @@ pub(crate) fn prepare(goal: &Goal, views: &[NodeView]) -> Preparation {
             stopped.extend((view.is_running() || is_retried).then(|| view.node.name.clone()));
             set_aside.push(view.node.name.clone());
             as_if_set_aside(view, owner);
-            if was_given_up {
+            if was_declared_lost {
                 as_if_unconfigured(view);
             }
         } else if adopts && is_adoptable(view) {
@@ -90,8 +90,9 @@ fn judge_again(cluster: &str, views: &mut [NodeView]) {
 }
 
 /// Whether a reachable survivor has given the node up.
-pub(crate) fn is_given_up(view: &NodeView) -> bool {
-    matches!(view.judgement.standing, Standing::GivenUp | Standing::Forked) && !view.judgement.is_in_doubt
+pub(crate) fn is_declared_lost(view: &NodeView) -> bool {
+    matches!(view.judgement.standing, Standing::DeclaredLost | Standing::Forked)
+        && !view.judgement.is_in_doubt
 }
 
 pub(super) fn note_on_setting_aside(view: &NodeView) -> String {
@@ -129,8 +130,8 @@ pub(crate) fn why_not_adoptable(views: &[NodeView]) -> Option<&'static str> {
 
 /// Whether a deploy may act on the node. The planner would start a node outside the inventory too, if its member list were the newest.
 pub(crate) fn is_subject(view: &NodeView) -> bool {
-    let may_be_given_up = matches!(view.judgement.standing, Standing::GivenUp | Standing::Forked);
-    view.in_inventory || (may_be_given_up && Lack::of(view).is_none())
+    let may_be_declared_lost = matches!(view.judgement.standing, Standing::DeclaredLost | Standing::Forked);
+    view.in_inventory || (may_be_declared_lost && Lack::of(view).is_none())
 }
 
 /// The facts of a node after `Action::SetAside`.

@@ -1,7 +1,7 @@
 //! Derives an ensemble's status from the facts of its nodes. No I/O.
 
 use super::connections::{self, Adoption};
-use super::preparation::is_given_up;
+use super::preparation::is_declared_lost;
 use super::{several_leaders, shortage_of_databases, split};
 use crate::base::advice::{Advice, Arguments, advice, zkctl};
 use crate::base::claim::Claim;
@@ -83,7 +83,7 @@ fn status_with(ensemble: &Ensemble, views: &[NodeView], is_useful: impl Fn(&Advi
             health = Health::Degraded;
         }
         let fix = advice!("; `{}` gives all servers the same list", zkctl!("deploy"));
-        let has_lost_nodes = views.iter().any(is_given_up);
+        let has_lost_nodes = views.iter().any(is_declared_lost);
         summary = advice!(
             "{}\nDANGER: {a} and {b} use different member lists, so each could form a separate majority{}",
             summary,
@@ -112,7 +112,7 @@ fn standing_remark(view: &NodeView) -> Option<Finding> {
             Some(Finding::warning(&finding.what, advice!("`{}` says how to go on", zkctl!("check"))))
         }
         Standing::Behind => None,
-        Standing::GivenUp if view.judgement.is_in_doubt => {
+        Standing::DeclaredLost if view.judgement.is_in_doubt => {
             Some(Finding::warning("it has missed the last recovery", ""))
         }
         _ => Some(Finding::warning(&finding.what, "")),
@@ -851,7 +851,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_that_have_lost_their_vote_and_strangers_are_named() {
+    fn servers_without_a_vote_and_foreign_servers_are_named() {
         let ensemble = ensemble(THREE);
         let members = ensemble.members().to_dynamic_text();
         let two: String = members.lines().take(2).map(|line| format!("{line}\n")).collect();

@@ -7,7 +7,7 @@ use crate::base::finding::Finding;
 use crate::hosts::facts::{NodeView, acknowledges_writes, live_members};
 use crate::identity::older::Outdated;
 use crate::identity::{Intent, MemberHistory};
-use crate::planner::preparation::is_given_up;
+use crate::planner::preparation::is_declared_lost;
 use zkctl_proto::config::MemberList;
 
 pub(super) async fn running_elsewhere(situation: &Situation<'_>) -> Result<Vec<Finding>, Failure> {
@@ -34,7 +34,7 @@ pub(super) async fn replaced_server_lives(situation: &Situation<'_>) -> Result<V
 
 pub(super) fn destroys_voters_of_another_list(situation: &Situation<'_>) -> Vec<Finding> {
     let older = situation.inquiry.refused_as_older(&situation.views).filter(|older| older.has_other_members);
-    let is_of_this_ensemble = |view: &&NodeView| view.in_inventory || !is_given_up(view);
+    let is_of_this_ensemble = |view: &&NodeView| view.in_inventory || !is_declared_lost(view);
     let own: Vec<NodeView> = situation.views.iter().filter(is_of_this_ensemble).cloned().collect();
     Vec::from_iter(voters_of_another_list(situation.cluster, older.as_ref(), &own))
 }

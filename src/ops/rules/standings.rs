@@ -6,7 +6,7 @@ use crate::base::finding::Finding;
 use crate::hosts::facts::{NodeView, Service, Standing};
 use crate::identity::databases::{self, has_stray_logs};
 use crate::identity::{DeployRequest, Intent, permits, unreadable};
-use crate::planner::preparation::{is_given_up, why_not_adoptable};
+use crate::planner::preparation::{is_declared_lost, why_not_adoptable};
 
 const KEEP_FOREIGN_DATA: &str = "leave out --data, or correct the inventory; before you delete those files by hand, check \
                                  whether a stopped ensemble still needs them";
@@ -30,7 +30,8 @@ pub(super) fn against_intent(situation: &Situation<'_>) -> Vec<Finding> {
 /// Like `against_deploy`, if the first of those nodes was given up by a recovery that no survivor confirms.
 pub(super) fn unconfirmed_loss(situation: &Situation<'_>) -> Vec<Finding> {
     let is_unconfirmed = forbidden(situation).next().is_some_and(|view| {
-        view.judgement.is_in_doubt && matches!(view.judgement.standing, Standing::GivenUp | Standing::Forked)
+        view.judgement.is_in_doubt
+            && matches!(view.judgement.standing, Standing::DeclaredLost | Standing::Forked)
     });
     if is_unconfirmed { against_deploy(situation) } else { Vec::new() }
 }
@@ -63,12 +64,12 @@ pub(super) fn against_deploy(situation: &Situation<'_>) -> Vec<Finding> {
                 "two groups of nodes were recovered separately, and each may have writes that the other lacks. Decide which \
                  group's data to keep, and name only the nodes of the other group with --set-aside".into()
             }
-            Standing::GivenUp if view.in_inventory => advice!(
+            Standing::DeclaredLost if view.in_inventory => advice!(
                 "that database may have writes that the recovered ensemble lacks. To rename it and let the node join as a \
                  new server, {}",
-                again_with_set_aside(request, &of_inventory(is_given_up))
+                again_with_set_aside(request, &of_inventory(is_declared_lost))
             ),
-            Standing::GivenUp => format!(
+            Standing::DeclaredLost => format!(
                 "power its host off, and add --gone {}. To use the host again, list the node in the inventory",
                 view.node.sid
             ).into(),

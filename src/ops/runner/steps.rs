@@ -16,7 +16,7 @@ use crate::hosts::facts::{self, Contact, NodeView};
 use crate::identity::{self, MemberHistory};
 use crate::inventory::Node;
 use crate::planner::goal::Goal;
-use crate::planner::preparation::is_given_up;
+use crate::planner::preparation::is_declared_lost;
 use crate::planner::status::{Health, status};
 use crate::planner::{Action, Plan, Step};
 use crate::rules::{Situation, plans};
@@ -84,7 +84,7 @@ pub(crate) async fn execute<O: Operation>(
 
 /// Whether a plan goes on without a server that it cannot stop: one that is declared gone, or replaced while its host is away. A node
 /// that has its own database on the new host is no replacement, but has only a new address.
-fn is_declared_lost(goal: &Goal, plan: &Plan, views: &[NodeView], sid: Sid, contact: &Contact) -> bool {
+fn goes_on_without(goal: &Goal, plan: &Plan, views: &[NodeView], sid: Sid, contact: &Contact) -> bool {
     let is_replacement = |view: &NodeView| {
         let own_time = identity::joined(std::slice::from_ref(view)).remove(&sid);
         let is_same_member = view.is_deployed() && view.has_data() && own_time == view.node.joined;
@@ -102,7 +102,7 @@ fn without_discarded(plan: &Plan, views: &[NodeView]) -> Vec<NodeView> {
             .iter()
             .any(|step| matches!(step.action, Action::SetAside) && step.nodes.contains(&view.node.name))
     };
-    views.iter().filter(|view| !(is_given_up(view) && sets_aside(view))).cloned().collect()
+    views.iter().filter(|view| !(is_declared_lost(view) && sets_aside(view))).cloned().collect()
 }
 
 /// What the loop remembers from one step to the next.
@@ -138,7 +138,7 @@ impl<'a> Run<'a> {
             }
             history.give_up_joining(&goal.request.gone, &executor.ensemble);
             history.note_losses(&executor.ensemble, views, agreed.may_lose_writes, |sid, contact| {
-                is_declared_lost(goal, agreed, views, sid, contact)
+                goes_on_without(goal, agreed, views, sid, contact)
             });
         }
         Run {

@@ -36,7 +36,7 @@ fn a_move_goes_on_after_its_old_hosts_were_reinstalled() {
 }
 
 #[test]
-fn a_server_that_has_not_finished_joining_can_be_given_up() {
+fn a_server_that_has_not_finished_joining_can_be_declared_lost() {
     keeps_the_rules(Start::Healthy, &[Interrupts(REPLACE, 21), Edits(Edit::RemoveLast)]);
     keeps_the_rules(Start::Healthy, &[Interrupts("add zk6 --host 10.0.0.6", 16), Deploys(Edit::RemoveLast)]);
 }
@@ -320,7 +320,7 @@ fn an_old_node_of_an_unfinished_move_is_not_revived_beside_the_new_ones() {
 }
 
 #[test]
-fn no_recovery_goes_on_beside_the_servers_that_an_earlier_one_has_given_up() {
+fn no_recovery_goes_on_beside_the_servers_that_an_earlier_one_has_declared_lost() {
     keeps_the_rules(
         Start::Recovered,
         &[Runs("destroy"), Happens(Event::Reboot(&[1, 2, 3])), Deploys(Edit::AddTwoVoters)],

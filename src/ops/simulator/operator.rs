@@ -164,7 +164,7 @@ impl World {
     /// Before `deploy --gone`, takes those nodes out of the inventory whose hosts ssh does not reach, and gives the others a vote.
     pub(super) fn give_up_hosts(&mut self, line: &Line) {
         let network = &self.network;
-        let is_given_up = |node: &Value| {
+        let is_declared_lost = |node: &Value| {
             let is_named =
                 |gone: String| node["name"] == gone || gone.parse::<u64>().is_ok_and(|id| node["id"] == id);
             line.values("--gone").any(is_named) && network.ssh(node["host"].as_str().unwrap()).is_none()
@@ -172,8 +172,8 @@ impl World {
         let has_changed = line.verb == "deploy"
             && self.checkout.edit(|inventory| {
                 let nodes = edits::nodes(inventory);
-                if nodes.iter().any(is_given_up) && !nodes.iter().all(is_given_up) {
-                    nodes.retain(|node| !is_given_up(node));
+                if nodes.iter().any(is_declared_lost) && !nodes.iter().all(is_declared_lost) {
+                    nodes.retain(|node| !is_declared_lost(node));
                     nodes.iter_mut().for_each(|node| drop(node.as_mapping_mut().unwrap().remove("role")));
                 }
             });

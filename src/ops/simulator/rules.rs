@@ -247,7 +247,7 @@ pub(super) fn check(before: &World, line: &Line, ran: &Ran, after: &mut World) -
     require(lost.is_empty(), Rule::WritesStayOnADisk, || "acknowledged writes are on no disk".into())?;
     new_ensembles(&run, after)?;
     last_copies(before, after)?;
-    let is_given_up = |(at, server): Placed<'_>| {
+    let is_declared_lost = |(at, server): Placed<'_>| {
         let is_named = line.values("--gone").any(|id| id == server.sid.to_string());
         let is_at_its_address = server
             .members
@@ -257,7 +257,7 @@ pub(super) fn check(before: &World, line: &Line, ran: &Ran, after: &mut World) -
     };
     let mut serving =
         before.network.rightful_leader().into_iter().flat_map(|it| before.network.ensemble_of(it.1.pid));
-    require(ran.steps.is_empty() || !serving.any(is_given_up), Rule::GoneMeansGone, || {
+    require(ran.steps.is_empty() || !serving.any(is_declared_lost), Rule::GoneMeansGone, || {
         "it still votes".into()
     })?;
     let is_guarded = line.verb == "stop" && !line.operands.is_empty() && !line.has("--force");

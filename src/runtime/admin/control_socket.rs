@@ -27,7 +27,7 @@ use zkctl_proto::wire::order::{LINE_MAX, Order, Outcome, SOCKET, answer, socket_
 use zkctl_proto::wire::words::{NOT_SERVING, Word};
 
 /// How long a connection may take to send its command.
-const LINE_WAIT: Duration = Duration::from_secs(10);
+const LINE_TIMEOUT: Duration = Duration::from_secs(10);
 
 type PendingCommand = (Order, Sender<Outcome>);
 
@@ -159,7 +159,7 @@ fn serve(mut stream: UnixStream, handler: &Handler) -> io::Result<()> {
         let why = "only root and the user that runs this server may use the control socket";
         return stream.write_all(answer(&Err(why.into())).as_bytes());
     }
-    stream.set_read_timeout(Some(LINE_WAIT))?;
+    stream.set_read_timeout(Some(LINE_TIMEOUT))?;
     let mut line = String::new();
     BufReader::new((&stream).take(LINE_MAX)).read_line(&mut line)?;
     if let Some(outcome) = handler.answer_other(&line) {

@@ -16,7 +16,7 @@ use std::time::Duration;
 use zkctl_core::server::ProcessFacts;
 
 /// How long `conf` and `mntr` wait for fresh values before they are answered with the last ones.
-pub(crate) const WAIT_MAX: Duration = Duration::from_millis(50);
+pub(crate) const REFRESH_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// How many writes to the log took longer than `fsync.warningthresholdms`.
 pub(crate) static SLOW_LOG_WRITES: AtomicU64 = AtomicU64::new(0);

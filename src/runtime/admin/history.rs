@@ -15,7 +15,7 @@ use zkctl_core::server::{Load, Server};
 
 /// An hour takes 202 KB.
 const SAMPLES_MAX: usize = 3600;
-const EVERY: Duration = Duration::from_secs(1);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 const STACK: usize = 128 << 10;
 
 #[derive(Clone, Copy, Debug)]
@@ -109,7 +109,7 @@ impl History {
         let watch = move || {
             let mut last = None;
             loop {
-                thread::sleep(EVERY);
+                thread::sleep(SAMPLE_INTERVAL);
                 let Ok(reading) = inspector.look_mut(|server, _| Reading::of(server)) else { continue };
                 let now = clock::since_1970().as_secs();
                 if let Some(last) = last.replace(reading) {

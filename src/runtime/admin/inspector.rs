@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use zkctl_core::server::{Listing, Server};
 use zkctl_proto::time::Now;
 
-const WAIT_MAX: Duration = Duration::from_secs(5);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long no other look is taken, as a multiple of the time that the last one took.
 const REST: u32 = 9;
 
@@ -59,7 +59,7 @@ impl Inspector {
         // The previous look may still be queued, if its caller timed out.
         looks.try_send(Box::new(timed)).map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?;
         self.waker.wake()?;
-        let (result, took) = seen.recv_timeout(WAIT_MAX).map_err(is_busy)?;
+        let (result, took) = seen.recv_timeout(ANSWER_TIMEOUT).map_err(is_busy)?;
         thread::sleep(took * REST);
         Ok(result)
     }

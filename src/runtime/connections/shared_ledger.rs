@@ -11,7 +11,7 @@ use zkctl_core::server::{AccountId, Cause, OutputLedger, Usage, client_share};
 /// After this many bytes are freed, they are returned to the system.
 const RETURN_BYTES: usize = 4 << 20;
 /// mimalloc returns only memory that has been free for a second.
-const RETURN_AFTER: Duration = Duration::from_millis(1200);
+const MEMORY_RETURN_DELAY: Duration = Duration::from_millis(1200);
 
 #[derive(Debug, Default)]
 pub(crate) struct SharedLedger {
@@ -102,7 +102,7 @@ impl SharedLedger {
         let spawned = spawn("free-memory", move || {
             // The allocator attends only to threads that have used it.
             drop(std::hint::black_box(Box::new(0)));
-            thread::sleep(RETURN_AFTER);
+            thread::sleep(MEMORY_RETURN_DELAY);
             let mut state = lock(&shared.state);
             state.is_returning = false;
             shared.return_memory(state);

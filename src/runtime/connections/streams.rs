@@ -33,18 +33,18 @@ const PARTS: usize = 8;
 /// A client that was sent this much at once probably asks for as much again.
 const LONG_ANSWER: usize = 128 << 10;
 /// How long to wait for the peer to close the connection after our last byte.
-const CLOSE_WAIT: Duration = Duration::from_secs(2);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait until the last answer on a closed connection is sent.
-const FLUSH_WAIT: Duration = Duration::from_secs(10);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Bytes of long output that are written to one client, and to all clients in one turn, before other work is done.
 const WRITE_SLICE: usize = 1 << 20;
 const WRITTEN_PER_TURN: usize = 4 << 20;
 /// How often full sockets are tried. The poller reports one only when a third of its buffer is free, which takes a slow
 /// reader seconds. With many of them the interval grows by `PROBE_TIME_PER_STREAM` each, so that trying takes little of the time.
-const PROBE_EVERY: Duration = Duration::from_millis(50);
+const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 const PROBE_TIME_PER_STREAM: Duration = Duration::from_micros(50);
 /// The shortest interval between two signs of life of one client.
-const SIGN_OF_LIFE_EVERY: Duration = Duration::from_millis(100);
+const SIGN_OF_LIFE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Result of reading a stream.
 #[derive(Debug)]
@@ -206,7 +206,7 @@ impl<W: Copy> Streams<W> {
             return;
         }
         let now = Instant::now();
-        if stream.last_sign_of_life.is_none_or(|last| now >= last + SIGN_OF_LIFE_EVERY) {
+        if stream.last_sign_of_life.is_none_or(|last| now >= last + SIGN_OF_LIFE_INTERVAL) {
             stream.last_sign_of_life = Some(now);
             self.signs_of_life.push(*owner);
         }
@@ -391,7 +391,7 @@ impl<W: Copy> Streams<W> {
             return;
         }
         if probes {
-            self.next_probe = now + PROBE_EVERY.max(PROBE_TIME_PER_STREAM * self.behind.len() as u32);
+            self.next_probe = now + PROBE_INTERVAL.max(PROBE_TIME_PER_STREAM * self.behind.len() as u32);
         }
         for token in self.behind.keys().copied().collect::<Vec<_>>() {
             changes.extend(if probes { self.on_writable(token) } else { self.account(token, None, false) });
@@ -497,7 +497,7 @@ impl<W: Copy> Streams<W> {
         if let Some((_, stream)) = self.all.get_mut(&token) {
             stream.end();
             stream.closing = true;
-            self.ends.insert((Instant::now() + CLOSE_WAIT, token));
+            self.ends.insert((Instant::now() + CLOSE_TIMEOUT, token));
             self.mark_readable(token, false);
         }
     }
@@ -513,7 +513,7 @@ impl<W: Copy> Streams<W> {
             self.finish(token);
         } else {
             // If the answer is not sent in time, the connection is closed without it.
-            self.ends.insert((Instant::now() + FLUSH_WAIT, token));
+            self.ends.insert((Instant::now() + FLUSH_TIMEOUT, token));
         }
     }
 
@@ -685,7 +685,7 @@ mod tests {
     }
 
     fn turn(streams: &mut Streams<usize>) -> Vec<StreamChange<usize>> {
-        streams.poll(&mut Events::with_capacity(8), Some(PROBE_EVERY)).unwrap();
+        streams.poll(&mut Events::with_capacity(8), Some(PROBE_INTERVAL)).unwrap();
         streams.write_events()
     }
 

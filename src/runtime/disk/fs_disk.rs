@@ -153,14 +153,14 @@ impl FsDisk {
 }
 
 /// How long to wait between attempts to open a file while no file descriptor is left.
-const DESCRIPTOR_WAIT: Duration = Duration::from_millis(20);
+const DESCRIPTOR_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Calls `open`, and repeats it while the process or the machine has no file descriptor left. Descriptors become free
 /// when connections close. Until then the server only sees a slow disk.
 fn opened<T>(open: impl Fn() -> io::Result<T>) -> io::Result<T> {
     loop {
         match open() {
-            Err(e) if crate::net::listeners::is_out_of_files(&e) => thread::sleep(DESCRIPTOR_WAIT),
+            Err(e) if crate::net::listeners::is_out_of_files(&e) => thread::sleep(DESCRIPTOR_RETRY_INTERVAL),
             other => return other,
         }
     }

@@ -60,7 +60,7 @@ impl AdminRequests {
 
     pub(super) fn gather_facts(&mut self) {
         self.facts.ask();
-        self.facts_due.push_back(Instant::now() + facts::WAIT_MAX);
+        self.facts_due.push_back(Instant::now() + facts::REFRESH_TIMEOUT);
     }
 
     pub(super) fn next_deadline(&self) -> Option<Instant> {

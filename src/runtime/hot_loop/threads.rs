@@ -2,7 +2,7 @@
 //!
 //! Two threads take turns at the hot loop. The one that runs it also executes the log's batches, since handing each
 //! batch to another thread costs more than a quick disk needs for its sync. During a batch the hot loop is left in
-//! `Shared`. If the batch takes longer than `TAKEOVER_AFTER`, an alarm wakes the standby, which serves on, so that a slow or
+//! `Shared`. If the batch takes longer than `TAKEOVER_DELAY`, an alarm wakes the standby, which serves on, so that a slow or
 //! hanging disk holds up no client and no peer. The first thread becomes the standby when its batch is done. While
 //! syncs are slow in general, the standby takes over at once.
 //!
@@ -25,13 +25,13 @@ use std::time::{Duration, Instant};
 use zkctl_core::storage::{Batch, BatchDone, execute};
 
 /// How long clients and peers may wait for a log batch before the standby serves them.
-const TAKEOVER_AFTER: Duration = Duration::from_millis(2);
+const TAKEOVER_DELAY: Duration = Duration::from_millis(2);
 /// When even the quickest of the last log batches took longer than this, the standby takes over at once.
 const SLOW_BATCH_TIME: Duration = Duration::from_micros(700);
 /// How many batches are compared for that.
 const COMPARED: u32 = 16;
 /// How often free memory is returned to the system.
-const RELEASE_EVERY: Duration = Duration::from_secs(2);
+const RELEASE_INTERVAL: Duration = Duration::from_secs(2);
 
 struct Shared {
     state: Mutex<State>,
@@ -92,7 +92,7 @@ impl Shared {
     fn execute(&self, hot_loop: Box<HotLoop>, batch: Batch) -> io::Result<Option<(Box<HotLoop>, BatchDone)>> {
         let mut state = self.state();
         state.parked_loop = Some(hot_loop);
-        let delay = if state.recent.are_slow() { Duration::ZERO } else { TAKEOVER_AFTER };
+        let delay = if state.recent.are_slow() { Duration::ZERO } else { TAKEOVER_DELAY };
         drop(state);
         self.alarm.set(Some(delay))?;
         let mut log = lock(&self.log);
@@ -190,7 +190,7 @@ pub(crate) fn run(
         })?;
     }
     loop {
-        match exit.recv_timeout(RELEASE_EVERY) {
+        match exit.recv_timeout(RELEASE_INTERVAL) {
             Ok(exit) => return exit,
             Err(RecvTimeoutError::Timeout) => release_free_memory(),
             Err(RecvTimeoutError::Disconnected) => {

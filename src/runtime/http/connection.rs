@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use zkctl_proto::config::ServerConfig;
 
 /// How long to wait for a whole request.
-const HEAD_WAIT: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait until the client reads more of an answer.
-const WRITE_WAIT: Duration = Duration::from_secs(10);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Https {
@@ -78,8 +78,8 @@ pub(super) enum Connection {
 impl Connection {
     /// Waits for the first byte, which shows whether the client speaks TLS.
     pub(super) fn open(tcp: TcpStream, https: Option<&Https>) -> io::Result<Connection> {
-        tcp.set_write_timeout(Some(WRITE_WAIT))?;
-        let socket = Socket { tcp, until: Instant::now() + HEAD_WAIT };
+        tcp.set_write_timeout(Some(WRITE_TIMEOUT))?;
+        let socket = Socket { tcp, until: Instant::now() + REQUEST_TIMEOUT };
         let mut first = [0];
         let keys = match https {
             Some(https) if socket.receive(|tcp| tcp.peek(&mut first))? == 1 && first == [HANDSHAKE] => {

@@ -17,12 +17,12 @@ use std::thread;
 use std::time::Duration;
 use zkctl_proto::config::HostPort;
 
-/// Open connections. One more closes the oldest, after `CROWDED_WAIT`.
+/// Open connections. One more closes the oldest, after `CROWDED_TIMEOUT`.
 const CONNECTIONS_MAX: usize = 8;
 /// How long to wait for a connection to end when there are too many.
-const CROWDED_WAIT: Duration = Duration::from_millis(100);
+const CROWDED_TIMEOUT: Duration = Duration::from_millis(100);
 /// The shortest time between two connections. Each has one request, so a flood cannot starve the server of CPU.
-const ACCEPT_EVERY: Duration = Duration::from_millis(10);
+const ACCEPT_INTERVAL: Duration = Duration::from_millis(10);
 const BACKLOG: i32 = 16;
 /// How long to wait before a port that cannot be opened is tried again.
 const LISTEN_RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -75,12 +75,12 @@ pub(super) fn start(
 fn accept(listener: &TcpListener, served: &Arc<(impl Site, Option<Https>)>) {
     let connections = Connections::default();
     for number in 0..=u64::MAX {
-        thread::sleep(ACCEPT_EVERY);
+        thread::sleep(ACCEPT_INTERVAL);
         // Out of file descriptors, for example.
         let Ok((stream, _)) = listener.accept() else { continue };
         let Ok(other_end) = stream.try_clone() else { continue };
         if lock(&connections).len() >= CONNECTIONS_MAX {
-            thread::sleep(CROWDED_WAIT);
+            thread::sleep(CROWDED_TIMEOUT);
         }
         let mut open = lock(&connections);
         if open.len() >= CONNECTIONS_MAX

@@ -42,9 +42,9 @@ const SEARCHED: usize = 2000;
 /// Paths whose permissions one look checks.
 const PATHS: usize = 1000;
 /// How long an answer is cached.
-const CACHE_TIME: Duration = Duration::from_secs(1);
+const CACHE_TTL: Duration = Duration::from_secs(1);
 /// The same for the long lists of sessions.
-const SESSIONS_CACHE_TIME: Duration = Duration::from_secs(4);
+const SESSIONS_CACHE_TTL: Duration = Duration::from_secs(4);
 
 pub(super) enum RequestError {
     /// The server gave no answer in time.
@@ -168,7 +168,7 @@ impl WebUi {
                     "inventory": null,
                 }))
             }
-            "ensemble" => self.status.with(CACHE_TIME, || Ok(self.status()?), |status| json!(status)),
+            "ensemble" => self.status.with(CACHE_TTL, || Ok(self.status()?), |status| json!(status)),
             "history" => self.history(&wanted(query)?),
             "changes" => self.changes(),
             "sessions" => self.sessions(&wanted(query)?),
@@ -235,7 +235,7 @@ impl WebUi {
             sessions.keep_paths(&known);
             Ok(sessions)
         };
-        self.sessions.with(SESSIONS_CACHE_TIME, make, |sessions| sessions.answer(wanted, None))
+        self.sessions.with(SESSIONS_CACHE_TTL, make, |sessions| sessions.answer(wanted, None))
     }
 
     /// Refuses to read znodes if clients must authenticate.

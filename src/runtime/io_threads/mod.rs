@@ -24,7 +24,7 @@ use zkctl_core::server::{CutOff, IoThreadClient, IoThreadReader, Permit, SharedE
 use zkctl_proto::ids::ConnId;
 
 /// The longest that the main loop waits for an I/O thread at a time. The I/O thread may hang.
-const WAIT_MAX: Duration = Duration::from_secs(1);
+const IO_THREAD_TIMEOUT: Duration = Duration::from_secs(1);
 /// After this many bytes for an I/O thread's clients, the main loop waits until the I/O thread has taken its earlier instructions. Otherwise
 /// watch events could pile up without limit: a write costs the main loop less than its events cost the I/O thread.
 const INSTRUCTION_BYTES_MAX: usize = 4 << 20;
@@ -344,10 +344,10 @@ impl IoThreads {
     }
 }
 
-/// Waits for I/O threads, for `WAIT_MAX` at most.
+/// Waits for I/O threads, for `IO_THREAD_TIMEOUT` at most.
 fn wait_until(mut is_done: impl FnMut() -> bool) {
     let began = Instant::now();
-    while !is_done() && began.elapsed() < WAIT_MAX {
+    while !is_done() && began.elapsed() < IO_THREAD_TIMEOUT {
         thread::sleep(Duration::from_micros(50));
     }
 }
@@ -430,7 +430,7 @@ mod tests {
             );
             let began = Instant::now();
             io_threads.flush();
-            began.elapsed() >= WAIT_MAX
+            began.elapsed() >= IO_THREAD_TIMEOUT
         };
         assert_eq!([INSTRUCTION_BYTES_MAX - 1, 1, 1, 1].map(&mut waits), [false, false, true, false]);
     }

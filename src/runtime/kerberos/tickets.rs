@@ -16,12 +16,12 @@ use zkctl_proto::ids::LinkId;
 /// A ticket is renewed after this part of its lifetime. The rest is the outage of the KDC that it bridges.
 const RENEWAL_DIVISOR: u32 = 4;
 /// The shortest time between two attempts for one host. After each failure the time doubles, unless a link waits.
-const RETRY_MIN: Duration = Duration::from_secs(1);
-const RETRY_MAX: Duration = Duration::from_secs(30);
+const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
 /// A ticket with less time left is not used: the library would ask the KDC for another.
-const REMAINING_MIN: Duration = Duration::from_secs(3);
+const REMAINING_LIFETIME_MIN: Duration = Duration::from_secs(3);
 /// How often canonical names are looked up again by a server that fetches no tickets.
-const NAMES_EVERY: Duration = Duration::from_secs(3600);
+const NAME_LOOKUP_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The principals of the other servers. Clones share the canonical names.
 #[derive(Clone)]
@@ -49,7 +49,7 @@ impl Targets {
 
     /// The same, if a ticket for it is at hand. This call does not block.
     pub(super) fn with_ticket(&self, initiator: &Initiator, host: &str) -> Option<String> {
-        self.of(host).filter(|target| initiator.remaining(target) >= Some(REMAINING_MIN))
+        self.of(host).filter(|target| initiator.remaining(target) >= Some(REMAINING_LIFETIME_MIN))
     }
 }
 
@@ -89,8 +89,9 @@ impl Tickets {
     pub(super) fn run(mut self, actions: &Receiver<GssAction>) {
         loop {
             let next = self.hosts.iter().map(|(host, schedule)| (schedule.due, host.clone())).min();
-            let wait =
-                next.as_ref().map_or(NAMES_EVERY, |(due, _)| due.saturating_duration_since(Instant::now()));
+            let wait = next
+                .as_ref()
+                .map_or(NAME_LOOKUP_INTERVAL, |(due, _)| due.saturating_duration_since(Instant::now()));
             match (actions.recv_timeout(wait), next) {
                 (Ok(action), _) => self.on_action(action),
                 (Err(RecvTimeoutError::Timeout), Some((_, host))) => self.attempt(&host),
@@ -105,7 +106,7 @@ impl Tickets {
         let new = Schedule {
             due: now,
             earliest: now,
-            retry: RETRY_MIN,
+            retry: RETRY_DELAY_MIN,
             is_kept: false,
             waiting: Vec::new(),
             trouble: None,
@@ -168,7 +169,7 @@ impl Tickets {
     /// Fetches the ticket for `host`. Returns when to do so again.
     fn fetch(&self, host: &str) -> Result<Duration, Error> {
         let target = self.look_up(host)?;
-        let Some(initiator) = &self.initiator else { return Ok(NAMES_EVERY) };
+        let Some(initiator) = &self.initiator else { return Ok(NAME_LOOKUP_INTERVAL) };
         let lifetime = initiator.renew(&target)?;
         if !self.has_ticket(host) {
             return Err(Error {
@@ -184,7 +185,7 @@ impl Tickets {
         let Some(mut schedule) = self.hosts.remove(host) else { return };
         let target = self.targets.of(host).unwrap_or_else(|| host.into());
         let (now, shown) = (Instant::now(), target.escape_debug());
-        let is_first = schedule.retry == RETRY_MIN && schedule.due == schedule.earliest;
+        let is_first = schedule.retry == RETRY_DELAY_MIN && schedule.due == schedule.earliest;
         match (
             &result,
             std::mem::replace(&mut schedule.trouble, result.as_ref().err().map(|error| error.cause)),
@@ -212,9 +213,10 @@ impl Tickets {
                 Err(error) => self.results.stepped(Party::Callee(link), Err(error.clone())),
             }
         }
-        schedule.earliest = now + RETRY_MIN;
-        schedule.due = now + result.as_ref().map_or(schedule.retry, |after| RETRY_MIN.max(*after));
-        schedule.retry = if result.is_ok() { RETRY_MIN } else { RETRY_MAX.min(2 * schedule.retry) };
+        schedule.earliest = now + RETRY_DELAY_MIN;
+        schedule.due = now + result.as_ref().map_or(schedule.retry, |after| RETRY_DELAY_MIN.max(*after));
+        schedule.retry =
+            if result.is_ok() { RETRY_DELAY_MIN } else { RETRY_DELAY_MAX.min(2 * schedule.retry) };
         if schedule.is_kept {
             self.hosts.insert(host.into(), schedule);
         }

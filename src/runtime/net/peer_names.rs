@@ -18,9 +18,9 @@ use zkctl_proto::config::{HostPort, MemberList};
 use zkctl_proto::ids::Sid;
 
 /// How long a lookup may take before the last known addresses are dialled. A name server that drops queries takes 10 s.
-const WAIT_MAX: Duration = Duration::from_millis(250);
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(250);
 /// The longest time between two lookups in advance. Java keeps an answer for as long.
-const REFRESH_EVERY: Duration = Duration::from_secs(30);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
 /// The shortest time between them, so that a flood of connections causes no flood of queries.
 const REFRESH_INTERVAL_MIN: Duration = Duration::from_millis(500);
 
@@ -39,7 +39,7 @@ impl PeerNames {
         let peers = PeerNames { me, names: Arc::default(), refresh };
         let names = Arc::clone(&peers.names);
         spawn("names", move || {
-            while requests.recv_timeout(REFRESH_EVERY) != Err(RecvTimeoutError::Disconnected) {
+            while requests.recv_timeout(REFRESH_INTERVAL) != Err(RecvTimeoutError::Disconnected) {
                 let all: Vec<_> = lock(&names).values().cloned().collect();
                 all.iter().for_each(Name::look_up);
                 thread::sleep(REFRESH_INTERVAL_MIN);
@@ -120,7 +120,7 @@ impl Name {
         match result {
             Ok(found) => {
                 state.known = found;
-                if took < WAIT_MAX && state.trouble.take().is_some() {
+                if took < LOOKUP_TIMEOUT && state.trouble.take().is_some() {
                     tracing::info!("the name {} resolves again, to {}", self.host, state.known[0].ip());
                 }
             }
@@ -129,11 +129,12 @@ impl Name {
         self.finished.notify_all();
     }
 
-    /// Waits for the pending lookup; with `has_fallback` only while it is younger than `WAIT_MAX`.
+    /// Waits for the pending lookup; with `has_fallback` only while it is younger than `LOOKUP_TIMEOUT`.
     fn addresses(&self, port: u16, has_fallback: bool) -> Vec<SocketAddr> {
         let mut state = lock(&self.state);
         if let Some(began) = state.pending {
-            let timeout = if has_fallback { WAIT_MAX.saturating_sub(began.elapsed()) } else { Duration::MAX };
+            let timeout =
+                if has_fallback { LOOKUP_TIMEOUT.saturating_sub(began.elapsed()) } else { Duration::MAX };
             let waited =
                 self.finished.wait_timeout_while(state, timeout, |state| state.pending == Some(began));
             state = waited.unwrap_or_else(PoisonError::into_inner).0;
@@ -141,7 +142,7 @@ impl Name {
                 state.report(format!(
                     "the name {} does not resolve within {} ms",
                     self.host,
-                    WAIT_MAX.as_millis()
+                    LOOKUP_TIMEOUT.as_millis()
                 ));
             }
         }

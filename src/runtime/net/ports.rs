@@ -17,7 +17,7 @@ use zkctl_proto::limits;
 
 /// Retries without `electionPortBindRetry`, as in Apache ZooKeeper. No more than these precede the main loop.
 const RETRIES: u32 = 3;
-const RETRY_AFTER: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Why a port is not open.
 #[derive(Debug)]
@@ -114,7 +114,7 @@ impl Ports {
             logging::warn(&format!("{}; trying again every second, {how_long}", failure.message));
             self.reported = failure.message;
         }
-        thread::sleep(RETRY_AFTER);
+        thread::sleep(RETRY_DELAY);
         Ok(())
     }
 

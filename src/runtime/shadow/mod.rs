@@ -29,7 +29,7 @@ use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Zxid;
 
 /// The pause between two rounds of attempts doubles up to this.
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
 /// How often each voter is tried if no leader has admitted the shadow yet.
 const FIRST_ROUNDS: u32 = 4;
 /// How long the shadow looks for the next leader.
@@ -132,7 +132,7 @@ impl<'a> Runner<'a> {
             if is_refused || next_round > deadline {
                 return Err(format!("no leader has admitted the shadow:{refusals}"));
             }
-            pause = (pause * 2).min(PAUSE_MAX);
+            pause = (pause * 2).min(RETRY_DELAY_MAX);
         }
         Ok(())
     }

@@ -17,7 +17,7 @@ use zkctl_proto::config::ServerConfig;
 use zkctl_proto::memory::{Limits, capacity, cgroup_socket_bytes, number};
 
 /// How often the limits are read again. Nothing announces a change.
-const MEASURE_EVERY: Duration = Duration::from_secs(1);
+const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
 /// They are read ten times as often while fewer bytes than this are left, which writes can use up in less than a second.
 const LITTLE_HEADROOM: u64 = 96 << 20;
 /// A client's socket keeps this part of the capacity unsent, and at least these bytes.
@@ -62,7 +62,7 @@ pub(crate) fn watch(config: &ServerConfig, waker: &Arc<Waker>) -> io::Result<Rec
     spawn("memory", move || {
         while changes.try_send(last) {
             let is_tight = last.headroom.is_some_and(|bytes| bytes < LITTLE_HEADROOM);
-            thread::sleep(if is_tight { MEASURE_EVERY / 10 } else { MEASURE_EVERY });
+            thread::sleep(if is_tight { MEASURE_INTERVAL / 10 } else { MEASURE_INTERVAL });
             let Some(limit) = measure_again(last) else { continue };
             if let Some((old, new)) = last.capacity.zip(limit.capacity).filter(|(old, new)| old != new) {
                 let (old, new) = (old >> 20, new >> 20);

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 /// Longest wait for an orderly stop, which a hanging disk never lets end. Every acknowledged write is durable without it.
 /// Container runtimes send SIGKILL after 10 s.
-const STOP_MAX: Duration = Duration::from_secs(8);
+const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 /// The stack of the thread that starts the server, in bytes: that of a main thread.
 const STACK: usize = 8 << 20;
 
@@ -67,12 +67,12 @@ pub(crate) fn supervise<T: Send + 'static>(
         main_loop.wake()?;
         break;
     }
-    match result.recv_timeout(STOP_MAX) {
+    match result.recv_timeout(STOP_TIMEOUT) {
         Ok(result) => Ok(Some(result.unwrap_or_else(|panic| resume_unwind(panic)))),
         Err(_) => {
             logging::warn(&format!(
                 "the server has not stopped within {} s, and exits without waiting for its disk or the other servers",
-                STOP_MAX.as_secs()
+                STOP_TIMEOUT.as_secs()
             ));
             Ok(None)
         }

@@ -23,7 +23,7 @@ pub(crate) const HANDSHAKE: u8 = 0x16;
 /// Handshakes that a thread begins before it goes on with those that it has begun. The other sides of these wait already.
 const BEGUN_PER_TURN: usize = 8;
 /// How often connections are looked for that take too long.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const TIMEOUT_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How many connections of this process are in their handshake.
 static PENDING: AtomicU64 = AtomicU64::new(0);
@@ -222,7 +222,7 @@ impl<T> Thread<T> {
     fn turn(&mut self, events: &mut Events) -> bool {
         let timeout = match self.has_new {
             true => Some(Duration::ZERO),
-            false => (!self.pending.is_empty()).then_some(LOOK_EVERY),
+            false => (!self.pending.is_empty()).then_some(TIMEOUT_CHECK_INTERVAL),
         };
         match self.poll.poll(events, timeout) {
             Err(e) if e.kind() == ErrorKind::Interrupted => {}
@@ -235,7 +235,7 @@ impl<T> Thread<T> {
                 Token(token) => self.go_on(token),
             }
         }
-        if self.looked_at.elapsed() >= LOOK_EVERY {
+        if self.looked_at.elapsed() >= TIMEOUT_CHECK_INTERVAL {
             self.end_late();
         }
         !self.has_new || self.take_new()

@@ -19,7 +19,7 @@ use zkctl_proto::time::rfc3339;
 use zkctl_security::{Revocations, Secrets, explain};
 
 /// How often the files are looked at, at most.
-pub(super) const LOOK_EVERY: Duration = Duration::from_secs(1);
+pub(super) const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// When each certificate in use expires, in seconds since 1970, by kind of connection.
 static ENDS: Mutex<BTreeMap<&str, u64>> = Mutex::new(BTreeMap::new());
@@ -131,7 +131,7 @@ impl Keys {
     }
 
     fn present(&self) -> MutexGuard<'_, LoadedKeys> {
-        self.not_older_than(LOOK_EVERY)
+        self.not_older_than(FILE_CHECK_INTERVAL)
     }
 
     /// What the files hold. If new ones cannot be read, the old ones stay.

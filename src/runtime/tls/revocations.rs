@@ -1,6 +1,6 @@
 //! Finds open connections whose certificate has been revoked. A thread does it, since it reads files and verifies signatures.
 
-use super::keys::LOOK_EVERY;
+use super::keys::FILE_CHECK_INTERVAL;
 use super::{Keys, Session};
 use crate::threading::{WakingSender, lock, spawn, waking_channel};
 use mio::Waker;
@@ -98,7 +98,7 @@ impl<T: Copy + Send + 'static> RevocationWatch<T> {
 /// Returns when the server has ended.
 fn run<T: Copy>(keys: &Keys, list: &Mutex<WatchList<T>>, found: &WakingSender<(T, String)>) {
     loop {
-        thread::sleep(LOOK_EVERY);
+        thread::sleep(FILE_CHECK_INTERVAL);
         let (revocations, reloads) = keys.revocations();
         let mut list = lock(list);
         if !list.take_new() {

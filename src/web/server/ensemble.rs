@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout};
 use super::tree::explain;
 use super::{HttpError, Reply, Shared};
 use zkctl_client::{Tls, four_letter_word};
-use zkctl_ops::base::stragglers::{LAG, Requests, SUSPECT};
+use zkctl_ops::base::stragglers::{Requests, STRAGGLER_TIMEOUT, SUSPECT_TIMEOUT};
 use zkctl_ops::features::direct::{Direct, Survey};
 use zkctl_ops::features::{self, Context};
 use zkctl_ops::hosts::agent::Mntr;
@@ -146,7 +146,7 @@ impl EnsembleState {
         for server in self.servers() {
             requests.send(
                 server.at,
-                if server.row().state == NodeState::Serving { LAG } else { SUSPECT },
+                if server.row().state == NodeState::Serving { STRAGGLER_TIMEOUT } else { SUSPECT_TIMEOUT },
                 ask(server),
             );
         }

@@ -2,7 +2,7 @@
 //!
 //! The operator opens an address with a token, which works once. The browser gets a cookie for it. Browsers send that cookie to
 //! every port of this machine, and let other sites send requests here. So each request must also name this machine as its host,
-//! and come from this page.
+//! and come from the web UI.
 
 use std::io;
 use std::sync::Arc;

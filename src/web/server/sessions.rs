@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::ensemble::{EnsembleState, ServerState};
 use super::{Reply, Shared, Site};
-use zkctl_ops::base::stragglers::LAG;
+use zkctl_ops::base::stragglers::STRAGGLER_TIMEOUT;
 use zkctl_ops::features::direct::Login;
 use zkctl_ops::hosts::agent::earlier_wording::is_unknown_command;
 use zkctl_proto::wire::order::Order;
@@ -84,8 +84,11 @@ pub(super) async fn sessions(State(site): Shared, Query(wanted): Query<SessionsW
             let (seen, begun) = (site.observer.recent().await?, Instant::now());
             let all = Arc::new(ask_all(&site, &seen).await);
             // Waiting for a server that hangs has cost the others nothing.
-            let took =
-                begun.elapsed().saturating_sub(if all.problems.is_empty() { Duration::ZERO } else { LAG });
+            let took = begun.elapsed().saturating_sub(if all.problems.is_empty() {
+                Duration::ZERO
+            } else {
+                STRAGGLER_TIMEOUT
+            });
             let until = Instant::now() + CACHE_TTL.max(took * PAUSE_FACTOR);
             Arc::clone(&told.insert((until, all)).1)
         }

@@ -17,7 +17,7 @@ use zkctl_runtime::container::ROOT_ACL_PENDING;
 use zkctl_runtime::{Severity, log_line};
 
 const PATHS: [&str; 3] = ["/", "/zookeeper", "/zookeeper/quota"];
-const RETRY: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Starts a thread that sets the ACLs, if they are pending.
 pub(super) fn restrict_in_background(config: &Path, mut flags: JvmFlags) {
@@ -46,7 +46,7 @@ pub(super) fn restrict_in_background(config: &Path, mut flags: JvmFlags) {
                 }
                 Err(_) => {}
             }
-            tokio::time::sleep(RETRY).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
         log_line(Severity::Info, &format!("{} are restricted to ZOO_SERVER_USERS", PATHS.join(", ")));
         let _ = fs::remove_file(pending);

@@ -23,7 +23,7 @@ use zkctl_client::shell::complete::{self, Candidates};
 use zkctl_client::shell::{Next, Shell};
 
 /// How long a prompt waits for the first connection, and completion for an answer.
-const SOON: Duration = Duration::from_secs(2);
+const PROMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Lines kept in the history file.
 const HISTORY: usize = 1000;
 
@@ -57,7 +57,7 @@ pub(super) async fn run(mut shell: Shell) -> u8 {
     std::thread::spawn(move || read_lines(editor, &asked, &lines_in));
 
     out("`help` lists the commands, Tab completes, Ctrl-D leaves\n");
-    match timeout(SOON, shell.next_event()).await {
+    match timeout(PROMPT_TIMEOUT, shell.next_event()).await {
         Ok(text) => out(&text.unwrap_or_default()),
         Err(_) => out(&shell.trouble().map_or(String::new(), |why| format!("{why}; trying again\n"))),
     }
@@ -171,7 +171,7 @@ struct Help {
 impl Help {
     fn children(&self, parent: &str) -> Vec<String> {
         let Some(client) = self.client.borrow().clone() else { return Vec::new() };
-        let asked = self.runtime.block_on(async { timeout(SOON, client.children(parent)).await });
+        let asked = self.runtime.block_on(async { timeout(PROMPT_TIMEOUT, client.children(parent)).await });
         let mut names = asked.ok().and_then(Result::ok).unwrap_or_default();
         // The editor would print them as they are.
         names.retain(|name| for_terminal(name) == *name);

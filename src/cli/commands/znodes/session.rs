@@ -14,7 +14,7 @@ use zkctl_data::session_failure;
 use zkctl_proto::text::{LAYOUT, escape_control};
 
 /// How long the servers may take to hear that a session ends; they find out by themselves otherwise.
-const CLOSE: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Args)]
 pub(super) struct Recursion {
@@ -44,7 +44,7 @@ impl Session {
         cli.operate(async |_, _| {
             let mut session = Session::open(&target).await?;
             let result = work(&mut session).await;
-            let _ = tokio::time::timeout(CLOSE, session.client.close()).await;
+            let _ = tokio::time::timeout(CLOSE_TIMEOUT, session.client.close()).await;
             result.map(|()| 0)
         })
     }

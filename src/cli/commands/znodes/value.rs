@@ -13,7 +13,7 @@ use crate::cli::invocation::stdin::{Sharing, has_ended, sharing};
 const VALUE_MB_MAX: u64 = 256;
 /// If standard input was not named and has not ended after this long, the command says what it waits for. If the input is
 /// shared, the command is refused.
-const PATIENCE: Duration = Duration::from_secs(1);
+const STDIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The names under which `--file` reads standard input.
 const STDIN_FILES: [&str; 3] = ["-", "/dev/stdin", "/dev/fd/0"];
 
@@ -76,7 +76,7 @@ fn read_unnamed(path: &str) -> Result<Option<Vec<u8>>, Failure> {
     let doubt = match sharing() {
         Sharing::Own => return read_own(path).map(|value| Some(value).filter(|value| !value.is_empty())),
         Sharing::Script => return Ok(None),
-        _ if has_ended(PATIENCE) => return Ok(None),
+        _ if has_ended(STDIN_TIMEOUT) => return Ok(None),
         Sharing::Shared => "is shared with the calling process",
         Sharing::Unknown => "may be shared with the calling process, which zkctl cannot inspect",
     };
@@ -88,7 +88,7 @@ fn read_own(path: &str) -> Result<Vec<u8>, Failure> {
     let (reading, ended) = channel::<()>();
     std::thread::scope(|scope| {
         scope.spawn(move || {
-            if ended.recv_timeout(PATIENCE) == Err(RecvTimeoutError::Timeout) {
+            if ended.recv_timeout(STDIN_TIMEOUT) == Err(RecvTimeoutError::Timeout) {
                 err(&format!(
                     "waiting for the value of {path} on standard input; for an empty value, pass ''\n"
                 ));

@@ -9,14 +9,14 @@ use std::time::Duration;
 use zkctl_proto::limits;
 
 /// A client whose socket has taken nothing for this long makes no progress.
-const STALL_TIME: Duration = Duration::from_secs(1);
-/// Clients that ask for much at the same moment exceed the budget before `STALL_TIME` has passed. Among those with at least a
+const STALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// Clients that ask for much at the same moment exceed the budget before `STALL_TIMEOUT` has passed. Among those with at least a
 /// quarter of the largest output, this much shorter time tells readers from others.
-const HESITATION_TIME: Duration = Duration::from_millis(40);
+const SHORT_STALL_TIMEOUT: Duration = Duration::from_millis(40);
 /// Clients are cut off until this part of the budget is free, so that they are not ranked again for each event.
 const MARGIN_PART: usize = 64;
 /// How long a client with many unsent watch events may read nothing.
-const EVENTS_STALL_MAX: Duration = Duration::from_secs(10);
+const EVENTS_STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
@@ -136,7 +136,7 @@ impl OutputLedger {
             self.markings += 1;
         }
         let ignores_events =
-            usage.stalled >= EVENTS_STALL_MAX && usage.events > limits::CLIENT_EVENTS_BYTES_MAX;
+            usage.stalled >= EVENTS_STALL_TIMEOUT && usage.events > limits::CLIENT_EVENTS_BYTES_MAX;
         self.marked.get(&id).copied().or(ignores_events.then_some(Cause::IgnoresEvents(usage.stalled)))
     }
 
@@ -187,7 +187,7 @@ impl OutputLedger {
 
 /// The order of cutting off: clients without progress, the longest stalled first, and then the largest.
 fn rank(stalled: Duration, size: usize, largest: usize) -> Reverse<(Option<Duration>, usize)> {
-    let enough = if size >= largest / 4 { HESITATION_TIME } else { STALL_TIME };
+    let enough = if size >= largest / 4 { SHORT_STALL_TIMEOUT } else { STALL_TIMEOUT };
     Reverse(((stalled >= enough).then_some(stalled), size))
 }
 

@@ -674,7 +674,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_cause_few_warnings() {
+    fn unauthenticated_peers_cause_few_warnings() {
         let mut links = links();
         let mut warnings = Vec::new();
         for n in 0..1000 {

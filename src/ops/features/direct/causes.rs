@@ -32,7 +32,7 @@ pub(super) async fn ask_charsets(all: &mut [Asked]) {
 /// Adds the faults to the status, and returns the notes.
 pub(super) async fn explain(status: &mut Status, all: &[Asked], login: &Login) -> Vec<String> {
     let own: Vec<&Asked> =
-        all.iter().filter(|asked| !asked.probe.is_stranger && asked.origin != Origin::Shared).collect();
+        all.iter().filter(|asked| !asked.probe.is_foreign && asked.origin != Origin::Shared).collect();
     let mut servers = Vec::new();
     let (mut members, mut answers) = (Vec::new(), Round::new());
     for asked in &own {

@@ -50,7 +50,7 @@ pub(super) async fn are_one_ensemble(one: &Probe, other: &Probe) -> bool {
 pub(super) async fn lend_list(all: &mut [Asked], source: usize, first: usize) {
     for at in first..all.len() {
         let (lender, probe) = (&all[source].probe, &all[at].probe);
-        if probe.list.is_none() && !probe.is_stranger && see_same_writes(lender, probe).await == Some(true) {
+        if probe.list.is_none() && !probe.is_foreign && see_same_writes(lender, probe).await == Some(true) {
             all[at].probe.list = lender.list.clone();
         }
     }

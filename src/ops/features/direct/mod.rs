@@ -151,7 +151,7 @@ impl Direct {
             let known = all.len();
             self.ask(&mut all, self.members(&memory), writes).await;
             for at in known..all.len() {
-                all[at].probe.is_stranger = all[at].probe.list.is_some()
+                all[at].probe.is_foreign = all[at].probe.list.is_some()
                     && !are_one_ensemble(&all[source].probe, &all[at].probe).await;
             }
             kinship::lend_list(&mut all, source, known).await;
@@ -223,7 +223,7 @@ impl Memory {
     }
 }
 
-/// Finds the ensemble to which most of the servers belong, or else the first one's, and marks the other servers as strangers.
+/// Finds the ensemble to which most of the servers belong, or else the first one's, and marks the other servers as foreign.
 /// Returns the position of one of its servers.
 async fn choose_ensemble(all: &mut [Asked], memory: &Memory) -> Option<usize> {
     let is_known = |asked: &Asked| {
@@ -247,7 +247,7 @@ async fn choose_ensemble(all: &mut [Asked], memory: &Memory) -> Option<usize> {
     for (at, asked) in all.iter_mut().enumerate() {
         let is_standalone =
             matches!(&asked.probe.answer, Answer::Serving(srvr) if srvr.mode == Mode::Standalone);
-        asked.probe.is_stranger =
+        asked.probe.is_foreign =
             !chosen.contains(&at) && (asked.probe.list.is_some() || is_standalone && !chosen.is_empty());
     }
     chosen.first().copied()
@@ -279,7 +279,7 @@ async fn ask_word(
 fn member_of(list: &MemberList, probe: &Probe) -> Option<Sid> {
     let id = probe
         .id
-        .filter(|_| !probe.is_stranger && probe.list.as_ref().is_some_and(|own| are_alike(own, list)))?;
+        .filter(|_| !probe.is_foreign && probe.list.as_ref().is_some_and(|own| are_alike(own, list)))?;
     let mut fitting = list.members.iter().map(|member| member.sid).filter(|sid| sid.0 as u8 == id);
     fitting.next().filter(|_| fitting.next().is_none())
 }

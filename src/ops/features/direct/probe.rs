@@ -44,7 +44,7 @@ pub(super) struct Probe {
     /// A session that works. The caller closes it.
     pub(super) session: Option<Client>,
     /// It belongs to another ensemble than the one that is shown.
-    pub(super) is_stranger: bool,
+    pub(super) is_foreign: bool,
     /// It belongs to the ensemble that is shown, which has no member list.
     pub(super) is_unlisted_member: bool,
     /// For a leader of ZooKeeper 3.4, the number of its followers and observers.

@@ -15,7 +15,7 @@ fn mode_of(asked: &Asked) -> Option<Mode> {
         .then_some(srvr.mode)
 }
 
-/// Marks the servers that share their writes with the leader, or else with the first server, and the strangers.
+/// Marks the servers that share their writes with the leader, or else with the first server, and the foreign servers.
 pub(super) async fn find_members(all: &mut [Asked], resolved: &[Resolved]) {
     let Some((first, _)) = (all.iter().enumerate())
         .filter_map(|(at, asked)| Some((at, mode_of(asked)?)))
@@ -35,7 +35,7 @@ pub(super) async fn find_members(all: &mut [Asked], resolved: &[Resolved]) {
         }
         let id = all[at].probe.id;
         if at != first && see_same_writes(&all[first].probe, &all[at].probe).await == Some(false) {
-            all[at].probe.is_stranger = true;
+            all[at].probe.is_foreign = true;
         } else if all.iter().any(|other| other.probe.is_unlisted_member && other.probe.id == id) {
             all[at].origin = Origin::Alias;
         } else {

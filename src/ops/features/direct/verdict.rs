@@ -40,7 +40,7 @@ pub(super) fn survey(
     let mut addresses: Vec<_> = lines.iter().map(|(_, asked)| asked.map(address)).collect();
     let is_exclusive = list.is_some() && recognize_exclusive_leader(&mut lines);
     let is_own: Vec<bool> =
-        lines.iter().map(|(_, asked)| !asked.is_some_and(|asked| asked.probe.is_stranger)).collect();
+        lines.iter().map(|(_, asked)| !asked.is_some_and(|asked| asked.probe.is_foreign)).collect();
     let mut nodes: Vec<Row> = lines.into_iter().map(|(row, _)| row).collect();
     let mut leaders: Vec<&mut Row> = nodes
         .iter_mut()
@@ -53,7 +53,7 @@ pub(super) fn survey(
             .iter_mut()
             .for_each(|row| add_remark(row, "another server also reports that it is the leader"));
     }
-    // What a stranger acknowledges or leads says nothing about this ensemble.
+    // What a foreign server acknowledges or leads says nothing about this ensemble.
     let counted = |(row, is_own): (&Row, &bool)| {
         if *is_own { row.clone() } else { Row { writes: None, mode: None, ..row.clone() } }
     };
@@ -90,9 +90,9 @@ pub(super) fn survey(
 /// The row of a named server that has not shown itself to be a listed member.
 fn other_row(list: Option<&MemberList>, asked: &Asked) -> Row {
     let (mut row, probe) = (row(asked), &asked.probe);
-    if (list.is_some() || probe.is_stranger) && probe.id.is_some() && !probe.denies_access {
+    if (list.is_some() || probe.is_foreign) && probe.id.is_some() && !probe.denies_access {
         let is_alike = list.is_none_or(|list| probe.list.as_ref().is_some_and(|own| are_alike(list, own)));
-        let sign = if is_alike && probe.is_stranger {
+        let sign = if is_alike && probe.is_foreign {
             "this server does not see the other servers' writes"
         } else {
             "its member list differs from the other servers' list"
@@ -135,7 +135,7 @@ fn member_line<'a>(
     let place = places.iter().find(|(_, origin)| [Origin::Listed(sid), Origin::Tried(sid)].contains(origin));
     let there = place.and_then(|(address, _)| all.iter().find(|asked| asked.address == *address));
     let is_other = |asked: &Asked| {
-        asked.probe.is_stranger
+        asked.probe.is_foreign
             || asked.origin == Origin::Shared
             || asked.probe.id.is_some_and(|id| id != sid.0 as u8)
             || asked.probe.list.as_ref().is_some_and(|own| !are_alike(own, list))

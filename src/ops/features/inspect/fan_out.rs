@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
-use crate::base::stragglers::{LAG, Requests, SUSPECT};
+use crate::base::stragglers::{Requests, STRAGGLER_TIMEOUT, SUSPECT_TIMEOUT};
 use crate::hosts::agent::protocol::{LogPart, LogPlace, NodeSpec, Request, Response};
 use crate::hosts::agent::{time_for, time_of};
 use crate::hosts::facts::{NodeView, STATUS_TIMEOUT};
@@ -188,7 +188,11 @@ pub(crate) async fn glance(fleet: &Arc<Fleet>, ensemble: &Ensemble) -> Vec<NodeV
 
 /// How much longer than the others a node may take: `usual`, unless its server has just failed to answer.
 pub(crate) fn lag_of(views: &[NodeView], node: &Node, usual: Duration) -> Duration {
-    if views.iter().any(|view| view.node.name == node.name && view.is_silent()) { SUSPECT } else { usual }
+    if views.iter().any(|view| view.node.name == node.name && view.is_silent()) {
+        SUSPECT_TIMEOUT
+    } else {
+        usual
+    }
 }
 
 fn text_of(response: Response) -> Option<String> {
@@ -275,12 +279,12 @@ pub async fn logs(
                 _ => None,
             };
             for (at, node) in nodes.iter().enumerate() {
-                let lag = if is_missed[at] { SUSPECT } else { lag };
+                let lag = if is_missed[at] { SUSPECT_TIMEOUT } else { lag };
                 requests.send(at, lag, ask(&job, node, &request, answer, REQUEST_TIMEOUT));
             }
             replies(&nodes, &mut requests).await
         };
-        lag = LAG;
+        lag = STRAGGLER_TIMEOUT;
         for (NodeReply { node, result }, place) in parts.iter_mut().zip(&places) {
             let (Ok(part), Some(filter)) = (result, &mut filter) else { continue };
             part.lines.retain(|line| filter(node, line));

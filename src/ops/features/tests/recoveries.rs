@@ -370,7 +370,7 @@ fn a_kept_server_is_recognised_under_another_ssh_name() {
 }
 
 #[test]
-fn a_serving_node_is_not_given_up() {
+fn a_serving_node_is_not_declared_lost() {
     for world in [World::running("serving", "zk1 zk2 zk3"), recovered("serving-recovered")] {
         world.refuses(&Invocation::DeployWithout(&[1]), "zk1 cannot be treated as permanently lost");
     }
@@ -407,8 +407,8 @@ fn lost_nodes_are_not_started_under_other_names() {
         let context = world.context();
         let (job, _) = Job::open(&context, &[]).unwrap();
         let views = world.block_on(job.facts());
-        let given_up = views.iter().filter(|view| view.judgement.standing == Standing::GivenUp);
-        assert_eq!(Vec::from_iter(given_up.map(|view| view.node.sid)), [Sid(2), Sid(3)]);
+        let declared_lost = views.iter().filter(|view| view.judgement.standing == Standing::DeclaredLost);
+        assert_eq!(Vec::from_iter(declared_lost.map(|view| view.node.sid)), [Sid(2), Sid(3)]);
 
         world.hosts.cut("10.0.0.1");
         for command in [Invocation::Control(Verb::Start, &["zk2", "zk3"]), START, Invocation::Deploy] {

@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::base::failure::{Failure, exit};
-use crate::base::stragglers::{LAG, Requests, SUSPECT};
+use crate::base::stragglers::{Requests, STRAGGLER_TIMEOUT, SUSPECT_TIMEOUT};
 use crate::features::direct::{Login, Survey};
 use crate::features::{UPLOAD_TIMEOUT, glance, lag_of};
 use crate::hosts::agent::give_in;
@@ -201,7 +201,7 @@ impl Top {
             WatchedServer {
                 name: node.name.clone(),
                 way: Way::Agent(Box::new(agent)),
-                lag: LAG,
+                lag: STRAGGLER_TIMEOUT,
                 listed: None,
             }
         };
@@ -244,7 +244,7 @@ impl Top {
         let mut loads = Vec::new();
         for (at, answer) in self.requests.answers().await {
             let server = &mut servers[at];
-            server.lag = if answer.is_ok() { LAG } else { SUSPECT };
+            server.lag = if answer.is_ok() { STRAGGLER_TIMEOUT } else { SUSPECT_TIMEOUT };
             let (load, listed) = answer.unwrap_or_else(|why| (NodeLoad::failed(&server.name, why), None));
             server.listed = listed;
             loads.push(match was_late[at] && load.source.is_ok() && load.report.ms == 0 {
@@ -311,7 +311,7 @@ pub fn of_ports(survey: &Survey, login: &Arc<Login>, every: Duration) -> Top {
     let server = |(row, address): (&Row, &Option<(String, u16)>)| WatchedServer {
         name: row.node.clone(),
         way: Way::Port(address.clone(), Arc::clone(login)),
-        lag: if row.state == NodeState::Silent { SUSPECT } else { LAG },
+        lag: if row.state == NodeState::Silent { SUSPECT_TIMEOUT } else { STRAGGLER_TIMEOUT },
         listed: None,
     };
     let servers = survey.status.nodes.iter().zip(&survey.addresses).map(server).collect();

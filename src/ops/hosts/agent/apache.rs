@@ -81,8 +81,8 @@ pub(super) fn running(node: &NodeSpec) -> Option<State> {
 /// Whether a server has loaded the zoo.cfg that was last modified at `written`. With reconfig enabled, the server rewrites
 /// zoo.cfg itself, together with its dynamic file (`by_server`).
 fn has_read(started: SystemTime, written: SystemTime, by_server: Option<SystemTime>) -> bool {
-    const CLOCKS_DIFFER: Duration = Duration::from_secs(1);
-    written <= started.max(by_server.unwrap_or(started)) + CLOCKS_DIFFER
+    const CLOCK_SKEW_MAX: Duration = Duration::from_secs(1);
+    written <= started.max(by_server.unwrap_or(started)) + CLOCK_SKEW_MAX
 }
 
 /// SHA-256 of the settings that need a restart, if the server can reconfig. Its members are in a dynamic file then.

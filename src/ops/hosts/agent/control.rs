@@ -379,7 +379,7 @@ pub(crate) const FULL_DISK: &str = "its disk is full; it joins by itself when th
 pub(crate) const NO_SESSIONS: &str =
     "it refuses every new session; run `zkctl status` to see whether disks or memory are full";
 /// Time for a voter with room to join or to lead, while a server refuses writes.
-const FULL_DISKS_WAIT: Duration = Duration::from_secs(10);
+const FULL_DISKS_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time for the server to answer one question during a wait.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -415,7 +415,7 @@ async fn wait_for_server(wanted: &AwaitRequest) -> Result<Awaited, String> {
         let obstacle = obstacle(node, zoo_cfg.as_deref(), &server, &answer).await;
         blocked_since = obstacle.and(blocked_since.or(Some(Instant::now())));
         if let Some(reason) = obstacle
-            && blocked_since.is_some_and(|since| since.elapsed() > FULL_DISKS_WAIT)
+            && blocked_since.is_some_and(|since| since.elapsed() > FULL_DISKS_TIMEOUT)
         {
             return Ok(Awaited { answer, session_ms: None, reason: Some(reason.into()), alive });
         }

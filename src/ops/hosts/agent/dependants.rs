@@ -11,7 +11,7 @@ use super::state::{Unit, sha256};
 use super::units;
 
 /// How long a unit must stay active. A `Type=simple` unit is active even if its process exits at once.
-const STEADY_TIME: Duration = Duration::from_secs(1);
+const STEADY_PERIOD: Duration = Duration::from_secs(1);
 
 /// A list of units in the system's or the user's manager. It ends with a reboot, and the server's user cannot write the system's.
 fn list(node: &NodeSpec, of_user: bool, stage: &str) -> PathBuf {
@@ -81,7 +81,7 @@ pub(super) async fn wait(node: &NodeSpec, until: Instant) -> Done<()> {
                 late.push(format!("{} is {state}", unit.name));
             }
         }
-        if late.is_empty() && steady_since.elapsed() > STEADY_TIME {
+        if late.is_empty() && steady_since.elapsed() > STEADY_PERIOD {
             break;
         }
         if !late.is_empty() {

@@ -6,13 +6,13 @@ use super::{Lack, NodeView, acknowledges_writes};
 use zkctl_proto::ids::Sid;
 
 /// After this long, the operator is told which hosts have not responded.
-pub(crate) const SLOW: Duration = Duration::from_secs(1);
+pub(crate) const SLOW_NOTICE_DELAY: Duration = Duration::from_secs(1);
 /// Longest wait for running servers to elect a leader before writes count as failing.
-pub(crate) const ELECTION: Duration = Duration::from_secs(5);
+pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long after its start a server may be unresponsive: a JVM on a busy host.
-const START: Duration = Duration::from_secs(15);
+const START_TIMEOUT: Duration = Duration::from_secs(15);
 /// Longest wait for followers to give up a dead leader. With a longer syncLimit the command must be repeated.
-const SYNC_LIMIT_MAX: Duration = Duration::from_secs(60);
+const DEAD_LEADER_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
 /// Servers that acknowledge no write now, but may soon.
 pub(crate) struct Wait {
@@ -31,8 +31,9 @@ pub(crate) fn wait(views: &[NodeView]) -> Option<Wait> {
     if is_settled || !can_settle(views) {
         return None;
     }
-    let has_just_started =
-        |view: &NodeView| view.process().is_some_and(|process| Duration::from_millis(process.up_ms) < START);
+    let has_just_started = |view: &NodeView| {
+        view.process().is_some_and(|process| Duration::from_millis(process.up_ms) < START_TIMEOUT)
+    };
     let starting =
         running().filter(|view| is_silent(view) && has_just_started(view) && !view.waits_for_room());
     let starting: Vec<&str> = starting.map(|view| view.node.name.as_str()).collect();
@@ -42,7 +43,11 @@ pub(crate) fn wait(views: &[NodeView]) -> Option<Wait> {
         seconds => format!("no write is acknowledged; waiting for another leader, up to {seconds} s more"),
     };
     Some(Wait {
-        patience: (ELECTION + silence).max(if starting.is_empty() { ELECTION } else { START }),
+        patience: (ELECTION_TIMEOUT + silence).max(if starting.is_empty() {
+            ELECTION_TIMEOUT
+        } else {
+            START_TIMEOUT
+        }),
         reason,
     })
 }
@@ -54,7 +59,7 @@ fn leader_timeout(views: &[NodeView]) -> Duration {
     }
     let configs = views.iter().filter(|view| view.is_running()).filter_map(NodeView::static_settings);
     let silences = configs.map(|c| u64::from(c.tick_ms) * u64::from(c.sync_limit));
-    Duration::from_millis(silences.max().unwrap_or(0)).min(SYNC_LIMIT_MAX)
+    Duration::from_millis(silences.max().unwrap_or(0)).min(DEAD_LEADER_TIMEOUT_MAX)
 }
 
 /// Whether the running servers form a quorum by the member list of any of them. Only a new ensemble needs no databases for that.

@@ -9,11 +9,11 @@ pub(crate) enum Standing {
     Current,
     /// An unfinished membership change has started its server.
     Joining,
-    /// It has missed a recovery that did not give it up.
+    /// It has missed a recovery that did not declare it lost.
     Behind,
     /// A recovery has gone on without it.
-    GivenUp,
-    /// It was given up by one recovery, and has taken part in another.
+    DeclaredLost,
+    /// It was declared lost by one recovery, and has taken part in another.
     Forked,
     /// It is deployed, but not where the inventory puts it.
     Misplaced,

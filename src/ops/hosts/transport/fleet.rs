@@ -13,7 +13,7 @@ use super::lock::{HostLock, LockError};
 use super::ssh::Target;
 use super::upload::Program;
 use super::{Command, Host, Output, Transport};
-use crate::base::stragglers::{LAG, Requests};
+use crate::base::stragglers::{Requests, STRAGGLER_TIMEOUT};
 use crate::base::support::locked;
 use crate::hosts::agent::protocol::{HostFacts, NodeSpec, ProbeRequest, SCHEMA};
 use crate::inventory::{Ensemble, Node};
@@ -27,7 +27,7 @@ const ROUND_TRIP_TIME: Duration = Duration::from_millis(300);
 /// Timeout for taking a host's locks.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(20);
 /// A lag that no request reaches before its own timeout.
-const UNLIMITED_LAG: Duration = Duration::from_secs(24 * 3600);
+const UNLIMITED_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
 type Connected = Result<Arc<dyn Host>, NoFacts>;
 
@@ -151,7 +151,8 @@ impl Fleet {
             };
             // An open connection does not notice that its host has gone. A login has its own timeouts, and may prompt.
             let is_open = locked(&self.hosts).get(&target).is_some_and(Result::is_ok);
-            let lag = within.filter(|_| is_open).map_or(UNLIMITED_LAG, |within| within + LAG);
+            let lag =
+                within.filter(|_| is_open).map_or(UNLIMITED_TIMEOUT, |within| within + STRAGGLER_TIMEOUT);
             requests.send(at, lag, async move {
                 Ok(match fleet.connect(&target, within).await {
                     Ok(host) => host.survey(&request).await.map_err(NoFacts::Unanswered),

@@ -40,9 +40,9 @@ const JUMP_HOST_LOGINS_MAX: usize = 6;
 const PAUSES_AFTER_DROP: [Duration; 3] =
     [Duration::from_millis(200), Duration::from_millis(600), Duration::from_millis(1500)];
 /// How long a host that has refused a key is not tried again. Repeated failures get this machine banned.
-const PAUSE_AFTER_DENIAL: Duration = Duration::from_secs(60);
+const DENIAL_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// How long the failure of a jump host stands for all hosts behind it.
-const PAUSE_AFTER_JUMP_HOST_FAILURE: Duration = Duration::from_secs(1);
+const JUMP_HOST_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// A master connection. It ends when the last `Session` is dropped, or after two idle minutes.
 pub(super) struct Master {
@@ -155,9 +155,9 @@ pub(super) async fn log_in(
         if has_asked_for_password && !log.host.is_empty() {
             at_gate.unwrap_or(&refusal).set(&why, None);
         } else if log.is_denied() {
-            at_gate.unwrap_or(&refusal).set(&why, Some(PAUSE_AFTER_DENIAL));
+            at_gate.unwrap_or(&refusal).set(&why, Some(DENIAL_RETRY_DELAY));
         } else if let Some(refusal) = at_gate {
-            refusal.set(&why, Some(PAUSE_AFTER_JUMP_HOST_FAILURE));
+            refusal.set(&why, Some(JUMP_HOST_RETRY_DELAY));
         }
         return Err(why);
     }

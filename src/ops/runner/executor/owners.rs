@@ -14,7 +14,7 @@ use crate::hosts::facts::{NodeView, Standing, search};
 use crate::hosts::transport::{Command, Output, by_host};
 use crate::identity::{cluster_id, unmarked};
 use crate::inventory::{Connection, Node};
-use crate::planner::preparation::is_given_up;
+use crate::planner::preparation::is_declared_lost;
 use crate::runner::event::Event;
 use zkctl_proto::format::files::OWNER;
 
@@ -93,7 +93,7 @@ impl Executor {
             let done = self.run_script(view, command).await;
             done.map_err(|why| self.failure_on(&view.node, "its database could not be set aside", why))?;
             // This comes last, because only its configuration shows that the node was given up.
-            if is_given_up(view) {
+            if is_declared_lost(view) {
                 let done = self.retire_configuration(view).await;
                 done.map_err(|why| {
                     self.failure_on(&view.node, "its configuration could not be set aside", why)

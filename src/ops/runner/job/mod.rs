@@ -240,7 +240,7 @@ impl Job<'_> {
         }
         for view in others.iter().filter(|view| view.in_inventory) {
             let why = match (view.judgement.standing, &view.judgement.finding) {
-                (Standing::GivenUp | Standing::Forked, _) | (_, None) => {
+                (Standing::DeclaredLost | Standing::Forked, _) | (_, None) => {
                     "the ensemble was recovered without that node"
                 }
                 (_, Some(finding)) => &finding.what,

@@ -18,7 +18,7 @@ use zkctl_proto::top::{Report, TopCommand};
 use zkctl_proto::wire::order::Outcome;
 
 /// How often samples are taken, and leases checked.
-const EVERY: Duration = Duration::from_secs(1);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// Further viewers are refused: each has a tally of its own.
 const VIEWERS_MAX: usize = 16;
 /// Longer leases are cut.
@@ -107,7 +107,7 @@ impl Top {
 
     fn collect_while_viewed(&self) {
         loop {
-            thread::sleep(EVERY);
+            thread::sleep(SAMPLE_INTERVAL);
             let (mut state, now) = (self.state(), Instant::now());
             state.viewers.retain(|_, viewer| viewer.until > now);
             let goes_on = !state.viewers.is_empty();

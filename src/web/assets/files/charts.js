@@ -1,4 +1,4 @@
-// The last hour of each server. zkctl's servers keep it, second by second, and the page asks only for what is new.
+// The last hour of each server. zkctl's servers keep it, second by second, and the web UI asks only for what is new.
 
 import { ask, el } from "./parts.js";
 import { SCALES, legend, plot } from "./plot.js";

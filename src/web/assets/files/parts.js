@@ -153,5 +153,5 @@ export function duration(ms) {
 
 export const time = (ms) => new Date(ms).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" });
 
-/// The address of a znode on this page.
+/// The address of a znode in the web UI.
 export const link = (path) => `#/tree${path.split("/").map(encodeURIComponent).join("/")}`;

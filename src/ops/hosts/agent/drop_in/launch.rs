@@ -16,7 +16,7 @@ use crate::engine::Engine;
 use zkctl_client::four_letter_word;
 
 /// How long a server that listens but cannot be asked must stay alive to count as started. Apache's script waits as long.
-const SETTLE_TIME: Duration = Duration::from_secs(1);
+const SETTLE_PERIOD: Duration = Duration::from_secs(1);
 
 /// Where a server's output goes.
 pub(super) struct Logs {
@@ -129,12 +129,12 @@ impl Launch {
             // It may still fail to open another port, or to read its JAAS file. Once it answers, it is past that.
             match plain {
                 Some((host, port)) if ports.contains(&port) => {
-                    let answer = four_letter_word(host, port, None, "srvr", SETTLE_TIME).await;
+                    let answer = four_letter_word(host, port, None, "srvr", SETTLE_PERIOD).await;
                     if answer.is_ok_and(|text| !text.is_empty()) {
                         return Ok(());
                     }
                 }
-                None if !ports.is_empty() => limit = limit.min(Instant::now() + SETTLE_TIME),
+                None if !ports.is_empty() => limit = limit.min(Instant::now() + SETTLE_PERIOD),
                 _ => {}
             }
             tokio::time::sleep(POLL_INTERVAL * 2).await;
