@@ -22,10 +22,8 @@ mod routes;
 mod sasl;
 mod servers;
 mod session;
-#[doc(hidden)]
 pub mod shell;
 mod stream;
-#[doc(hidden)]
 pub mod subtree;
 #[cfg(test)]
 mod tests;
@@ -38,7 +36,6 @@ pub use error::ClientError;
 pub use multi::{MultiError, Op, OpResult, advance_zxid};
 pub use operations::{AclItem, CreateMode, NewZnode, WatchMode};
 pub use port::{mismatch, takes_only_tls};
-#[doc(hidden)]
 pub use routes::{Route, dial_directly};
 pub use sasl::{Authentication, Sasl};
 pub use servers::ServerList;

@@ -307,8 +307,7 @@ impl Client {
     }
 
     /// Whether ACLs do not apply to this client. False if the server cannot tell, as those before 3.7.
-    #[doc(hidden)]
-    pub async fn is_super(&self) -> bool {
+    pub(crate) async fn is_super(&self) -> bool {
         self.who_am_i().await.is_ok_and(|all| all.iter().any(|(scheme, _)| scheme == "super"))
     }
 

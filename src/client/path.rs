@@ -1,7 +1,7 @@
 //! Checks znode paths before they are sent. The error messages are those of Apache ZooKeeper's client.
 
 /// Checks an absolute path. Positions in the messages are counted in UTF-16 units, as in Apache ZooKeeper.
-pub(super) fn check(path: &str) -> Result<(), String> {
+pub fn check(path: &str) -> Result<(), String> {
     match path {
         "" => return Err("Path length must be > 0".into()),
         "/" => return Ok(()),

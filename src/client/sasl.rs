@@ -90,30 +90,22 @@ impl fmt::Debug for Sasl {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
 pub(super) enum SaslError {
     /// The connection ended before the server had judged the credentials.
+    #[error("the connection was lost during SASL")]
     Lost,
+    #[error("SASL authentication failed: {0}")]
     Refused(&'static str),
+    #[error("the server refuses the identity given with --auth")]
     IdentityRefused,
     /// The client has no ticket for the server, or cannot verify its answer.
+    #[error("SASL authentication failed: {0}{advice}", advice = kinit_advice(.0.cause))]
     Kerberos(zkctl_gssapi::Error),
 }
 
-impl fmt::Display for SaslError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            SaslError::Lost => f.write_str("the connection was lost during SASL"),
-            SaslError::IdentityRefused => f.write_str("the server refuses the identity given with --auth"),
-            SaslError::Refused(why) => write!(f, "SASL authentication failed: {why}"),
-            SaslError::Kerberos(error) => {
-                let advice = match error.cause {
-                    Cause::NoTicket | Cause::Expired => "; run kinit",
-                    _ => "",
-                };
-                write!(f, "SASL authentication failed: {error}{advice}")
-            }
-        }
-    }
+fn kinit_advice(cause: Cause) -> &'static str {
+    if matches!(cause, Cause::NoTicket | Cause::Expired) { "; run kinit" } else { "" }
 }
 
 impl Sasl {

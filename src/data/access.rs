@@ -107,8 +107,9 @@ pub struct Servers {
     users: Vec<String>,
 }
 
-/// Like `Servers::connect`. With a check, the session uses only servers of that ensemble.
-pub async fn connect_checked(access: &Access, ensemble: Option<EnsembleCheck>) -> Result<Servers, Failure> {
+/// Connects and authenticates. Later reads see every write that was acknowledged before. With a check,
+/// the session uses only servers of that ensemble.
+pub async fn connect(access: &Access, ensemble: Option<EnsembleCheck>) -> Result<Servers, Failure> {
     let options = Options {
         session: Duration::from_secs(30),
         retry: Duration::from_millis(250),
@@ -131,11 +132,6 @@ pub async fn connect_checked(access: &Access, ensemble: Option<EnsembleCheck>) -
 }
 
 impl Servers {
-    /// Connects and authenticates. Later reads see every write that was acknowledged before.
-    pub async fn connect(access: &Access) -> Result<Servers, Failure> {
-        connect_checked(access, None).await
-    }
-
     /// The scheme and name of each identity. Servers before 3.7 do not tell them; then only the digest users are known.
     pub(super) async fn identities(&self) -> Vec<(String, String)> {
         let given = || self.users.iter().map(|user| ("digest".to_owned(), user.clone())).collect();
@@ -192,8 +188,8 @@ fn no_identity(why: String) -> Failure {
     .next("pass one with --auth")
 }
 
-/// Where this user's import password and undo files are.
-pub(super) fn state_dir() -> io::Result<PathBuf> {
+/// Where this user's import password, undo files and shell history are.
+pub fn state_dir() -> io::Result<PathBuf> {
     let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let state = set("XDG_STATE_HOME").or_else(|| Some(set("HOME")?.join(".local/state")));
     std::path::absolute(state.ok_or_else(|| io::Error::other("HOME is not set"))?.join("zkctl"))

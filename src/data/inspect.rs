@@ -108,18 +108,8 @@ pub async fn find(
 }
 
 /// Calls `differs` with each path whose value, ACL or mode differs, until that returns false. Unless `all` is set, it
-/// ignores what `copy` leaves out.
+/// ignores what `copy` leaves out. `differs` also gets both values; that of a missing znode is `None`, like null.
 pub async fn diff(
-    context: &Context,
-    sources: [&mut Source; 2],
-    all: bool,
-    mut differs: impl FnMut(&str, Difference) -> bool,
-) -> Result<(), Failure> {
-    diff_with_values(context, sources, all, |path, difference, _| differs(path, difference)).await
-}
-
-/// Like `diff`. `differs` also gets both values; that of a missing znode is `None`, like null.
-pub async fn diff_with_values(
     context: &Context,
     [first, second]: [&mut Source; 2],
     all: bool,

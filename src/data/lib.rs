@@ -30,14 +30,14 @@ mod undo;
 mod values;
 
 pub use access::{
-    Access, Credentials, Servers, connect_checked, credentials_line, failure as session_failure,
-    put_responsive_first, responsive_first,
+    Access, Credentials, Servers, connect, credentials_line, failure as session_failure,
+    put_responsive_first, responsive_first, state_dir,
 };
 pub use apply::apply_audited;
 pub use checks::is_digest_hash;
 pub use export::{export, export_to};
 pub use export_reader::reformat_export;
-pub use inspect::{Filter, diff, diff_with_values, du, find};
+pub use inspect::{Filter, diff, du, find};
 pub use location::{Location, znode_path};
 pub use open::{Reading, Selection, before_delete};
 pub use overlap::keep_apart;

@@ -145,7 +145,7 @@ impl Source {
     }
 
     /// Leaves out the subtree at an absolute path, if that is below the top.
-    pub fn leave_out(&mut self, path: &str) {
+    pub(crate) fn leave_out(&mut self, path: &str) {
         self.left_out = relative(&self.top, path).filter(|rest| !rest.is_empty()).map(str::to_owned);
     }
 

@@ -68,7 +68,8 @@ impl fmt::Display for Cause {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{cause}: {detail}")]
 pub struct Error {
     pub cause: Cause,
     /// One line, without control characters.
@@ -127,11 +128,3 @@ impl Error {
         Error::new(cause, text)
     }
 }
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.cause, self.detail)
-    }
-}
-
-impl std::error::Error for Error {}

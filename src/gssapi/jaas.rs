@@ -38,7 +38,7 @@ pub fn user_name() -> String {
 
 impl JavaProperties<'_> {
     /// The value that was set, or else the one that a JVM in the place of this process would have.
-    pub fn get(self, name: &str) -> Option<String> {
+    pub(crate) fn get(self, name: &str) -> Option<String> {
         let home = || uzers::get_user_by_uid(uzers::get_current_uid()).map(|user| user.home_dir().to_owned());
         self.0(name).or_else(|| match name {
             "user.name" => Some(user_name()),

@@ -15,7 +15,7 @@ mod key_version;
 pub mod krb5_conf;
 mod library;
 
-pub use acceptor::{Acceptor, Authenticated, ServerExchange, ServerStep};
+pub use acceptor::{Acceptor, Authenticated, ServerStep};
 pub use error::{Cause, Error};
 pub use host_names::canonical_name;
 pub use initiator::{ClientExchange, Credentials, Initiator};

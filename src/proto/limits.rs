@@ -4,7 +4,7 @@
 pub const JUTE_MAX_BUFFER: usize = 0xf_ffff;
 /// Default of `jute.maxbuffer.extrasize`: how much larger than `jute.maxbuffer` a txn may be. A txn is a little larger
 /// than the request it was made from (ZOOKEEPER-3496).
-pub const JUTE_EXTRA: usize = JUTE_MAX_BUFFER;
+const JUTE_EXTRA: usize = JUTE_MAX_BUFFER;
 /// The largest txn that is proposed or accepted from a peer with the default settings, in bytes.
 pub const TXN_BYTES_MAX: usize = JUTE_MAX_BUFFER + JUTE_EXTRA;
 /// The largest record that is read from a log, a snapshot or a SNAP, in bytes. It only guards against corrupt lengths,
@@ -31,13 +31,13 @@ pub const COMMITTED_WINDOW_BYTES: usize = 16 << 20;
 /// takes about a second. A longer DIFF would keep it from answering its leader.
 pub const LOG_DIFF_BYTES_MAX: u64 = 128 << 20;
 /// The largest message on an election link, in bytes (`PACKETMAXSIZE` in Apache).
-pub const ELECTION_MESSAGE_MAX: usize = 1024 * 512;
+pub(crate) const ELECTION_MESSAGE_MAX: usize = 1024 * 512;
 /// Shortest and longest interval for repeating notifications, in milliseconds. In Apache the longest is a minute
 /// (`zookeeper.fastleader.maxNotificationInterval`), and an observer may take that long to find a new leader. A
 /// notification has only some hundred bytes.
 pub const NOTIFICATION_MS: (u64, u64) = (200, 3_200);
 /// The longest address list in the first message on an election link, in bytes.
-pub const ELECTION_HELLO_MAX: usize = 2048;
+pub(crate) const ELECTION_HELLO_MAX: usize = 2048;
 /// How long to wait for the first message on an accepted election link, in milliseconds. A server sends it at once.
 /// Apache waits for tickTime * syncLimit, which is the same with its example configuration.
 pub const ELECTION_HELLO_MS: u64 = 10_000;
@@ -61,7 +61,7 @@ pub const QUORUM_HELLO_MS: u64 = 10_000;
 /// an election, all observers of a large ensemble join at the same time.
 pub const LEARNERS_JOINING_MAX: usize = 256;
 /// Default of `globalOutstandingLimit`: with this many requests in progress, their clients are not read.
-pub const GLOBAL_OUTSTANDING: usize = 1000;
+pub(crate) const GLOBAL_OUTSTANDING: usize = 1000;
 /// What clients may cost in one turn, in bytes of answers: some ten milliseconds of work. A request costs at least 1 KB
 /// (`server::turn_work`), so these are 8,000 small requests. With fewer, more syncs would be needed for as many writes.
 pub const TURN_WORK: usize = 8 << 20;
@@ -99,9 +99,9 @@ pub const SNAP_AHEAD_BYTES: usize = 4 << 20;
 /// How many bytes may wait for a peer before its link is closed, if the server has no memory budget. A learner then joins again.
 pub const PEER_OUT_BYTES_MAX: usize = 256 << 20;
 /// Default of `maxClientCnxns`: connections per client address.
-pub const CLIENT_CONNECTIONS_PER_IP: usize = 60;
+pub(crate) const CLIENT_CONNECTIONS_PER_IP: usize = 60;
 /// Default of `nio.sessionlessCnxnTimeout`: how long a client connection may exist without a session.
-pub const SESSIONLESS_MS: u64 = 10_000;
+pub(crate) const SESSIONLESS_MS: u64 = 10_000;
 /// How long the other side may take for a TLS handshake, in milliseconds.
 pub const TLS_HANDSHAKE_MS: u64 = 10_000;
 /// Backlog of the listening sockets. With Apache's 50, clients that all reconnect at once have to repeat their SYNs.
@@ -109,7 +109,7 @@ pub const LISTEN_BACKLOG: i32 = 4096;
 /// How long a starting server leaves its disk to the election and the synchronization, before it preallocates a log file.
 pub const PREALLOCATE_AFTER_MS: u64 = 1000;
 /// Default of `zookeeper.preAllocSize`: the size of a new log file, in bytes.
-pub const LOG_PREALLOC_BYTES: u64 = 64 << 20;
+pub(crate) const LOG_PREALLOC_BYTES: u64 = 64 << 20;
 /// Average size of log writes, in bytes, from which on new log files are reserved instead of filled with zeros.
 pub const LOG_WRITE_LARGE: u64 = 64 << 10;
 /// The fewest bytes of log between two snapshots: each begins a new log file, which must be zero-filled first.

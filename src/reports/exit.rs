@@ -18,7 +18,7 @@ pub const PREFLIGHT: u8 = 8;
 /// Declined, or `--yes` is needed.
 pub const DECLINED: u8 = 9;
 /// `status`: too few servers could be asked.
-pub const UNKNOWN: u8 = PARTIAL;
+pub(crate) const UNKNOWN: u8 = PARTIAL;
 /// `status`: the ensemble serves, but is degraded.
 pub const DEGRADED: u8 = 10;
 /// `status`: no writes are acknowledged.

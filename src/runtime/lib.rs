@@ -43,7 +43,7 @@ pub use failure::{ServeFailure, exit_code};
 pub use logging::{Severity, log_line, logs_json};
 pub use net::ready_lines::enable_ready_lines;
 pub use own_binary::own_binary;
-pub use preflight::{Preflight, preflight};
+pub use preflight::preflight;
 pub use serve::{serve, serve_throwaway};
 pub use startup::ServeOptions;
 pub use startup::{allocator::fit_allocator, raise_file_limit, signals::is_ignored};

@@ -8,25 +8,17 @@ use std::{fmt, io};
 const NAME_MAX: usize = 200;
 
 /// Why a chain is not accepted. Of several paths, the greatest refusal is reported.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub(super) enum ChainError {
     /// No signatures lead to a trusted certificate.
+    #[error("the issuing CA is not trusted, or an intermediate certificate is missing")]
     Untrusted,
     /// A clause that names the flaw.
+    #[error("{0}")]
     Invalid(String),
     /// A clause that names the revoked certificate.
+    #[error("{0}")]
     Revoked(String),
-}
-
-impl fmt::Display for ChainError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            ChainError::Untrusted => {
-                "the issuing CA is not trusted, or an intermediate certificate is missing"
-            }
-            ChainError::Invalid(why) | ChainError::Revoked(why) => why,
-        })
-    }
 }
 
 /// A name from a certificate, fit for one line of a log.
@@ -35,21 +27,15 @@ pub(super) fn printable(name: &str) -> String {
 }
 
 /// A message that passes through rustls, which shows it with `Debug`.
+#[derive(thiserror::Error)]
+#[error("{0}")]
 struct Message(String);
-
-impl fmt::Display for Message {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
 
 impl fmt::Debug for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
-
-impl std::error::Error for Message {}
 
 /// The error that ends a handshake, and that [`explain`] turns back into `message`.
 pub(super) fn handshake_error(message: String) -> Error {

@@ -111,7 +111,7 @@ async fn take(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -> 
         None => backup(context, wanted.node.as_deref(), (&stage.0, read), wanted.history).await?,
     };
     let summary = summary(&manifest, oldest_snapshot(&stage.0));
-    let archive = store::pack_stage(&stage, &manifest, provenance).await?;
+    let archive = store::pack(&stage, &manifest, provenance).await?;
     if to_stdout {
         store::in_background(move || copy_out(&archive)).await?;
         err(&format!("{summary}the backup is on standard output\n"));

@@ -11,6 +11,6 @@ mod znode;
 pub use super::acl::{item as acl_item, letters as acl_letters};
 pub use super::batch::{Answers, Batch, zxid_after};
 pub use pace::{DEFAULT_RATE, Pace};
-pub use sizes::{Large, Size, Sizes, Usage, measure};
+pub use sizes::{Size, Sizes, Usage, measure};
 pub use walk::{Detail, Walk};
 pub use znode::{Hidden, Mode, Znode, acl_items};

@@ -2,10 +2,7 @@
 
 use std::cmp::Ordering;
 
-/// Checks an absolute path.
-pub fn check(path: &str) -> Result<(), String> {
-    crate::path::check(path)
-}
+pub use crate::path::check;
 
 /// The absolute path of `relative` below `top`.
 pub fn absolute(top: &str, relative: &str) -> String {

@@ -46,7 +46,7 @@ impl std::fmt::Debug for Accounts {
 
 impl Accounts {
     /// An unpredictable nonce. `once` must differ for each authentication.
-    pub fn nonce(&self, once: u64) -> String {
+    pub(crate) fn nonce(&self, once: u64) -> String {
         let hash = Sha256::new().chain_update(self.secret).chain_update(once.to_be_bytes()).finalize();
         STANDARD.encode(&hash[..30])
     }

@@ -126,7 +126,7 @@ impl AuthRules {
         identities.push(AuthInfo { scheme: "x509".into(), id: subject.into() });
     }
 
-    pub fn add_sasl_user(&self, identities: &mut Vec<AuthInfo>, user: String) {
+    pub(crate) fn add_sasl_user(&self, identities: &mut Vec<AuthInfo>, user: String) {
         let is_super = self.logins.super_users.values().any(|name| *name == user);
         add(identities, "sasl", user);
         if is_super {
@@ -134,7 +134,7 @@ impl AuthRules {
         }
     }
 
-    pub fn requires_sasl(&self) -> bool {
+    pub(crate) fn requires_sasl(&self) -> bool {
         self.required.as_ref().is_some_and(|schemes| schemes.iter().any(|scheme| scheme == "sasl"))
     }
 
@@ -226,7 +226,7 @@ impl AuthRules {
     }
 
     /// The user name that whoAmI and the audit log show for an identity.
-    pub fn user_of<'a>(&self, identity: &'a AuthInfo) -> &'a str {
+    pub(crate) fn user_of<'a>(&self, identity: &'a AuthInfo) -> &'a str {
         match identity.scheme.as_str() {
             "digest" => identity.id.split(':').next().unwrap_or_default(),
             "ip" | "x509" => &identity.id,

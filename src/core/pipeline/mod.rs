@@ -7,13 +7,14 @@
 
 mod growth;
 mod outstanding;
-pub mod prepare;
+pub(crate) mod prepare;
 pub mod read;
 pub mod reply;
 
 pub(crate) use growth::RESERVE_PART;
 pub use prepare::{Prepare, WriteRequest};
-pub use read::{AddWatch, ReadRequest, Reading, is_plain_read};
+pub(crate) use read::is_plain_read;
+pub use read::{AddWatch, ReadRequest, Reading};
 pub use reply::{After, AnsweredRequest, answer};
 
 #[cfg(test)]

@@ -104,17 +104,17 @@ impl Prepare {
 
     /// Sets the largest txn in bytes: `jute.maxbuffer` and its extra size.
     #[must_use]
-    pub fn with_txn_max(self, txn_max: usize) -> Prepare {
+    pub(crate) fn with_txn_max(self, txn_max: usize) -> Prepare {
         Prepare { txn_max, ..self }
     }
 
     #[must_use]
-    pub fn with_quotas(self, is_on: bool) -> Prepare {
+    pub(crate) fn with_quotas(self, is_on: bool) -> Prepare {
         Prepare { quotas: QuotaCheck { is_on, exceeded: None }, ..self }
     }
 
     /// The last limit of a quota that a write would have exceeded since the last call.
-    pub fn take_exceeded_limit(&mut self) -> Option<ExceededLimit> {
+    pub(crate) fn take_exceeded_limit(&mut self) -> Option<ExceededLimit> {
         self.quotas.exceeded.take()
     }
 
@@ -160,7 +160,7 @@ impl Prepare {
     }
 
     /// The txn of a reconfig by the operator, who has no session. `config` is the new member list as text.
-    pub fn prepare_members(
+    pub(crate) fn prepare_members(
         &mut self,
         tree: &Tree,
         sessions: &mut SessionTracker,
@@ -174,7 +174,7 @@ impl Prepare {
 
     /// The txn that removes an unused container or an expired TTL znode. `None` if outstanding changes forbid it: the
     /// znode gets a child or new data, or is already being removed.
-    pub fn prepare_removal(
+    pub(crate) fn prepare_removal(
         &mut self,
         tree: &Tree,
         sessions: &mut SessionTracker,

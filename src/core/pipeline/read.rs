@@ -170,7 +170,7 @@ impl AddWatch for WatchTable {
 }
 
 /// Whether `Reads::answer_plain` answers this operation: it looks only at the znodes that it names, and at no watch.
-pub fn is_plain_read(op: OpCode) -> bool {
+pub(crate) fn is_plain_read(op: OpCode) -> bool {
     use OpCode::{Exists, GetAcl, GetChildren, GetChildren2, GetData, MultiRead, Ping};
     matches!(op, GetData | Exists | GetChildren | GetChildren2 | GetAcl | MultiRead | Ping)
 }

@@ -69,14 +69,15 @@ mod writes;
 
 pub use admin::{Listing, Load, VERSION};
 pub use common::{
-    Action, AuditLine, CommandId, ConfFacts, Event, GssAction, GssEvent, GssOutcome, Intake, KerberosRoles,
-    Level, Party, PeerLogins, PeerPort, PeerPrincipals, Permit, ProcessFacts, RareWarning, Settings,
-    SharedEvents, Unsent, closed_text, not_logged,
+    Action, AuditLine, CommandId, Event, GssAction, GssEvent, GssOutcome, Intake, KerberosRoles, Level,
+    Party, PeerLogins, PeerPort, PeerPrincipals, Permit, ProcessFacts, RareWarning, Settings, SharedEvents,
+    Unsent, closed_text, not_logged,
 };
 pub use io_thread::{IoThreadClient, IoThreadOutput, IoThreadReader};
 pub use lock_deadlines::LockDeadlines;
 pub use memory::{AccountId, Cause, CutOff, MemoryLimit, OutputLedger, Usage, client_share};
-pub use metrics::{LoadSample, LoadSamples, Stats};
+pub use metrics::LoadSamples;
+pub(crate) use metrics::Stats;
 pub use startup::{Environment, ServerParts, StartError, StoredState};
 
 use crate::storage::Storage;

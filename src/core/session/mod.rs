@@ -9,4 +9,5 @@ mod table;
 mod tracker;
 
 pub use table::SessionTable;
-pub use tracker::{SessionTracker, Touches};
+pub use tracker::SessionTracker;
+pub(crate) use tracker::Touches;

@@ -117,21 +117,21 @@ impl Passwords {
 }
 
 #[derive(Clone, Debug)]
-pub struct SessionIds {
+pub(crate) struct SessionIds {
     next: i64,
 }
 
 impl SessionIds {
     /// Session ids consist of the lowest byte of `sid`, 40 bits of `clock_ms` and a 16-bit counter. `clock_ms` must be
     /// greater than at every earlier start of this server, or ids repeat; the wall clock in milliseconds will do.
-    pub fn new(sid: Sid, clock_ms: u64) -> SessionIds {
+    pub(crate) fn new(sid: Sid, clock_ms: u64) -> SessionIds {
         let time = (clock_ms << 24) >> 8;
         let next = (sid.0 << 56) | time as i64;
         // As the owner of a znode, `i64::MIN` marks a container.
         SessionIds { next: if next == i64::MIN { next + 1 } else { next } }
     }
 
-    pub fn allocate(&mut self) -> SessionId {
+    pub(crate) fn allocate(&mut self) -> SessionId {
         let id = SessionId(self.next);
         self.next = self.next.wrapping_add(1);
         id

@@ -53,7 +53,7 @@ impl SessionTracker {
     /// Admits writes of sessions that are not tracked, since they can be local to another server. A session that was closed less
     /// than `closed_ms` milliseconds ago is refused.
     #[must_use]
-    pub fn with_local_sessions(self, closed_ms: u64) -> SessionTracker {
+    pub(crate) fn with_local_sessions(self, closed_ms: u64) -> SessionTracker {
         SessionTracker { closed: Some(ClosedSessions::new(closed_ms)), ..self }
     }
 
@@ -86,7 +86,7 @@ impl SessionTracker {
     }
 
     /// Renews a session's deadline. False if the session is unknown or closing.
-    pub fn touch(&mut self, session: SessionId, timeout_ms: i32, now: Millis) -> bool {
+    pub(crate) fn touch(&mut self, session: SessionId, timeout_ms: i32, now: Millis) -> bool {
         match self.sessions.get(&session) {
             Some(tracked) if !tracked.closing => {
                 let deadline = self.deadline(now, timeout_ms);
@@ -117,7 +117,7 @@ impl SessionTracker {
         }
     }
 
-    pub fn renew_all(&mut self, now: Millis) {
+    pub(crate) fn renew_all(&mut self, now: Millis) {
         let sessions: Vec<SessionId> = self.buckets.values().flatten().copied().collect();
         for session in sessions {
             let timeout_ms = self.timeout_ms(session).unwrap_or_default();
@@ -126,11 +126,11 @@ impl SessionTracker {
     }
 
     /// All deadlines in order, each with the sessions that expire then.
-    pub fn deadlines(&self) -> impl ExactSizeIterator<Item = (Millis, &BTreeSet<SessionId>)> {
+    pub(crate) fn deadlines(&self) -> impl ExactSizeIterator<Item = (Millis, &BTreeSet<SessionId>)> {
         self.buckets.iter().map(|(at, sessions)| (*at, sessions))
     }
 
-    pub fn next_deadline(&self) -> Option<Millis> {
+    pub(crate) fn next_deadline(&self) -> Option<Millis> {
         self.buckets.keys().next().copied()
     }
 
@@ -148,7 +148,7 @@ impl SessionTracker {
 
     /// Returns at most `limit` sessions whose deadline has passed, and marks them as closing. The caller proposes a
     /// closeSession for each; they are not returned again.
-    pub fn expired(&mut self, now: Millis, limit: usize) -> Vec<SessionId> {
+    pub(crate) fn expired(&mut self, now: Millis, limit: usize) -> Vec<SessionId> {
         let mut expired = Vec::new();
         while expired.len() < limit
             && let Some(session) = self.next_due(now)
@@ -165,7 +165,7 @@ impl SessionTracker {
     /// Whether a client of server `owner` may write in this session. Fails with `SESSIONEXPIRED` if the session does
     /// not exist or is closing, and with `SESSIONMOVED` if another server owns it. A session without an owner gets this
     /// one.
-    pub fn check(&mut self, session: SessionId, owner: Sid) -> Result<(), ErrorCode> {
+    pub(crate) fn check(&mut self, session: SessionId, owner: Sid) -> Result<(), ErrorCode> {
         let Some(tracked) = self.sessions.get_mut(&session) else {
             return if self.may_be_local(session) { Ok(()) } else { Err(ErrorCode::SESSIONEXPIRED) };
         };
@@ -177,7 +177,7 @@ impl SessionTracker {
     }
 
     /// Like `check`, for a write that a local session cannot make: it fails with `EPHEMERALONLOCALSESSION`.
-    pub fn check_global(&mut self, session: SessionId, owner: Sid) -> Result<(), ErrorCode> {
+    pub(crate) fn check_global(&mut self, session: SessionId, owner: Sid) -> Result<(), ErrorCode> {
         self.check(session, owner)?;
         if self.sessions.contains(&session) { Ok(()) } else { Err(ErrorCode::EPHEMERALONLOCALSESSION) }
     }
@@ -220,23 +220,23 @@ impl SessionTracker {
     }
 
     /// Marks a session as closing once its closeSession is proposed: nothing more may be proposed for it.
-    pub fn set_closing(&mut self, session: SessionId) {
+    pub(crate) fn set_closing(&mut self, session: SessionId) {
         if let Some(tracked) = self.sessions.get_mut(&session) {
             tracked.closing = true;
         }
     }
 
     /// True for a closing session too.
-    pub fn is_tracked(&self, session: SessionId) -> bool {
+    pub(crate) fn is_tracked(&self, session: SessionId) -> bool {
         self.sessions.contains(&session)
     }
 
-    pub fn is_alive(&self, session: SessionId) -> bool {
+    pub(crate) fn is_alive(&self, session: SessionId) -> bool {
         self.sessions.get(&session).is_some_and(|t| !t.closing)
     }
 
     /// The timeout with which the session was first tracked, in milliseconds.
-    pub fn timeout_ms(&self, session: SessionId) -> Option<i32> {
+    pub(crate) fn timeout_ms(&self, session: SessionId) -> Option<i32> {
         self.sessions.get(&session).map(|t| t.timeout_ms)
     }
 
@@ -250,38 +250,30 @@ impl SessionTracker {
         }
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.sessions.len()
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.sessions.is_empty()
     }
 }
 
 /// On a learner: sessions whose clients have sent something since the last answer to a PING.
 #[derive(Debug, Default)]
-pub struct Touches {
+pub(crate) struct Touches {
     sessions: BTreeMap<SessionId, i32>,
 }
 
 impl Touches {
-    pub fn touch(&mut self, session: SessionId, timeout_ms: i32) {
-        self.sessions.insert(session, timeout_ms);
-    }
-
-    /// Like `touch`, but keeps a longer timeout that is noted already.
+    /// Notes a session with its timeout. A longer timeout that is noted already stays.
     pub(crate) fn touch_at_least(&mut self, session: SessionId, timeout_ms: i32) {
         let noted = self.sessions.entry(session).or_insert(timeout_ms);
         *noted = timeout_ms.max(*noted);
     }
 
-    pub fn forget(&mut self, session: SessionId) {
+    pub(crate) fn forget(&mut self, session: SessionId) {
         self.sessions.remove(&session);
     }
 
     /// Takes all touched sessions with their timeouts in milliseconds, for the answer to a PING.
-    pub fn take(&mut self) -> BTreeMap<SessionId, i32> {
+    pub(crate) fn take(&mut self) -> BTreeMap<SessionId, i32> {
         std::mem::take(&mut self.sessions)
     }
 }
@@ -309,7 +301,7 @@ mod tests {
         assert!(!tracker.touch(A, 4000, Millis(8001)));
         assert_eq!(tracker.check(A, Sid(1)), Err(ErrorCode::SESSIONEXPIRED));
         tracker.remove(A, Millis(8001));
-        assert!(tracker.is_empty());
+        assert_eq!(tracker.len(), 0);
     }
 
     #[test]
@@ -370,9 +362,9 @@ mod tests {
     #[test]
     fn touches_are_taken_once() {
         let mut touches = Touches::default();
-        touches.touch(A, 10);
-        touches.touch(A, 10);
-        touches.touch(B, 20);
+        touches.touch_at_least(A, 10);
+        touches.touch_at_least(A, 10);
+        touches.touch_at_least(B, 20);
         touches.forget(B);
         assert_eq!(touches.take(), BTreeMap::from([(A, 10)]));
         assert!(touches.take().is_empty());

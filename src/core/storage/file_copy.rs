@@ -37,7 +37,7 @@ pub fn is_copy(disk: &mut dyn Disk) -> Result<bool, DiskError> {
 ///
 /// # Errors
 /// IO errors.
-pub fn accept_copy(disk: &mut dyn Disk) -> Result<bool, DiskError> {
+pub(crate) fn accept_copy(disk: &mut dyn Disk) -> Result<bool, DiskError> {
     if !is_copy(disk)? {
         return Ok(false);
     }

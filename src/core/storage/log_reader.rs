@@ -107,7 +107,7 @@ impl LogReader {
         Ok(reader)
     }
 
-    pub fn resume(file: FileRef, offset: u64) -> LogReader {
+    pub(crate) fn resume(file: FileRef, offset: u64) -> LogReader {
         LogReader {
             file,
             first: None,
@@ -122,12 +122,12 @@ impl LogReader {
     }
 
     /// The last txn before this segment; `None` if there is none, or an Apache server began the segment.
-    pub fn after(&self) -> Option<Zxid> {
+    pub(crate) fn after(&self) -> Option<Zxid> {
         Zxid::from_wire(self.header).filter(|after| *after != Zxid::ZERO)
     }
 
     /// Whether a zkctl server began this segment. The first segment of earlier releases looks like one of Apache's.
-    pub fn is_own(&self) -> bool {
+    pub(crate) fn is_own(&self) -> bool {
         self.header != 0
     }
 

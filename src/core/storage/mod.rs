@@ -40,23 +40,25 @@ mod snapshot_reader;
 mod snapshots;
 mod untrusted;
 
-pub use disk::{
-    ApplyPart, CopiedFile, Dir, Disk, DiskError, FileRef, Part, ReadPart, SafetyCopy, read_all, write_zeros,
-};
+pub use disk::{ApplyPart, Dir, Disk, DiskError, FileRef, ReadPart, SafetyCopy, read_all, write_zeros};
 pub use disk_space::{DiskSpaceThresholds, Space, Spaces};
 pub use durable_mark::DurableMark;
 pub use execute::{BatchDone, Found, execute};
-pub use file_copy::{accept_copy, is_copy, is_only_short};
+pub(crate) use file_copy::accept_copy;
+pub use file_copy::{is_copy, is_only_short};
 pub use identity::has_log_of_another_database;
-pub use log_part::{LogPart, LogPosition};
-pub use log_reader::{End, LogReader, Record};
+pub(crate) use log_part::LogPart;
+pub use log_part::LogPosition;
+pub use log_reader::{LogReader, Record};
 pub use names::{SnapshotName, TEMPORARY, log_name, parse as parse_name};
-pub use operation::{Batch, DiskOp, Lane, OldFiles, RecoveryOptions, Rest};
-pub use recovery::{LogAmount, Recovered, initialise, is_left_by_apache, recover};
+pub(crate) use operation::OldFiles;
+pub use operation::{Batch, DiskOp, Lane, RecoveryOptions, Rest};
+pub(crate) use recovery::LogAmount;
+pub use recovery::{Recovered, initialise, is_left_by_apache, recover};
 pub use recovery_error::RecoveryError;
 pub use repair::recover_repairable;
-pub use segment::Segment;
-pub use snapshot_file::SnapshotSink;
+pub(crate) use segment::Segment;
+pub(crate) use snapshot_file::SnapshotSink;
 
 use crate::zab::{DiskSpace, Proposal, Ticket};
 use disk_space::{DiskSpaceGauge, FileSizes};
@@ -337,7 +339,7 @@ impl Storage {
         self.queued_txn_bytes + self.queued_incoming_bytes
     }
 
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.queue.is_empty() && self.log_in_flight.is_none()
     }
 
@@ -384,7 +386,7 @@ impl Storage {
     }
 
     /// Time at which `flush` must be called even if nothing else happens.
-    pub fn next_deadline(&self) -> Option<Millis> {
+    pub(crate) fn next_deadline(&self) -> Option<Millis> {
         let mark = (self.durable != self.written_mark).then_some(self.next_mark);
         let measure = self.gauge.next_deadline();
         mark.into_iter()
@@ -555,7 +557,7 @@ impl Storage {
         self.flush_bulk(out);
     }
 
-    pub fn bulk_is_idle(&self) -> bool {
+    pub(crate) fn bulk_is_idle(&self) -> bool {
         self.bulk_in_flight.is_empty()
     }
 
@@ -783,16 +785,16 @@ impl Storage {
 
     // --- free disk space ---
 
-    pub fn may_have_reached_reserve(&self) -> bool {
+    pub(crate) fn may_have_reached_reserve(&self) -> bool {
         self.gauge.may_have_reached_reserve()
     }
 
-    pub fn may_have_used_half_of_reserve(&self) -> bool {
+    pub(crate) fn may_have_used_half_of_reserve(&self) -> bool {
         self.gauge.may_have_used_half_of_reserve()
     }
 
     /// Free disk space at the last measurement.
-    pub fn disk_space(&self) -> DiskSpace {
+    pub(crate) fn disk_space(&self) -> DiskSpace {
         self.gauge.level()
     }
 
@@ -806,7 +808,7 @@ impl Storage {
     }
 
     /// Judges measured disk space. `snapshot` is the estimated size of the next snapshot, in bytes.
-    pub fn judge_disk_space(&mut self, spaces: &Spaces, snapshot: u64) -> DiskSpace {
+    pub(crate) fn judge_disk_space(&mut self, spaces: &Spaces, snapshot: u64) -> DiskSpace {
         let sizes = FileSizes { segment: self.options.prealloc_bytes, snapshot };
         self.gauge.on_measured(spaces, sizes);
         if self.gauge.is_data_below_reserve() {
@@ -862,7 +864,7 @@ impl Storage {
     }
 
     /// The next snapshot is due at once. False if the disk has no space for it.
-    pub fn request_snapshot(&mut self) -> bool {
+    pub(crate) fn request_snapshot(&mut self) -> bool {
         self.is_snapshot_requested = self.gauge.fits_snapshot();
         self.is_snapshot_requested
     }
@@ -883,18 +885,18 @@ impl Storage {
         self.bulk_queue.push_back((BulkWork::Snapshot, ops));
     }
 
-    pub fn is_writing_snapshot(&self) -> bool {
+    pub(crate) fn is_writing_snapshot(&self) -> bool {
         self.snapshot.as_ref().is_some_and(|s| !s.is_ended())
     }
 
     /// Whether a snapshot is being written and storage can take more of it now.
-    pub fn can_take_snapshot_bytes(&self) -> bool {
+    pub(crate) fn can_take_snapshot_bytes(&self) -> bool {
         let others = self.bulk_queue.iter().filter(|(work, _)| !matches!(work, BulkWork::ReadLog(_)));
         self.is_writing_snapshot() && others.count() < 2
     }
 
     /// Reads up to `bytes` of the txns that a learner lacks, for `StorageEvent::LogRead`.
-    pub fn read_log(&mut self, link: LinkId, from: LogPosition, upto: Zxid, bytes: usize) {
+    pub(crate) fn read_log(&mut self, link: LinkId, from: LogPosition, upto: Zxid, bytes: usize) {
         self.bulk_queue.push_back((BulkWork::ReadLog(link), vec![DiskOp::ReadLog { from, upto, bytes }]));
     }
 
@@ -918,7 +920,7 @@ impl Storage {
     }
 
     /// Stops writing the current snapshot, unless all of it was handed over. Called when the tree is replaced.
-    pub fn abandon_snapshot(&mut self) {
+    pub(crate) fn abandon_snapshot(&mut self) {
         if self.is_writing_snapshot() {
             self.snapshot = None;
         }

@@ -15,7 +15,7 @@ pub(super) const OUTGOING: &str = "zkctl.snapshot.zkctl-tmp";
 /// Temporary file of a snapshot that is received from the leader.
 pub(super) const INCOMING: &str = "zkctl.incoming.zkctl-tmp";
 
-pub struct SnapshotSink {
+pub(crate) struct SnapshotSink {
     name: SnapshotName,
     file: FileRef,
     compressor: Option<Compressor>,
@@ -31,7 +31,7 @@ impl std::fmt::Debug for SnapshotSink {
 impl SnapshotSink {
     /// Begins the snapshot `name` in the file `temporary` of the data directory. Like the other methods, returns the disk
     /// operations to execute.
-    pub fn begin(name: SnapshotName, temporary: &str) -> (SnapshotSink, Vec<DiskOp>) {
+    pub(crate) fn begin(name: SnapshotName, temporary: &str) -> (SnapshotSink, Vec<DiskOp>) {
         let file = FileRef::data(temporary);
         let mut ops = vec![DiskOp::Remove(file.clone())];
         let mut beginning = Vec::new();
@@ -46,11 +46,11 @@ impl SnapshotSink {
         (sink, ops)
     }
 
-    pub fn name(&self) -> SnapshotName {
+    pub(crate) fn name(&self) -> SnapshotName {
         self.name
     }
 
-    pub fn is_ended(&self) -> bool {
+    pub(crate) fn is_ended(&self) -> bool {
         self.writer.is_none()
     }
 
@@ -65,7 +65,7 @@ impl SnapshotSink {
         self.write(bytes, self.name.compression)
     }
 
-    pub fn body(&mut self, bytes: Vec<u8>) -> Vec<DiskOp> {
+    pub(crate) fn body(&mut self, bytes: Vec<u8>) -> Vec<DiskOp> {
         if let Some(writer) = &mut self.writer {
             writer.cover(&bytes);
         }
@@ -73,7 +73,7 @@ impl SnapshotSink {
     }
 
     /// Writes what follows the body, and syncs the file. `digest` is the tree's digest at the snapshot's zxid.
-    pub fn end(&mut self, digest: u64) -> Vec<DiskOp> {
+    pub(crate) fn end(&mut self, digest: u64) -> Vec<DiskOp> {
         let mut trailer = Vec::new();
         if let Some(writer) = self.writer.take() {
             writer.finish(&mut trailer, self.name.zxid, digest);

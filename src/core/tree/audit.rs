@@ -45,8 +45,9 @@ impl Tree {
             if let OwnerKind::Ephemeral(session) = owner {
                 owned.entry(session).or_insert_with(Vec::new).push(index);
             }
-            assert_eq!(self.expiring.contains(&index), owner.expires(), "{path} is listed as {owner:?}");
-            expiring += usize::from(owner.expires());
+            let expires = matches!(owner, OwnerKind::Container | OwnerKind::Ttl(_));
+            assert_eq!(self.expiring.contains(&index), expires, "{path} is listed as {owner:?}");
+            expiring += usize::from(expires);
             *acl_users.entry(self.acls.id(node.acl())).or_insert(0u32) += 1;
         }
         assert_eq!((digest, bytes, live), (self.digest, self.data_bytes, self.arena.live()));

@@ -8,7 +8,7 @@ use zkctl_proto::mutant;
 use zkctl_proto::time::WallMillis;
 
 #[derive(Clone, Copy, Debug)]
-pub struct ExpiryRule {
+pub(crate) struct ExpiryRule {
     /// The leader's wall clock.
     pub wall: WallMillis,
     /// Milliseconds after which a container that has never had a child may be removed; 0 means never.
@@ -17,7 +17,7 @@ pub struct ExpiryRule {
 
 impl ExpiryRule {
     /// Whether a znode with this stat and without children may be removed.
-    pub fn allows(&self, stat: &StoredStat, types: ExtendedTypes) -> bool {
+    pub(crate) fn allows(&self, stat: &StoredStat, types: ExtendedTypes) -> bool {
         let since = mutant!(stat.mtime, TtlFromCreation => stat.ctime);
         let age = self.wall.0.saturating_sub(since);
         match OwnerKind::of(stat.owner, types) {
@@ -33,7 +33,7 @@ impl ExpiryRule {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Search {
+pub(crate) struct Search {
     pub found: Option<String>,
     /// Slot at which the next slice begins; `None` after the last one.
     pub next: Option<u32>,
@@ -46,7 +46,7 @@ impl Tree {
 
     /// Checks up to `count` containers and TTL znodes, and stops at the first that may be removed. A search begins with
     /// `from` 0 and continues at `Search::next`.
-    pub fn search_expired(&self, from: u32, count: usize, rule: &ExpiryRule) -> Search {
+    pub(crate) fn search_expired(&self, from: u32, count: usize, rule: &ExpiryRule) -> Search {
         let mut next = from;
         for &index in self.expiring.range(from..).take(count) {
             next = index + 1;

@@ -25,7 +25,7 @@ pub struct CursorId(u64);
 
 /// The moment that an image shows: the last txn that it includes, and the tree's digest after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ImagePoint {
+pub(crate) struct ImagePoint {
     pub zxid: Zxid,
     pub digest: u64,
 }
@@ -104,7 +104,7 @@ impl Tree {
         id
     }
 
-    pub fn image_point(&self, id: CursorId) -> Option<ImagePoint> {
+    pub(crate) fn image_point(&self, id: CursorId) -> Option<ImagePoint> {
         self.cursors.open.get(&id).map(|c| c.border)
     }
 

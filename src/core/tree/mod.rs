@@ -30,21 +30,22 @@ mod slots;
 mod sync;
 pub mod watch;
 
-pub use apply::{DigestCheck, Outcome, SubOutcome, Trigger};
-pub(crate) use apply::{Events, new_stat, owner_of};
+pub use apply::{DigestCheck, Trigger};
+pub(crate) use apply::{Events, Outcome, SubOutcome, new_stat, owner_of};
 pub(crate) use columns::{ChosenChildren, Column};
 pub(crate) use excerpts::{ExcerptId, Gap};
-pub use expiry::{ExpiryRule, Search};
+pub(crate) use expiry::ExpiryRule;
 pub(crate) use hint::{Hint, Hints};
-pub use image::{CursorId, ImagePoint};
+pub(crate) use image::CursorId;
 pub(crate) use index::PathHasher;
 pub(crate) use loader::Scanner;
 pub use loader::{LoadError, Loader, Progress};
-pub use owner::{CONTAINER_OWNER, ExtendedTypes, OwnerKind, TTL_MAX_MS};
+pub(crate) use owner::TTL_MAX_MS;
+pub use owner::{ExtendedTypes, OwnerKind};
 pub(crate) use prefetch::PREFETCHED;
-pub use quota::ExceededLimit;
-pub(crate) use watch::Audience;
-pub use watch::{WatchMode, WatchTable, WatcherType};
+pub(crate) use quota::ExceededLimit;
+pub(crate) use watch::{Audience, WatcherType};
+pub use watch::{WatchMode, WatchTable};
 
 use crate::auth::SharedAcl;
 use acl_table::{AclSlot, AclTable};
@@ -134,7 +135,7 @@ impl Tree {
         tree
     }
 
-    pub fn options(&self) -> TreeOptions {
+    pub(crate) fn options(&self) -> TreeOptions {
         self.options
     }
 
@@ -205,13 +206,13 @@ impl Tree {
         self.owners.get(&session).map_or(0, BTreeSet::len)
     }
 
-    pub fn owner_count(&self) -> usize {
+    pub(crate) fn owner_count(&self) -> usize {
         self.owners.len()
     }
 
     /// Lists up to `count` ephemerals with their sessions, in the order of session ids, beginning at `from`. The second
     /// result is where the next call continues; `None` after the last ephemeral.
-    pub fn list_ephemerals(
+    pub(crate) fn list_ephemerals(
         &self,
         from: EphemeralPlace,
         count: usize,
@@ -267,7 +268,7 @@ impl Tree {
     }
 
     /// Number of znodes below `top`, at any depth.
-    pub fn descendants(&self, top: Znode<'_>) -> usize {
+    pub(crate) fn descendants(&self, top: Znode<'_>) -> usize {
         self.arena.descendants(top.index)
     }
 
@@ -370,7 +371,7 @@ pub(crate) fn memory_of_znode(path: &str, data_len: usize) -> i64 {
 static CRC: LazyLock<crc32fast::Hasher> = LazyLock::new(crc32fast::Hasher::new);
 
 /// CRC-32 of a znode's path and data, from which `node_digest` continues. `path` is empty for the root.
-pub fn content_crc(path: &[u8], data: Option<&[u8]>) -> u32 {
+pub(crate) fn content_crc(path: &[u8], data: Option<&[u8]>) -> u32 {
     let mut crc = CRC.clone();
     crc.update(path);
     crc.update(data.unwrap_or_default());
@@ -378,7 +379,7 @@ pub fn content_crc(path: &[u8], data: Option<&[u8]>) -> u32 {
 }
 
 /// A znode's digest: CRC-32 of path, data and stat. Znodes below `/zookeeper` have none (`is_outside_digest`).
-pub fn node_digest(content_crc: u32, stat: &StoredStat) -> u32 {
+pub(crate) fn node_digest(content_crc: u32, stat: &StoredStat) -> u32 {
     // Four whole blocks are faster than 60 bytes. The first four bytes clear the CRC's register, and the next four set it
     // to where `content_crc` left it.
     let mut bytes = [0xff; 4 + StoredStat::LEN];
@@ -390,7 +391,7 @@ pub fn node_digest(content_crc: u32, stat: &StoredStat) -> u32 {
 }
 
 /// True for all znodes below `/zookeeper`, but not for `/zookeeper` itself.
-pub fn is_outside_digest(path: &str) -> bool {
+pub(crate) fn is_outside_digest(path: &str) -> bool {
     path.strip_prefix(path::ZOOKEEPER).is_some_and(|rest| rest.starts_with('/'))
 }
 
@@ -401,7 +402,7 @@ pub struct EphemeralPlace {
 }
 
 impl EphemeralPlace {
-    pub const FIRST: EphemeralPlace = EphemeralPlace { session: SessionId(i64::MIN), slot: 0 };
+    pub(crate) const FIRST: EphemeralPlace = EphemeralPlace { session: SessionId(i64::MIN), slot: 0 };
 }
 
 #[derive(Clone, Copy)]
@@ -462,18 +463,18 @@ impl<'a> Znode<'a> {
         OwnerKind::of(self.node.owner(), self.tree.options.extended_types)
     }
 
-    pub fn digest(self) -> u32 {
+    pub(crate) fn digest(self) -> u32 {
         self.node.digest()
     }
 
-    pub fn content_crc(self) -> u32 {
+    pub(crate) fn content_crc(self) -> u32 {
         self.node.content_crc()
     }
 }
 
 /// Converts a stored stat to what clients see. The stored cversion is the number of children created so far; clients
 /// see the number of children created plus deleted. `ephemeralOwner` becomes 0 unless it is a session.
-pub fn client_stat(stored: &StoredStat, data_len: usize, children: u32, options: TreeOptions) -> Stat {
+pub(crate) fn client_stat(stored: &StoredStat, data_len: usize, children: u32, options: TreeOptions) -> Stat {
     let owner = match OwnerKind::of(stored.owner, options.extended_types) {
         OwnerKind::Ephemeral(session) => session.0,
         _ => 0,

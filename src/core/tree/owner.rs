@@ -2,11 +2,11 @@
 
 use zkctl_proto::ids::SessionId;
 
-pub const CONTAINER_OWNER: i64 = i64::MIN;
+pub(crate) const CONTAINER_OWNER: i64 = i64::MIN;
 /// The top byte of a TTL znode's `ephemeralOwner`.
 const EXTENDED_MASK: i64 = 0xff00_0000_0000_0000_u64 as i64;
 /// The longest time to live, in milliseconds: 40 bits.
-pub const TTL_MAX_MS: i64 = 0xff_ffff_ffff;
+pub(crate) const TTL_MAX_MS: i64 = 0xff_ffff_ffff;
 
 /// Values of `ephemeralOwner` that hold a time to live instead of a session.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -48,7 +48,7 @@ pub enum OwnerKind {
 }
 
 impl OwnerKind {
-    pub fn of(owner: i64, types: ExtendedTypes) -> OwnerKind {
+    pub(crate) fn of(owner: i64, types: ExtendedTypes) -> OwnerKind {
         match owner {
             0 => OwnerKind::Persistent,
             _ if types.has_ttl(owner) => OwnerKind::Ttl(owner & TTL_MAX_MS),
@@ -57,17 +57,13 @@ impl OwnerKind {
         }
     }
 
-    pub fn stored(self) -> i64 {
+    pub(crate) fn stored(self) -> i64 {
         match self {
             OwnerKind::Persistent => 0,
             OwnerKind::Ephemeral(session) => session.0,
             OwnerKind::Container => CONTAINER_OWNER,
             OwnerKind::Ttl(ms) => EXTENDED_MASK | (ms & TTL_MAX_MS),
         }
-    }
-
-    pub fn expires(self) -> bool {
-        matches!(self, OwnerKind::Container | OwnerKind::Ttl(_))
     }
 }
 

@@ -2,9 +2,9 @@
 //!
 //! Deliberately absent: chroots. Clients add them to their paths; servers do not know them.
 
-pub const ZOOKEEPER: &str = "/zookeeper";
-pub const CONFIG: &str = "/zookeeper/config";
-pub use zkctl_proto::wire::quota::ROOT as QUOTA;
+pub(crate) const ZOOKEEPER: &str = "/zookeeper";
+pub(crate) const CONFIG: &str = "/zookeeper/config";
+pub(crate) use zkctl_proto::wire::quota::ROOT as QUOTA;
 
 /// Whether a path is valid by the rules of Apache ZooKeeper's `PathUtils.validatePath`. It must start with `/`, must not
 /// end with `/` unless it is the root, and must not have an empty name, `.` or `..`. Forbidden characters are U+0000 to
@@ -55,7 +55,7 @@ pub fn is_undeletable(path: &str) -> bool {
 }
 
 /// Appends the suffix of a sequential znode: the parent's stored cversion, ten characters wide.
-pub fn push_sequence(path: &mut String, cversion: i32) {
+pub(crate) fn push_sequence(path: &mut String, cversion: i32) {
     use std::fmt::Write;
     // Java's %010d counts the sign into the width, as Rust does. Writing to a String cannot fail.
     let _ = write!(path, "{cversion:010}");

@@ -30,7 +30,7 @@ pub(super) struct PublishedUsage {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ExceededLimit {
+pub(crate) struct ExceededLimit {
     pub path: String,
     pub limit: Limit,
     pub max: i64,
@@ -150,7 +150,7 @@ impl Tree {
 
     /// The limit that a change at `path` would exceed; a hard one before a soft one. As in Apache ZooKeeper, only the nearest quota
     /// counts, and changes that are proposed and not yet applied do not.
-    pub fn exceeded_limit(&self, path: &str, znodes: i64, bytes: i64) -> Option<ExceededLimit> {
+    pub(crate) fn exceeded_limit(&self, path: &str, znodes: i64, bytes: i64) -> Option<ExceededLimit> {
         let all = [Limit::ZnodesHard, Limit::BytesHard, Limit::Znodes, Limit::Bytes];
         self.first_exceeded(&all, path, znodes, bytes)
     }

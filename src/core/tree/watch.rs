@@ -58,7 +58,7 @@ pub enum WatchMode {
 
 /// The kinds of watches that checkWatches and removeWatches name. `Children` and `Data` are the one-shot ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WatcherType {
+pub(crate) enum WatcherType {
     Children,
     Data,
     Any,
@@ -67,7 +67,7 @@ pub enum WatcherType {
 }
 
 impl WatcherType {
-    pub fn from_wire(number: i32) -> Option<WatcherType> {
+    pub(crate) fn from_wire(number: i32) -> Option<WatcherType> {
         match number {
             1 => Some(WatcherType::Children),
             2 => Some(WatcherType::Data),
@@ -280,12 +280,12 @@ impl WatchTable {
         }
     }
 
-    pub fn path_count(&self) -> usize {
+    pub(crate) fn path_count(&self) -> usize {
         self.entries.len() - self.free.len()
     }
 
     /// A connection counts once per path for its data watches, and once per path for its child watches.
-    pub fn watch_count(&self) -> usize {
+    pub(crate) fn watch_count(&self) -> usize {
         self.watches
     }
 
@@ -327,7 +327,11 @@ impl WatchTable {
 
     /// Lists data watches by path, for `wchp`. Looks at `count` slots, beginning at `from`. The second result is where
     /// the next call continues; `None` after the last slot.
-    pub fn data_watches(&self, from: usize, count: usize) -> (Vec<(&str, Vec<ConnId>)>, Option<usize>) {
+    pub(crate) fn data_watches(
+        &self,
+        from: usize,
+        count: usize,
+    ) -> (Vec<(&str, Vec<ConnId>)>, Option<usize>) {
         let to = (from + count).min(self.entries.len());
         let some = (from..to).map(|slot| &self.entries[slot]).filter(|entry| !entry.data.is_empty());
         let some = some.map(|entry| (&*entry.path, entry.data.connections())).collect();
@@ -350,7 +354,7 @@ impl WatchTable {
     }
 
     /// The slots of the paths on which a connection has data watches; with `or_child`, also of those with child watches.
-    pub fn slots(&self, conn: ConnId, or_child: bool) -> Vec<u32> {
+    pub(crate) fn slots(&self, conn: ConnId, or_child: bool) -> Vec<u32> {
         let mut slots = self.conns.get(&conn).map(|paths| paths.paths.clone()).unwrap_or_default();
         slots.sort_unstable();
         slots.dedup();
@@ -359,7 +363,7 @@ impl WatchTable {
     }
 
     /// The path in a slot; `None` if the connection has no such watch there any more.
-    pub fn path_in(&self, conn: ConnId, slot: u32, or_child: bool) -> Option<&str> {
+    pub(crate) fn path_in(&self, conn: ConnId, slot: u32, or_child: bool) -> Option<&str> {
         let entry = self.entries.get(slot as usize)?;
         let is_watched = entry.data.modes(conn) != 0 || (or_child && entry.child.modes(conn) != 0);
         is_watched.then_some(&*entry.path)
@@ -509,7 +513,7 @@ impl WatchTable {
         taken | taken_child != 0
     }
 
-    pub fn contains(&self, conn: ConnId, path: &str, kind: WatcherType) -> bool {
+    pub(crate) fn contains(&self, conn: ConnId, path: &str, kind: WatcherType) -> bool {
         let Some(index) = self.find(path) else { return false };
         let entry = &self.entries[index as usize];
         // Persistent watches are in both sets. Apache ZooKeeper looks at data watchers only, with the same result.
@@ -518,7 +522,7 @@ impl WatchTable {
     }
 
     /// Removes a connection's watches of this type from a path. Returns whether there was any.
-    pub fn remove(&mut self, conn: ConnId, path: &str, kind: WatcherType) -> bool {
+    pub(crate) fn remove(&mut self, conn: ConnId, path: &str, kind: WatcherType) -> bool {
         let Some(index) = self.find(path) else { return false };
         if mutants::on(Mutant::RemovedWatchStays) {
             return self.contains(conn, path, kind);

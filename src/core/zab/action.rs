@@ -41,7 +41,7 @@ pub enum Service {
 }
 
 impl Service {
-    pub fn link(self) -> Option<LinkId> {
+    pub(crate) fn link(self) -> Option<LinkId> {
         match self {
             Service::Following { link, .. } | Service::Observing { link, .. } => Some(link),
             Service::Down | Service::Changing | Service::Leading(_) | Service::Standalone => None,

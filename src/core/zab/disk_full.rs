@@ -105,7 +105,7 @@ impl Zab {
     }
 
     /// The log is using up the disk's reserve faster than it is measured: a learner leaves at once.
-    pub fn on_reserve_shrinking(&mut self, now: Millis, out: &mut Vec<Action>) {
+    pub(crate) fn on_reserve_shrinking(&mut self, now: Millis, out: &mut Vec<Action>) {
         if matches!(&self.role, Role::Learning(learner) if learner.is_active()) {
             self.shared.disk_space = DiskSpace::Full;
             self.look(now, "the log is using up the last space on this server's disk", out);
@@ -113,7 +113,7 @@ impl Zab {
     }
 
     /// Closes the link of a learner that waits for a reply it will never get, so that it joins again.
-    pub fn disconnect_learner(&mut self, now: Millis, link: LinkId, why: &str, out: &mut Vec<Action>) {
+    pub(crate) fn disconnect_learner(&mut self, now: Millis, link: LinkId, why: &str, out: &mut Vec<Action>) {
         if let Some(learners) = self.role.learners() {
             learners.disconnect(&mut Ctx { now, shared: &mut self.shared, out }, link, why);
         }
@@ -141,12 +141,18 @@ impl Zab {
         self.shared.is_undersized = is_undersized;
     }
 
-    pub fn leader_is_zkctl(&self) -> bool {
+    pub(crate) fn leader_is_zkctl(&self) -> bool {
         matches!(&self.role, Role::Learning(learner) if learner.leader_is_zkctl())
     }
 
     /// Sends a PING with a body. False, and sends nothing, unless the learner is a zkctl server in broadcast.
-    pub fn ping_with(&mut self, now: Millis, link: LinkId, body: Bytes, out: &mut Vec<Action>) -> bool {
+    pub(crate) fn ping_with(
+        &mut self,
+        now: Millis,
+        link: LinkId,
+        body: Bytes,
+        out: &mut Vec<Action>,
+    ) -> bool {
         let mut ctx = Ctx { now, shared: &mut self.shared, out };
         self.role.learners().is_some_and(|learners| learners.ping_with(&mut ctx, link, body))
     }

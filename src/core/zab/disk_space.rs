@@ -18,7 +18,7 @@ pub enum DiskSpace {
 }
 
 impl DiskSpace {
-    pub fn wire(self) -> i32 {
+    pub(crate) fn wire(self) -> i32 {
         match self {
             DiskSpace::Full => 0,
             DiskSpace::Low => 1,
@@ -27,11 +27,11 @@ impl DiskSpace {
     }
 
     /// `None` for numbers that this release does not know.
-    pub fn from_wire(value: i32) -> Option<DiskSpace> {
+    pub(crate) fn from_wire(value: i32) -> Option<DiskSpace> {
         [DiskSpace::Full, DiskSpace::Low, DiskSpace::Ample].into_iter().find(|r| r.wire() == value)
     }
 
-    pub fn text(self) -> &'static str {
+    pub(crate) fn text(self) -> &'static str {
         match self {
             DiskSpace::Full => "full",
             DiskSpace::Low => "low",

@@ -18,7 +18,7 @@ pub struct Proposal {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Gap {
+pub(crate) struct Gap {
     pub after: Zxid,
     pub got: Zxid,
 }
@@ -38,7 +38,7 @@ pub struct History {
 
 impl History {
     /// Starts from what recovery found: all txns up to `last` are applied, and `window` holds the most recent ones.
-    pub fn recovered(last: Zxid, window: Vec<Proposal>) -> History {
+    pub(crate) fn recovered(last: Zxid, window: Vec<Proposal>) -> History {
         if let Some(end) = window.last() {
             assert_eq!(end.zxid, last, "the window must end at the last zxid");
         }
@@ -52,7 +52,7 @@ impl History {
     }
 
     #[must_use]
-    pub fn with_window(mut self, window_max: (usize, usize)) -> History {
+    pub(crate) fn with_window(mut self, window_max: (usize, usize)) -> History {
         self.set_window(window_max);
         self
     }
@@ -76,12 +76,12 @@ impl History {
         self.base
     }
 
-    pub fn window_bytes(&self) -> usize {
+    pub(crate) fn window_bytes(&self) -> usize {
         self.window_bytes
     }
 
     /// Whether `next` is the next zxid after `after`: the next counter of the same epoch, or counter 1 of a later one.
-    pub fn follows(after: Zxid, next: Zxid) -> bool {
+    pub(crate) fn follows(after: Zxid, next: Zxid) -> bool {
         if next.epoch() == after.epoch() {
             after.successor() == Some(next)
         } else {
@@ -90,7 +90,7 @@ impl History {
     }
 
     /// Accepts the next proposal; fails if a counter is skipped. `Ok(false)`, and no change, if it is the last one again.
-    pub fn accept(&mut self, proposal: Proposal) -> Result<bool, Gap> {
+    pub(crate) fn accept(&mut self, proposal: Proposal) -> Result<bool, Gap> {
         if proposal.zxid != self.last && !Self::follows(self.last, proposal.zxid) {
             return Err(Gap { after: self.last, got: proposal.zxid });
         }
@@ -98,7 +98,7 @@ impl History {
     }
 
     /// Like `accept`, but counters may be skipped.
-    pub fn accept_later(&mut self, proposal: Proposal) -> Result<bool, Gap> {
+    pub(crate) fn accept_later(&mut self, proposal: Proposal) -> Result<bool, Gap> {
         if proposal.zxid == self.last {
             return Ok(false);
         }
@@ -126,7 +126,7 @@ impl History {
         self.window.range(self.count_upto(after)..)
     }
 
-    pub fn get(&self, zxid: Zxid) -> Option<&Proposal> {
+    pub(crate) fn get(&self, zxid: Zxid) -> Option<&Proposal> {
         self.window.get(self.count_upto(zxid).checked_sub(1)?).filter(|p| p.zxid == zxid)
     }
 
@@ -137,7 +137,7 @@ impl History {
 
     /// Whether a counter is skipped among the txns after `after`. They must not be sent as a DIFF: the learner could not
     /// tell whether a txn was lost.
-    pub fn has_gap_after(&self, after: Zxid) -> bool {
+    pub(crate) fn has_gap_after(&self, after: Zxid) -> bool {
         let mut last = after;
         self.behind(after).any(|p| !Self::follows(std::mem::replace(&mut last, p.zxid), p.zxid))
     }
@@ -154,7 +154,7 @@ impl History {
     }
 
     /// Marks everything up to `upto` as delivered, and returns the txns that were not delivered before.
-    pub fn deliver(&mut self, upto: Zxid) -> Vec<Proposal> {
+    pub(crate) fn deliver(&mut self, upto: Zxid) -> Vec<Proposal> {
         assert!(upto <= self.last, "delivering {upto} beyond the accepted {}", self.last);
         if upto <= self.delivered {
             return Vec::new();
@@ -184,7 +184,7 @@ impl History {
 
     /// Drops the txns after `to`. Returns false, and changes nothing, if a txn after `to` has been delivered, or if
     /// `to` is no longer in memory: then the database must be read back from disk.
-    pub fn truncate(&mut self, to: Zxid) -> bool {
+    pub(crate) fn truncate(&mut self, to: Zxid) -> bool {
         if to < self.delivered || to < self.base {
             return false;
         }
@@ -198,7 +198,7 @@ impl History {
         true
     }
 
-    pub fn restart_at(&mut self, zxid: Zxid) {
+    pub(crate) fn restart_at(&mut self, zxid: Zxid) {
         *self = History::recovered(zxid, Vec::new()).with_window(self.window_max);
     }
 }

@@ -35,7 +35,7 @@ impl Zab {
     ///
     /// # Errors
     /// Why the transfer cannot begin. The others may have no majority without this server.
-    pub fn transfer_to_stop(&mut self, now: Millis, out: &mut Vec<Action>) -> Result<(), String> {
+    pub(crate) fn transfer_to_stop(&mut self, now: Millis, out: &mut Vec<Action>) -> Result<(), String> {
         self.begin_transfer(now, None, true, out)
     }
 

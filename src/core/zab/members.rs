@@ -10,7 +10,7 @@ use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Zxid;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MemberLists {
+pub(crate) struct MemberLists {
     pub decided: MemberList,
     /// During a reconfig the new list. Its version is the zxid of the reconfig.
     pub proposed: Option<MemberList>,
@@ -44,7 +44,7 @@ impl MemberLists {
     }
 
     /// The decided list as dynamic configuration; during a reconfig an empty line and the new list follow.
-    pub fn to_text(&self) -> String {
+    pub(crate) fn to_text(&self) -> String {
         let mut text = self.decided.to_dynamic_text();
         if let Some(proposed) = &self.proposed {
             text += "\n\n";
@@ -53,7 +53,7 @@ impl MemberLists {
         text
     }
 
-    pub fn from_text(text: &str) -> Option<MemberLists> {
+    pub(crate) fn from_text(text: &str) -> Option<MemberLists> {
         let list = |text| {
             let list = MemberList::from_dynamic_text("", text).ok();
             list.filter(|list| list.voters().next().is_some())
@@ -92,7 +92,7 @@ pub struct Members {
 }
 
 impl Members {
-    pub fn new(list: MemberList) -> Members {
+    pub(crate) fn new(list: MemberList) -> Members {
         let lists = MemberLists { decided: list.clone(), proposed: None };
         let quorum = lists.quorum();
         let (me, heard) = (None, None);
@@ -160,7 +160,7 @@ impl Members {
     }
 
     #[must_use]
-    pub fn with_oracle(self, has_oracle: bool) -> Members {
+    pub(crate) fn with_oracle(self, has_oracle: bool) -> Members {
         Members { has_oracle, ..self }
     }
 
@@ -207,7 +207,7 @@ impl Members {
         self.lists.proposed.as_ref()
     }
 
-    pub fn lists(&self) -> &MemberLists {
+    pub(crate) fn lists(&self) -> &MemberLists {
         &self.lists
     }
 
@@ -239,7 +239,7 @@ impl Members {
         self.lists.find(sid).or_else(heard).or_else(|| self.configured.get(sid).filter(|_| is_configured))
     }
 
-    pub fn is_outdated(&self) -> bool {
+    pub(crate) fn is_outdated(&self) -> bool {
         self.is_outdated
     }
 

@@ -35,15 +35,15 @@ pub use action::{Action, Input, LearnerPort, Reloaded, Service, Ticket};
 pub(crate) use buffers::{Inserts, SHARED_BYTES_MIN, TurnCapacity, TxnBlocks, shared_part};
 pub use disk_space::DiskSpace;
 pub(crate) use divergence::CommonTxn;
-pub use history::{Gap, History, Proposal};
-pub use members::{MemberLists, Members, MembersDiffer};
+pub(crate) use history::History;
+pub use history::Proposal;
+pub use members::{Members, MembersDiffer};
 pub use message::Message;
-pub use quorum::Majority;
+pub(crate) use quorum::Majority;
 pub use reconfig::reconfigured;
 pub(crate) use session_pairs::{encode_session_pairs, session_pairs};
 pub use shared::{Config, DatabaseState, Recovered};
-pub use sync_plan::{SyncPlan, plan};
-pub use votes::Appointment;
+pub(crate) use votes::Appointment;
 
 use disk_full::DiskFullBackoff;
 use election::{Election, ElectionAction, ElectionCtx, Setup};
@@ -784,7 +784,7 @@ impl Zab {
     }
 
     /// Ends this leader's epoch because `next_zxid` has no zxid left. A new election begins.
-    pub fn end_epoch(&mut self, now: Millis, out: &mut Vec<Action>) {
+    pub(crate) fn end_epoch(&mut self, now: Millis, out: &mut Vec<Action>) {
         // `next_zxid` is also `None` after this server has stopped leading. An election is under way then.
         if matches!(self.role, Role::Leading(_)) {
             self.look(now, "the zxids of this epoch are used up", out);
@@ -816,13 +816,19 @@ impl Zab {
     }
 
     /// The leader has answered the oldest `sync` of the observer on this link. The txns up to `after` were proposed before it.
-    pub fn answer_observer_sync(&mut self, now: Millis, link: LinkId, after: Zxid, out: &mut Vec<Action>) {
+    pub(crate) fn answer_observer_sync(
+        &mut self,
+        now: Millis,
+        link: LinkId,
+        after: Zxid,
+        out: &mut Vec<Action>,
+    ) {
         if let Some(observers) = self.role.learners() {
             observers.send_sync(&mut Ctx { now, shared: &mut self.shared, out }, link, after);
         }
     }
 
-    pub fn pending_learner_syncs(&self) -> usize {
+    pub(crate) fn pending_learner_syncs(&self) -> usize {
         if let Role::Leading(leader) = &self.role { leader.learners.pending_syncs() } else { 0 }
     }
 
@@ -860,7 +866,7 @@ impl Zab {
 
     /// Records ids that other servers have taken over: earlier holders are refused. This server's own claim stays as it
     /// is, since it may be such a holder.
-    pub fn note_joined(&mut self, servers: &BTreeMap<Sid, i64>) {
+    pub(crate) fn note_joined(&mut self, servers: &BTreeMap<Sid, i64>) {
         for (sid, at) in servers.iter().filter(|(sid, _)| **sid != self.shared.cfg.me) {
             let known = self.shared.cfg.joined.entry(*sid).or_insert(*at);
             *known = (*known).max(*at);
@@ -868,7 +874,7 @@ impl Zab {
     }
 
     /// Whether a quorum of this list is connected and has joined this leader, so that a reconfig can make it the ensemble's.
-    pub fn can_change_to(&self, list: &MemberList) -> bool {
+    pub(crate) fn can_change_to(&self, list: &MemberList) -> bool {
         let Role::Leading(leader) = &self.role else { return false };
         leader.is_established() && leader.has_joined_quorum(self.shared.cfg.me, list)
     }
@@ -895,7 +901,7 @@ impl Zab {
     }
 
     /// Why a notification does not count in the present election; `None` if it does, or if there is no election.
-    pub fn why_ignored(&self, from: Sid, n: &Notification) -> Option<&'static str> {
+    pub(crate) fn why_ignored(&self, from: Sid, n: &Notification) -> Option<&'static str> {
         let members = &self.shared.members;
         match self.role {
             Role::Looking if !members.is_elector(from) => {
@@ -906,13 +912,13 @@ impl Zab {
         }
     }
 
-    pub fn has_apache_voter(&self) -> bool {
+    pub(crate) fn has_apache_voter(&self) -> bool {
         self.election.has_apache_voter(self.members().quorum())
     }
 
     /// This server was suspended. Until `is_roll_complete`, clients may seem silent only because their servers have not
     /// reported yet.
-    pub fn on_pause(&mut self, now: Millis) {
+    pub(crate) fn on_pause(&mut self, now: Millis) {
         if self.shared.cfg.leader_disk_ms.is_some() {
             self.shared.forgive_disk(now);
         }
@@ -927,7 +933,7 @@ impl Zab {
     }
 
     /// The observers in broadcast that this server serves as an observer master; `None` if it is none.
-    pub fn observers(&self) -> Option<Vec<LinkId>> {
+    pub(crate) fn observers(&self) -> Option<Vec<LinkId>> {
         let Role::Learning(learner) = &self.role else { return None };
         Some(learner.observers.as_ref()?.links_at(Stage::Active))
     }
@@ -940,12 +946,12 @@ impl Zab {
         }
     }
 
-    pub fn source(&self) -> Option<Sid> {
+    pub(crate) fn source(&self) -> Option<Sid> {
         if let Role::Learning(learner) = &self.role { Some(learner.source()) } else { None }
     }
 
     /// As leader: the number of followers in broadcast, how many of them vote, and the number of observers.
-    pub fn learner_counts(&self) -> Option<(usize, usize, usize)> {
+    pub(crate) fn learner_counts(&self) -> Option<(usize, usize, usize)> {
         match &self.role {
             Role::Leading(leader) => Some(leader.counts(|sid| self.members().quorum().is_voter(sid))),
             _ => None,

@@ -7,7 +7,7 @@ use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Voters {
+pub(crate) struct Voters {
     sids: BTreeSet<Sid>,
     /// For each group the weights of its servers, as in Apache ZooKeeper's QuorumHierarchical. Empty: every voter counts
     /// once.
@@ -63,13 +63,13 @@ pub struct Majority {
 }
 
 impl Majority {
-    pub fn of<V: Into<Voters>>(lists: impl IntoIterator<Item = V>) -> Majority {
+    pub(crate) fn of<V: Into<Voters>>(lists: impl IntoIterator<Item = V>) -> Majority {
         let lists: Vec<Voters> = lists.into_iter().map(Into::into).collect();
         Majority { voters: lists.iter().flat_map(|list| &list.sids).copied().collect(), lists, alone: None }
     }
 
     /// The voters; during a reconfig the old ones and the new ones.
-    pub fn voters(&self) -> &BTreeSet<Sid> {
+    pub(crate) fn voters(&self) -> &BTreeSet<Sid> {
         &self.voters
     }
 
@@ -82,7 +82,7 @@ impl Majority {
         self.lists.iter().any(|list| list.sids.contains(&sid) && list.has_weight(sid))
     }
 
-    pub fn is_plain(&self) -> bool {
+    pub(crate) fn is_plain(&self) -> bool {
         self.lists.iter().all(|list| list.groups.is_empty())
     }
 
@@ -126,7 +126,7 @@ impl Majority {
     }
 
     /// The largest value that a quorum of voters has reached; `None` if too few voters' values are given.
-    pub fn reached<T: Ord + Copy>(&self, values: impl Iterator<Item = (Sid, T)>) -> Option<T> {
+    pub(crate) fn reached<T: Ord + Copy>(&self, values: impl Iterator<Item = (Sid, T)>) -> Option<T> {
         let mut values: Vec<(T, Sid)> =
             values.filter(|(sid, _)| self.is_voter(*sid)).map(|(sid, value)| (value, sid)).collect();
         assert!(values.len() <= self.voters.len(), "a voter was counted twice");

@@ -6,7 +6,7 @@ use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SyncPlan {
+pub(crate) enum SyncPlan {
     /// The learner has all txns up to this zxid and no others: send the ones after it.
     Diff(Zxid),
     /// The learner must delete its txns after this zxid, which the leader lacks. Then send the leader's.
@@ -29,7 +29,7 @@ impl fmt::Display for SyncPlan {
 }
 
 /// `learner` is its last zxid, or `None` if its database is not trusted. `committed` is the leader's last committed zxid.
-pub fn plan(learner: Option<Zxid>, history: &History, committed: Zxid) -> SyncPlan {
+pub(crate) fn plan(learner: Option<Zxid>, history: &History, committed: Zxid) -> SyncPlan {
     let Some(learner) = learner else { return SyncPlan::Snap };
     if learner == committed {
         return SyncPlan::Diff(learner);

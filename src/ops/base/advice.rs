@@ -6,7 +6,7 @@ use std::path::Path;
 use serde::{Serialize, Serializer};
 
 /// The arguments of a command, without the leading `zkctl`. A word in capitals, such as `NODE`, is for the operator to fill in.
-pub type Arguments = Vec<String>;
+pub(crate) type Arguments = Vec<String>;
 
 /// A text, and the zkctl commands that it advises. Advice without a command converts from a string.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -86,7 +86,7 @@ impl Advice {
     }
 
     /// In the order of the text, which says whether they are steps or alternatives, and what must be done by hand first.
-    pub fn commands(&self) -> &[Arguments] {
+    pub(crate) fn commands(&self) -> &[Arguments] {
         &self.commands
     }
 

@@ -55,11 +55,6 @@ pub struct Details {
 }
 
 impl Failure {
-    /// The zkctl commands that the failure advises.
-    pub fn advised_commands(&self) -> &[Arguments] {
-        &self.commands
-    }
-
     pub fn new(exit: u8, what: impl Into<String>) -> Failure {
         let details = Box::new(Details { exit, what: what.into(), ..Details::default() });
         Failure { details, commands: Vec::new() }
@@ -87,7 +82,7 @@ impl Failure {
     }
 
     /// Appends text to `next`.
-    pub fn also(mut self, more: &str) -> Failure {
+    pub(crate) fn also(mut self, more: &str) -> Failure {
         self.next.get_or_insert_default().push_str(more);
         self
     }

@@ -7,7 +7,7 @@ use zkctl_security::{pem_certificates, subject, validity};
 pub(crate) const NEXT_AUTHORITY: &str = "# zkctl: next CA";
 
 /// The certificates in a PEM file of the plain form (`plain_pem`), without any private key.
-pub fn certificates_in(text: &str) -> String {
+pub(crate) fn certificates_in(text: &str) -> String {
     let mut inside = false;
     let lines = text.lines().filter(|line| {
         let begins = line.starts_with("-----BEGIN CERTIFICATE");
@@ -31,6 +31,6 @@ fn is_authority_of_zkctl(certificate: &CertificateDer<'_>) -> bool {
 }
 
 /// Seconds until the first certificate in a PEM file expires; negative once it has expired.
-pub fn seconds_left(pem: &str, now: u64) -> Option<i64> {
+pub(crate) fn seconds_left(pem: &str, now: u64) -> Option<i64> {
     Some(validity(pem_certificates(pem.as_bytes()).ok()?.first()?)?.end as i64 - now as i64)
 }

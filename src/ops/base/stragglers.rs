@@ -26,7 +26,7 @@ impl<T> Default for Requests<T> {
 
 impl<T: Send + 'static> Requests<T> {
     /// Whether this server's last request is still open.
-    pub fn is_open(&self, server: usize) -> bool {
+    pub(crate) fn is_open(&self, server: usize) -> bool {
         self.open.contains_key(&server)
     }
 

@@ -20,9 +20,9 @@ use zkctl_proto::config::{Properties, text_of};
 use zkctl_proto::format::files::{TRUNCATED, UNTRUSTED};
 
 /// Prefix of the release names of Apache ZooKeeper.
-pub const APACHE_RELEASE: &str = "apache-";
+pub(crate) const APACHE_RELEASE: &str = "apache-";
 /// The name of Apache ZooKeeper's archive in a host's `programs/RELEASE`.
-pub const ARCHIVE: &str = "apache.tar.gz";
+pub(crate) const ARCHIVE: &str = "apache.tar.gz";
 
 pub(super) static PROFILE: Profile = Profile {
     word: "apache",

@@ -14,9 +14,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::base::finding::Finding;
-pub use apache::{APACHE_RELEASE, ARCHIVE};
 pub(crate) use apache::{
-    INCOMPLETE, JVM_OPTIONS, base_of, is_side_log, release_in_name, release_numbers, script_of,
+    APACHE_RELEASE, ARCHIVE, INCOMPLETE, JVM_OPTIONS, base_of, is_side_log, release_in_name, release_numbers,
+    script_of,
 };
 pub(crate) use launch_files::{files_of_command, files_of_program};
 
@@ -45,12 +45,12 @@ impl Engine {
     }
 
     /// The engine's name in an inventory.
-    pub fn word(self) -> &'static str {
+    pub(crate) fn word(self) -> &'static str {
         self.profile().word
     }
 
     /// The engine of a release, by the release's name.
-    pub fn of_release(release: &str) -> Engine {
+    pub(crate) fn of_release(release: &str) -> Engine {
         if release.starts_with(APACHE_RELEASE) { Engine::Apache } else { Engine::Zkctl }
     }
 

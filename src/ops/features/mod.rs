@@ -21,15 +21,13 @@ pub(crate) mod tests;
 pub mod top;
 
 pub use audited::{audited, is_audited, refuse_other_cluster, refuse_renamed_copy};
-pub use client_ports::{ClientPorts, ServerPrincipals, cluster_of, ensemble_check, hard_quotas};
+pub use client_ports::{ClientPorts, cluster_of, ensemble_check, hard_quotas};
 pub use deploy::deploy;
 pub use deploy::gone_names::gone_ids;
 pub use inspect::audit::audit;
 pub use inspect::fan_out::{LogFilter, LogLine, connections, exec, logs, order, words};
 pub(crate) use inspect::fan_out::{UPLOAD_TIMEOUT, glance, lag_of};
-pub use inspect::{
-    Builds, Examination, Linted, Rendering, examine, lint, render, render_monitoring, show_through,
-};
+pub use inspect::{Builds, Examination, examine, lint, render, render_monitoring, show_through};
 pub use lifecycle::control::{ControlOptions, control};
 pub use lifecycle::destroy::destroy;
 pub use lifecycle::upgrade::{rollback, upgrade};

@@ -24,12 +24,12 @@ pub(crate) const EPOCH_MARGIN: u32 = 1 << 16;
 const EPOCH_MAX: u32 = i32::MAX as u32;
 
 /// Lists the epochs on a host's disk, for `epoch_in`.
-pub fn ask_epochs(node: &Node) -> Command {
+pub(crate) fn ask_epochs(node: &Node) -> Command {
     Command::host_script(include_str!("database/epochs.sh"), [&node.paths.data, &node.paths.txlog])
 }
 
 /// The latest epoch in the answer to `ask_epochs`.
-pub fn epoch_in(answer: &str) -> Epoch {
+pub(crate) fn epoch_in(answer: &str) -> Epoch {
     let in_name = |word: &str| SnapshotName::parse(word).map(|s| s.zxid).or_else(|| parse(word, "log"));
     let epoch = |word: &str| word.parse().map(Epoch).ok().or_else(|| Some(in_name(word)?.epoch()));
     answer.split_whitespace().filter_map(epoch).max().unwrap_or_default()
@@ -42,7 +42,7 @@ pub fn epoch_after(known: Epoch) -> Option<Epoch> {
 }
 
 /// Copies the new database beside the old one.
-pub fn copy(node: &Node, snapshot: &Path, sha256: &str, epoch: Epoch) -> Command {
+pub(crate) fn copy(node: &Node, snapshot: &Path, sha256: &str, epoch: Epoch) -> Command {
     let name = snapshot.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let values =
         [node.paths.data.clone(), name, sha256.to_owned(), epoch.to_string(), node.paths.txlog.clone()];
@@ -58,7 +58,7 @@ pub fn bar(node: &Node) -> Command {
 }
 
 /// Moves the new database into place, and renames the old one to `aside`.
-pub fn swap(node: &Node, aside: &str) -> Command {
+pub(crate) fn swap(node: &Node, aside: &str) -> Command {
     Command::host_scripts(
         &[FUNCTIONS, include_str!("database/swap.sh")],
         [node.paths.data.as_str(), &node.paths.txlog, aside],
@@ -66,7 +66,7 @@ pub fn swap(node: &Node, aside: &str) -> Command {
 }
 
 /// Lets a node's server start again.
-pub fn admit(node: &Node) -> Command {
+pub(crate) fn admit(node: &Node) -> Command {
     Command::host_script(include_str!("database/admit.sh"), [&node.paths.data])
 }
 

@@ -78,7 +78,7 @@ pub(crate) fn may_be_renamed_copy(directory: &Path, ensemble: &Ensemble) -> bool
 }
 
 /// Records the nodes of a cluster, one per line: id, name and host.
-pub fn remember_nodes(directory: &Path, ensemble: &Ensemble) -> io::Result<()> {
+pub(crate) fn remember_nodes(directory: &Path, ensemble: &Ensemble) -> io::Result<()> {
     durable::rewrite(&file(directory, &ensemble.name), ensemble.nodes.iter().map(line).collect::<String>())
 }
 
@@ -133,6 +133,6 @@ pub(crate) fn move_target(directory: &Path, ensemble: &Ensemble) -> Option<Findi
 }
 
 /// Deletes the record after the cluster was destroyed.
-pub fn forget_nodes(directory: &Path, cluster: &str) {
+pub(crate) fn forget_nodes(directory: &Path, cluster: &str) {
     let _ = fs::remove_file(file(directory, cluster));
 }

@@ -144,7 +144,7 @@ fn place_setting(text: &str, key: &str, value: &str) -> Option<String> {
 }
 
 /// Removes the keys of a foreign Apache ZooKeeper: `service.unit`, `service.script`, the commands, and `paths.zoo_cfg`.
-pub fn forget_apache(file: &str, text: &str, base: &Path) -> Result<String, EditError> {
+pub(crate) fn forget_apache(file: &str, text: &str, base: &Path) -> Result<String, EditError> {
     let by_hand =
         "remove `unit`, `script` and the commands below `service`, and `zoo_cfg` below `paths`".to_owned();
     let refuse = || EditError::Unplaced { file: file.into(), by_hand: by_hand.clone() };

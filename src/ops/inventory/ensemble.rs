@@ -83,52 +83,42 @@ pub struct Paths {
 }
 
 impl Paths {
-    pub fn conf(&self) -> String {
+    pub(crate) fn conf(&self) -> String {
         format!("{}/conf", self.dir)
     }
 
-    pub fn zoo_cfg(&self) -> String {
+    pub(crate) fn zoo_cfg(&self) -> String {
         self.zoo_cfg.clone().unwrap_or_else(|| format!("{}/conf/zoo.cfg", self.dir))
     }
 
-    pub fn my_id(&self) -> String {
+    pub(crate) fn my_id(&self) -> String {
         format!("{}/myid", self.data)
     }
 
     /// The directory that the nodes of a host share. zkctl uploads its releases below it.
-    pub fn base(&self) -> String {
+    pub(crate) fn base(&self) -> String {
         let parent = std::path::Path::new(&self.dir).parent().unwrap_or(std::path::Path::new("/"));
         parent.display().to_string()
     }
 
     /// The directory of uploaded releases, from which the nodes' copies are installed.
-    pub fn programs(&self) -> String {
+    pub(crate) fn programs(&self) -> String {
         format!("{}/.zkctl/programs", self.base())
     }
 
     /// The link to the release in use.
-    pub fn bin(&self) -> String {
+    pub(crate) fn bin(&self) -> String {
         format!("{}/bin", self.dir)
     }
 
-    /// The directory of runtime state.
-    pub fn run(&self) -> String {
-        format!("{}/run", self.dir)
-    }
-
-    /// The state file that `serve` writes when it starts.
-    pub fn started(&self) -> String {
-        format!("{}/run/server.json", self.dir)
-    }
-
     /// The directory of one release.
-    pub fn release(&self, release: &str) -> String {
+    pub(crate) fn release(&self, release: &str) -> String {
         format!("{}/releases/{release}", self.dir)
     }
 }
 
 /// The IP address that a socket binds. `None` if it may be any: absent, a wildcard or a host name.
-pub fn one_address(text: Option<&str>) -> Option<IpAddr> {
+pub(crate) fn one_address(text: Option<&str>) -> Option<IpAddr> {
     text?.parse().ok().filter(|ip: &IpAddr| !ip.is_unspecified())
 }
 
@@ -141,7 +131,7 @@ pub(crate) fn is_wildcard(address: &str) -> bool {
 pub(crate) const LISTEN_ON_ALL: &str = "quorumListenOnAllIPs";
 
 /// Whether two bind addresses on one host may conflict on the same port.
-pub fn may_clash(one: Option<IpAddr>, other: Option<IpAddr>) -> bool {
+pub(crate) fn may_clash(one: Option<IpAddr>, other: Option<IpAddr>) -> bool {
     one.is_none() || other.is_none() || one == other
 }
 
@@ -238,7 +228,7 @@ pub struct Apache {
 
 impl Apache {
     /// The files beside zoo.cfg: JVM settings, and logging for 3.8 and later (logback) and up to 3.7 (log4j).
-    pub const FILES: [&str; 3] = ["java.env", "logback.xml", "log4j.properties"];
+    pub(crate) const FILES: [&str; 3] = ["java.env", "logback.xml", "log4j.properties"];
 }
 
 impl Default for Apache {
@@ -252,12 +242,12 @@ impl Ensemble {
         self.nodes.iter().find(|n| n.name == name)
     }
 
-    pub fn node_of(&self, sid: Sid) -> Option<&Node> {
+    pub(crate) fn node_of(&self, sid: Sid) -> Option<&Node> {
         self.nodes.iter().find(|n| n.sid == sid)
     }
 
     /// Where clients connect to each node.
-    pub fn client_ports(&self) -> Vec<(String, u16)> {
+    pub(crate) fn client_ports(&self) -> Vec<(String, u16)> {
         let place = |node: &Node| {
             let bind = node.bind.clone().filter(|bind| !["0.0.0.0", "::"].contains(&bind.as_str()));
             (bind.unwrap_or_else(|| node.address.clone()), node.client_port)
@@ -266,7 +256,7 @@ impl Ensemble {
     }
 
     /// The desired member list.
-    pub fn members(&self) -> MemberList {
+    pub(crate) fn members(&self) -> MemberList {
         let mut members: Vec<Member> = self.nodes.iter().map(Node::member).collect();
         members.sort_by_key(|m| m.sid);
         // Invalid groups were reported when the inventory was parsed.
@@ -275,7 +265,7 @@ impl Ensemble {
     }
 
     /// The groups and weights of the voters, from the lines `group.N` and `weight.N` in `config`.
-    pub fn groups(&self) -> Result<Option<Groups>, String> {
+    pub(crate) fn groups(&self) -> Result<Option<Groups>, String> {
         let voters = self.voters().map(|node| node.sid).collect();
         let of = |node: &Node| {
             Groups::of_settings(
@@ -293,7 +283,7 @@ impl Ensemble {
     }
 
     /// The nodes that vote.
-    pub fn voters(&self) -> impl Iterator<Item = &Node> {
+    pub(crate) fn voters(&self) -> impl Iterator<Item = &Node> {
         self.nodes.iter().filter(|n| n.role == Role::Participant)
     }
 }
@@ -305,7 +295,7 @@ impl Node {
     }
 
     /// The node's entry in the member list.
-    pub fn member(&self) -> Member {
+    pub(crate) fn member(&self) -> Member {
         Member {
             sid: self.sid,
             addresses: vec![PeerAddress {
@@ -320,12 +310,12 @@ impl Node {
     }
 
     /// The client address as it appears in a member list.
-    pub fn client(&self) -> HostPort {
+    pub(crate) fn client(&self) -> HostPort {
         HostPort { host: self.bind.clone().unwrap_or_else(|| "0.0.0.0".into()), port: self.client_port }
     }
 
     /// The Prometheus port, if that provider is configured.
-    pub fn metrics_port(&self) -> Option<u16> {
+    pub(crate) fn metrics_port(&self) -> Option<u16> {
         self.config
             .get("metricsProvider.className")
             .filter(|class| class.ends_with("PrometheusMetricsProvider"))?;
@@ -333,13 +323,13 @@ impl Node {
     }
 
     /// The admin server's port, if it is configured and enabled.
-    pub fn admin_port(&self) -> Option<u16> {
+    pub(crate) fn admin_port(&self) -> Option<u16> {
         let is_off = self.config.get("admin.enableServer").is_some_and(|on| on == "false");
         self.config.get("admin.serverPort").filter(|_| !is_off)?.parse().ok()
     }
 
     /// Whether the quorum and the election port are bound on all addresses of the host.
-    pub fn listens_on_all(&self) -> bool {
+    pub(crate) fn listens_on_all(&self) -> bool {
         self.config.get(LISTEN_ON_ALL).is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
 
@@ -349,7 +339,7 @@ impl Node {
     }
 
     /// Whether the server is an Apache ZooKeeper that zkctl did not install.
-    pub fn is_foreign(&self) -> bool {
+    pub(crate) fn is_foreign(&self) -> bool {
         self.installation() == Installation::Foreign
     }
 
@@ -364,7 +354,7 @@ impl Node {
     }
 
     /// Whether the inventory says how to run Apache ZooKeeper on this node: a foreign installation, or an archive.
-    pub fn has_apache(&self) -> bool {
+    pub(crate) fn has_apache(&self) -> bool {
         if self.paths.zoo_cfg.is_some() {
             self.service.apache.is_some()
         } else {
@@ -373,12 +363,12 @@ impl Node {
     }
 
     /// The systemd unit of a foreign Apache ZooKeeper, whichever engine the node has now.
-    pub fn apache_unit(&self) -> Option<&str> {
+    pub(crate) fn apache_unit(&self) -> Option<&str> {
         self.service.apache.as_ref().and_then(StartMethod::unit)
     }
 
     /// The name of the server's systemd unit. Empty for a foreign server without one.
-    pub fn unit(&self, ensemble: &str) -> String {
+    pub(crate) fn unit(&self, ensemble: &str) -> String {
         if self.is_foreign() {
             return self.apache_unit().unwrap_or_default().to_owned();
         }

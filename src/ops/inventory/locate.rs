@@ -31,7 +31,7 @@ pub enum SelectedBy {
 
 impl SelectedBy {
     /// The reason, as shown to the operator.
-    pub fn remark(self) -> &'static str {
+    pub(crate) fn remark(self) -> &'static str {
         match self {
             SelectedBy::Argument => "as given",
             SelectedBy::Environment => "from ZKCTL_INVENTORY",
@@ -107,7 +107,7 @@ fn not_used(planted: &Planted) -> NotLocated {
 
 /// The directory for zkctl's state in the project that contains `directory`. If another user has planted that directory, the result
 /// is a path that cannot exist.
-pub fn state_dir(directory: &Path) -> PathBuf {
+pub(crate) fn state_dir(directory: &Path) -> PathBuf {
     let project = project(directory);
     if planted_state(project).is_some() { NO_STATE.into() } else { project.join(".zkctl") }
 }
@@ -125,7 +125,7 @@ pub(crate) fn create_state_dir(directory: &Path) -> io::Result<PathBuf> {
 }
 
 /// The file that names the last successfully deployed inventory.
-pub fn current_file(directory: &Path) -> PathBuf {
+pub(crate) fn current_file(directory: &Path) -> PathBuf {
     directory.join(".zkctl/current")
 }
 
@@ -286,7 +286,7 @@ pub(crate) fn current_inventory(directory: &Path) -> Option<PathBuf> {
 }
 
 /// Records the inventory's absolute path as the project's current inventory.
-pub fn remember(directory: &Path, inventory: &Path) -> io::Result<()> {
+pub(crate) fn remember(directory: &Path, inventory: &Path) -> io::Result<()> {
     let absolute = fs::canonicalize(inventory)?;
     let project = project(directory);
     create_state_dir(directory)?;

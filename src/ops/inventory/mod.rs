@@ -24,13 +24,13 @@ mod paths;
 mod pin;
 mod problem;
 mod save;
-pub mod secrets;
+pub(crate) mod secrets;
 pub(crate) mod session_key;
 mod settings;
 mod spans;
 mod start_method;
 mod syntax;
-pub mod tls;
+pub(crate) mod tls;
 mod walk;
 mod yaml;
 
@@ -40,33 +40,33 @@ mod tests;
 use std::fs;
 use std::path::Path;
 
-pub use crate::engine::{APACHE_RELEASE, Engine};
+pub(crate) use crate::engine::APACHE_RELEASE;
+pub use crate::engine::Engine;
 pub(crate) use check::SETTINGS;
-pub(crate) use deployed::{deployed_host, earlier_deploy, may_be_renamed_copy, move_target, was_deployed};
-pub(crate) use deployed::{deployed_hosts, has_other_deployed_nodes};
-pub use deployed::{forget_nodes, remember_nodes};
+pub(crate) use deployed::{
+    deployed_host, deployed_hosts, earlier_deploy, forget_nodes, has_other_deployed_nodes,
+    may_be_renamed_copy, move_target, remember_nodes, was_deployed,
+};
 pub(crate) use destination::Destination;
 pub(crate) use draft::quoted;
 pub use draft::{Draft, DraftOptions, Login, refuse_host, refuse_name, refuse_path, refuse_user};
 pub(crate) use earlier::Rereading;
-pub use edit::{
-    EditError, NewNode, add_node, forget_apache, remove_node, set_config, set_engine, set_host, set_role,
+pub use edit::{EditError, NewNode, add_node, remove_node, set_config, set_engine, set_host, set_role};
+pub(crate) use edit::{forget_apache, reset_logs, set_joined, set_node_config};
+pub(crate) use ensemble::{
+    Apache, HostKeys, LISTEN_ON_ALL, Manager, Paths, Scope, Service, Ssh, is_wildcard, may_clash, one_address,
 };
-pub(crate) use edit::{reset_logs, set_joined, set_node_config};
-pub use ensemble::{
-    Apache, Become, Connection, Ensemble, HostKeys, Manager, Node, Paths, Scope, Service, Ssh, may_clash,
-    one_address,
-};
-pub(crate) use ensemble::{LISTEN_ON_ALL, is_wildcard};
-pub use loaded::Inventory;
-pub use locate::{NotLocated, SelectedBy, current_file, locate, locate_if_any, remember, state_dir};
-pub(crate) use locate::{create_state_dir, current_inventory};
-pub use parse::{Parsed, parse};
+pub use ensemble::{Become, Connection, Ensemble, Node};
+pub(crate) use loaded::Inventory;
+#[cfg(test)]
+pub(crate) use locate::current_file;
+pub use locate::{NotLocated, locate, locate_if_any};
+pub(crate) use locate::{create_state_dir, current_inventory, remember, state_dir};
+pub use parse::parse;
 pub(crate) use paths::{normal, secret_file};
-pub use problem::InventoryProblem;
-pub(crate) use problem::Subject;
+pub(crate) use problem::{InventoryProblem, Subject};
 pub(crate) use save::replace_file;
-pub use start_method::{Commands, StartMethod};
+pub(crate) use start_method::{Commands, StartMethod};
 use thiserror::Error;
 use zkctl_proto::text::{Kind, Text};
 
@@ -83,7 +83,7 @@ pub enum InventoryError {
 }
 
 /// The absolute directory that relative paths in an inventory count from.
-pub fn base_of(path: &Path) -> std::io::Result<std::path::PathBuf> {
+pub(crate) fn base_of(path: &Path) -> std::io::Result<std::path::PathBuf> {
     let absolute = fs::canonicalize(path)?;
     Ok(absolute.parent().unwrap_or(Path::new("/")).to_owned())
 }
@@ -103,7 +103,7 @@ pub fn load(path: &Path) -> Result<Inventory, InventoryError> {
 }
 
 /// Parses `text` as the inventory `path`. Relative paths in it are resolved against `base`.
-pub fn of_text(path: &Path, text: String, base: &Path) -> Result<Inventory, InventoryError> {
+pub(crate) fn of_text(path: &Path, text: String, base: &Path) -> Result<Inventory, InventoryError> {
     let parsed = parse::parse_whole(&path.display().to_string(), &text, base);
     let mut inventory = parsed.map_err(InventoryError::Invalid)?;
     inventory.ensemble.file = path.to_owned();

@@ -30,7 +30,7 @@ use zkctl_proto::ids::Sid;
 use zkctl_proto::text::as_meant;
 
 /// The ensemble with its warnings, or all errors.
-pub type Parsed = Result<(Ensemble, Vec<InventoryProblem>), Vec<InventoryProblem>>;
+pub(crate) type Parsed = Result<(Ensemble, Vec<InventoryProblem>), Vec<InventoryProblem>>;
 
 pub(super) const TOP: &[&str] = &[
     "version",

@@ -11,7 +11,7 @@ use super::earlier::Rereading;
 use super::ensemble::Ensemble;
 use super::paths::secret_file;
 use super::session_key;
-pub use zkctl_proto::config::is_secret;
+pub(crate) use zkctl_proto::config::is_secret;
 use zkctl_proto::config::without;
 use zkctl_proto::text::{Kind, Text, as_meant};
 
@@ -30,7 +30,7 @@ pub(crate) fn literal(value: &str) -> String {
 }
 
 /// Replaces references with their secrets. Returns the config keys that hold secrets.
-pub fn look_up(ensemble: &mut Ensemble) -> Result<BTreeSet<String>, String> {
+pub(crate) fn look_up(ensemble: &mut Ensemble) -> Result<BTreeSet<String>, String> {
     let mut keys = BTreeSet::new();
     let base = ensemble.file.parent().map(Path::to_owned).unwrap_or_default();
     if let Some(auth) = &mut ensemble.reconfig_auth {
@@ -120,7 +120,7 @@ pub(super) fn rereadings(ensemble: &Ensemble) -> Vec<Rereading> {
 }
 
 /// Resolves a reference; `None` if `value` is not one. Paths are relative to `base`.
-pub fn text_at(value: &str, base: &Path) -> Result<Option<String>, String> {
+pub(crate) fn text_at(value: &str, base: &Path) -> Result<Option<String>, String> {
     resolve(value, base, Kind::KeyStore)
 }
 
@@ -175,7 +175,7 @@ fn output_of(command: &str, kind: Kind) -> Result<String, String> {
 
 /// Hides the values of `keys` and of all known secret keys in a properties text, however Java would read their entries. Also hides
 /// such values in comments, and in the `NAME=VALUE` lines of scripts and units.
-pub fn mask(text: &str, keys: &BTreeSet<String>) -> String {
+pub(crate) fn mask(text: &str, keys: &BTreeSet<String>) -> String {
     let is_hidden = |key: &str| keys.contains(key.trim()) || is_secret(key);
     let mask_line = |line: &str| match line.split_once('=') {
         Some((key, _)) if is_hidden(key) => format!("{key}=(hidden)\n"),

@@ -5,6 +5,7 @@ mod spellings;
 
 use std::path::Path;
 
+use super::locate::SelectedBy;
 use super::*;
 use zkctl_proto::config::Role;
 use zkctl_proto::ids::Sid;

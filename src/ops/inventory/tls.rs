@@ -33,7 +33,7 @@ const SWITCHES: [&str; 4] = ["sslQuorum", "portUnification", "client.portUnifica
 
 impl Node {
     /// Whether clients must use TLS at its client port.
-    pub fn takes_only_tls(&self) -> bool {
+    pub(crate) fn takes_only_tls(&self) -> bool {
         self.config.get("secureClientPort").is_some_and(|port| *port == self.client_port.to_string())
     }
 
@@ -46,25 +46,25 @@ impl Node {
 
 impl Paths {
     /// The node's key with its certificate.
-    pub fn certificate(&self) -> String {
+    pub(crate) fn certificate(&self) -> String {
         format!("{}/tls/node.pem", self.conf())
     }
 
     /// The CA certificate that the node trusts.
-    pub fn authority(&self) -> String {
+    pub(crate) fn authority(&self) -> String {
         format!("{}/tls/ca.pem", self.conf())
     }
 }
 
 impl Ensemble {
     /// Whether zkctl issues the certificates.
-    pub fn makes_certificates(&self) -> bool {
+    pub(crate) fn makes_certificates(&self) -> bool {
         matches!(&self.tls, Some(Tls { certificates: Certificates::Made { .. }, .. }))
     }
 
     /// How many days before expiry a certificate is reported. Shorter for provided certificates, which may be valid for only a
     /// month.
-    pub fn renewal_due_days(&self) -> i64 {
+    pub(crate) fn renewal_due_days(&self) -> i64 {
         if self.makes_certificates() { 60 } else { 14 }
     }
 }
@@ -150,11 +150,11 @@ fn add_lines(tls: &Tls, node: &mut Node) {
 }
 
 /// The default location of a cluster's CA key.
-pub fn own_authority(cluster: &str) -> String {
+pub(crate) fn own_authority(cluster: &str) -> String {
     format!("file:{cluster}-authority.pem")
 }
 
 /// Resolves a local path, with `{name}` replaced by the node's name.
-pub fn for_node(path: &str, node: &str, base: &Path) -> PathBuf {
+pub(crate) fn for_node(path: &str, node: &str, base: &Path) -> PathBuf {
     local(base, &path.replace("{name}", node))
 }

@@ -17,7 +17,7 @@ use zkctl_security::check_chain;
 
 /// A server's stage in the rollout of TLS or authentication. Two servers can connect if at most one stage apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Adoption {
+pub(crate) enum Adoption {
     Off,
     /// Accepts protected and unprotected connections, and opens unprotected ones.
     Accepted,
@@ -40,7 +40,7 @@ impl Adoption {
 
 /// A way to protect connections between servers: TLS or SASL authentication.
 #[derive(Debug)]
-pub struct Protection {
+pub(crate) struct Protection {
     name: &'static str,
     /// The zoo.cfg keys that select the stage, each with its value at the four stages.
     switches: &'static [(&'static str, [bool; 4])],
@@ -48,7 +48,7 @@ pub struct Protection {
     needs: &'static [&'static str],
 }
 
-pub const TLS: Protection = Protection {
+pub(crate) const TLS: Protection = Protection {
     name: "TLS",
     switches: &[("sslQuorum", [false, false, true, true]), ("portUnification", [false, true, true, false])],
     needs: &["ssl.quorum."],
@@ -64,10 +64,10 @@ const SASL: Protection = Protection {
     needs: &["quorum.auth.", JAAS, KRB5_CONF, KEYTAB, PRINCIPAL, "kerberos.canonicalizeHostNames"],
 };
 
-pub const PROTECTIONS: [Protection; 2] = [TLS, SASL];
+pub(crate) const PROTECTIONS: [Protection; 2] = [TLS, SASL];
 
 /// A server's stage for each of `PROTECTIONS`.
-pub type Adopted = [Adoption; PROTECTIONS.len()];
+pub(crate) type Adopted = [Adoption; PROTECTIONS.len()];
 
 impl Protection {
     fn of<'a>(&self, value: impl Fn(&str) -> Option<&'a str>) -> Adoption {

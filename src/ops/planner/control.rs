@@ -37,7 +37,7 @@ pub enum Verb {
 
 impl Verb {
     /// The command's name.
-    pub fn word(self) -> &'static str {
+    pub(crate) fn word(self) -> &'static str {
         match self {
             Verb::Start => "start",
             Verb::Stop => "stop",
@@ -50,7 +50,7 @@ impl Verb {
 
 /// An operation and the nodes it applies to.
 #[derive(Clone, Debug)]
-pub struct Control {
+pub(crate) struct Control {
     pub ensemble: Ensemble,
     pub verb: Verb,
     pub nodes: BTreeSet<String>,
@@ -301,7 +301,7 @@ fn restart(wanted: &Control, seen: &Observation, views: &[NodeView], mut due: Se
 }
 
 /// Whether a node's server leads an ensemble.
-pub fn leads(view: &NodeView) -> bool {
+pub(crate) fn leads(view: &NodeView) -> bool {
     view.service() == Service::As(Mode::Leader)
 }
 

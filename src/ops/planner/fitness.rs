@@ -85,7 +85,7 @@ pub(super) fn obstacles(goal: &Goal, view: &NodeView, uploads: bool) -> Vec<Find
 }
 
 /// The message for a node with less free space than it needs (both in bytes).
-pub fn lacks_room(view: &NodeView, free: u64, needed: u64) -> String {
+pub(crate) fn lacks_room(view: &NodeView, free: u64, needed: u64) -> String {
     let paths = &view.node.paths;
     let mut dirs = vec![paths.dir.as_str()];
     for dir in [&paths.data, &paths.txlog] {
@@ -108,7 +108,7 @@ fn apache_server(facts: &NodeFacts) -> Option<&str> {
 }
 
 /// The free space that a deploy of this node requires now.
-pub fn bytes_for_deploy(goal: &Goal, view: &NodeView) -> u64 {
+pub(crate) fn bytes_for_deploy(goal: &Goal, view: &NodeView) -> u64 {
     bytes_needed(goal, view, needs_program(goal, view))
 }
 
@@ -127,7 +127,7 @@ fn bytes_needed(goal: &Goal, view: &NodeView, uploads: bool) -> u64 {
 }
 
 /// The first log segment, which is preallocated, and a little for everything else.
-pub const FIRST_LOG_BYTES: u64 = 80 << 20;
+pub(crate) const FIRST_LOG_BYTES: u64 = 80 << 20;
 
 /// Why a host can run no agent, or no binary for a node that lacks one.
 fn runs_no_program(goal: &Goal, view: &NodeView) -> Option<Finding> {
@@ -157,7 +157,7 @@ pub(crate) fn lacks_java(view: &NodeView) -> Option<Finding> {
 }
 
 /// What needs root on a host where commands do not run as root.
-pub fn needs_root(view: &NodeView) -> Option<Finding> {
+pub(crate) fn needs_root(view: &NodeView) -> Option<Finding> {
     let (node, service) = (&view.node, &view.node.service);
     if view.host.uid == 0 {
         return None;

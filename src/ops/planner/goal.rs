@@ -19,7 +19,7 @@ use zkctl_proto::ids::Sid;
 
 /// The desired state of the ensemble.
 #[derive(Clone)]
-pub struct Goal {
+pub(crate) struct Goal {
     pub ensemble: Ensemble,
     pub renderer: Arc<Renderer>,
     /// The binary for nodes that have none.
@@ -38,7 +38,7 @@ pub struct Goal {
 
 /// A node's certificate and its CA certificate, as PEM.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Certificate {
+pub(crate) struct Certificate {
     pub authority: String,
     /// The new key and certificate, and why the node needs them. `None` if its current ones are valid.
     pub new: Option<(String, String)>,

@@ -63,7 +63,7 @@ fn are_far_apart(sets: &[Set]) -> bool {
 impl Change {
     /// If servers are following but no reachable server leads, adds an unreachable leader to the model. It is assumed
     /// to have the list in use with the fewest votes to spare.
-    pub fn infer_leader(mut self) -> Change {
+    pub(crate) fn infer_leader(mut self) -> Change {
         let following = self.model.serving();
         let unseen =
             each(following).filter_map(|i| self.model.list(i)).fold(0, |set, list| set | list.voters)
@@ -117,7 +117,7 @@ impl Change {
     }
 
     /// Applies a move to the model, assuming that it succeeds.
-    pub fn apply(&mut self, step: &Move) {
+    pub(crate) fn apply(&mut self, step: &Move) {
         if step.act == Act::Reconfigure {
             // Servers that are down learn the list when they return.
             for i in each(self.model.configured()) {
@@ -145,7 +145,7 @@ impl Change {
     }
 
     /// All remaining moves, assuming that each succeeds.
-    pub fn moves(mut self) -> Vec<Move> {
+    pub(crate) fn moves(mut self) -> Vec<Move> {
         let mut moves: Vec<Move> = Vec::new();
         while let Some(step) = self.next() {
             // Each server gets each list at most once; exceeding this bound is a planner bug.
@@ -157,7 +157,7 @@ impl Change {
     }
 
     /// Whether all voting servers have the goal's voters in their lists.
-    pub fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.voters_in_use()[..] == [self.goal.voters]
     }
 
@@ -267,7 +267,7 @@ impl Change {
     }
 
     /// Whether the survivors would continue without a majority of the voters that acknowledged the last writes.
-    pub fn gives_up_a_majority(&self) -> bool {
+    pub(crate) fn gives_up_a_majority(&self) -> bool {
         let voters = self.voters_to_restore().filter(|_| self.model.leader().is_none());
         voters.is_some_and(|voters| self.without_gone(voters) != voters)
     }
@@ -423,7 +423,7 @@ impl Change {
     }
 
     /// The next move of a rolling restart that changes no list. Without a leader, all servers are restarted at once.
-    pub fn restart(&self, servers: Set) -> Option<Move> {
+    pub(crate) fn restart(&self, servers: Set) -> Option<Move> {
         let first = each(servers).next()?;
         let move_of = |act, servers, effect| {
             let list = self.model.list(first).map_or_else(|| Arc::clone(&self.goal), Arc::clone);

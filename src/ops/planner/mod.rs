@@ -6,12 +6,12 @@ mod admission;
 pub(crate) mod causes;
 pub mod connections;
 pub mod control;
-pub mod converge;
+pub(crate) mod converge;
 pub(crate) mod destroy;
 mod differences;
 pub(crate) mod divergence;
-pub mod fitness;
-pub mod goal;
+pub(crate) mod fitness;
+pub(crate) mod goal;
 pub(crate) mod jaas_file;
 pub mod membership;
 pub mod model;
@@ -36,9 +36,8 @@ use serde::Serialize;
 pub use differences::{FileChange, Need, NodePlan};
 use model::{Effect, bit};
 use observation::Observation;
-pub(crate) use step::Action;
-pub use step::Step;
 use step::voters;
+pub(crate) use step::{Action, Step};
 
 use crate::base::finding::{Finding, Verdict};
 use crate::hosts::facts::NodeView;
@@ -183,7 +182,7 @@ pub(crate) fn waiting_copies(views: &[NodeView]) -> Option<Finding> {
 }
 
 /// A message if more than one server reports that it leads.
-pub fn several_leaders(views: &[NodeView]) -> Option<String> {
+pub(crate) fn several_leaders(views: &[NodeView]) -> Option<String> {
     // A node without a server may have the client port of another node's.
     let is_echo = |view: &NodeView| {
         let has_its_port = |other: &NodeView| {
@@ -197,7 +196,7 @@ pub fn several_leaders(views: &[NodeView]) -> Option<String> {
 }
 
 /// Two servers that could each have a majority by their own lists.
-pub fn split(views: &[NodeView]) -> Option<(String, String)> {
+pub(crate) fn split(views: &[NodeView]) -> Option<(String, String)> {
     let seen = Observation::of(views);
     let (a, b) = seen.change.model.split()?;
     let name = |i: usize| seen.names(views, bit(i)).remove(0);

@@ -16,10 +16,10 @@ use zkctl_proto::ids::Sid;
 pub type Set = u64;
 
 /// Largest number of servers that one plan can handle.
-pub const SERVERS_MAX: usize = 64;
+pub(crate) const SERVERS_MAX: usize = 64;
 
 /// The servers in a set, in the order of their ids.
-pub fn each(mut set: Set) -> impl Iterator<Item = usize> {
+pub(crate) fn each(mut set: Set) -> impl Iterator<Item = usize> {
     std::iter::from_fn(move || {
         let next = set.trailing_zeros();
         set &= set.wrapping_sub(1);
@@ -27,12 +27,12 @@ pub fn each(mut set: Set) -> impl Iterator<Item = usize> {
     })
 }
 
-pub fn set_of(servers: impl Iterator<Item = usize>) -> Set {
+pub(crate) fn set_of(servers: impl Iterator<Item = usize>) -> Set {
     servers.fold(0, |set, i| set | bit(i))
 }
 
 /// The set that contains only `server`.
-pub fn bit(server: usize) -> Set {
+pub(crate) fn bit(server: usize) -> Set {
     1 << server
 }
 
@@ -54,7 +54,7 @@ pub struct List {
 
 impl List {
     /// Whether these servers are a quorum.
-    pub fn is_quorum(&self, set: Set) -> bool {
+    pub(crate) fn is_quorum(&self, set: Set) -> bool {
         if self.votes.is_empty() {
             let count = |set: Set| u64::from(set.count_ones());
             return is_quorum([(count(self.voters & set), count(self.voters))]);
@@ -70,19 +70,19 @@ impl List {
     }
 
     /// The groups and weights of `voters`. A voter that has none in this list gets those from `other`.
-    pub fn votes_of(&self, voters: Set, other: &List) -> Vec<Option<(i64, u64)>> {
+    pub(crate) fn votes_of(&self, voters: Set, other: &List) -> Vec<Option<(i64, u64)>> {
         let theirs = |i: usize| other.votes.get(i).copied().flatten();
         let vote = |(i, own): (usize, &Option<_>)| own.or_else(|| theirs(i)).filter(|_| voters & bit(i) != 0);
         self.votes.iter().enumerate().map(vote).collect()
     }
 
     /// Voters and observers.
-    pub fn members(&self) -> Set {
+    pub(crate) fn members(&self) -> Set {
         set_of((0..self.places.len()).filter(|i| self.places[*i] != 0))
     }
 
     /// The size of a majority, ignoring groups and weights.
-    pub fn majority(&self) -> u32 {
+    pub(crate) fn majority(&self) -> u32 {
         self.voters.count_ones() / 2 + 1
     }
 }
@@ -196,16 +196,16 @@ impl Model {
         self.servers[server] = Some(ServerState { list, life });
     }
 
-    pub fn forget(&mut self, server: usize) {
+    pub(crate) fn forget(&mut self, server: usize) {
         self.servers[server] = None;
     }
 
     /// The list that a server uses, or would use if it were started.
-    pub fn list(&self, server: usize) -> Option<&Arc<List>> {
+    pub(crate) fn list(&self, server: usize) -> Option<&Arc<List>> {
         self.servers[server].as_ref().map(|s| &s.list)
     }
 
-    pub fn life(&self, server: usize) -> Life {
+    pub(crate) fn life(&self, server: usize) -> Life {
         self.servers[server].as_ref().map_or(Life::Down, |s| s.life)
     }
 
@@ -216,11 +216,11 @@ impl Model {
     }
 
     /// Servers that have a configuration.
-    pub fn configured(&self) -> Set {
+    pub(crate) fn configured(&self) -> Set {
         self.matching(|_, _| true)
     }
 
-    pub fn running(&self) -> Set {
+    pub(crate) fn running(&self) -> Set {
         self.matching(|_, s| s.life != Life::Down)
     }
 
@@ -231,7 +231,7 @@ impl Model {
 
     /// Marks the `silent` servers as hung if the others form a serving majority. Otherwise their silence may have other
     /// causes, and nothing is concluded.
-    pub fn doubt(&mut self, silent: Set) {
+    pub(crate) fn doubt(&mut self, silent: Set) {
         let followed = |leader: usize| self.counts_majority(leader, self.serving() & self.voting() & !silent);
         if self.leader().is_some_and(|leader| silent & bit(leader) == 0 && followed(leader)) {
             each(silent).for_each(|i| self.set_life(i, Life::Hung));
@@ -239,7 +239,7 @@ impl Model {
     }
 
     /// Servers that are voters by their own list.
-    pub fn voting(&self) -> Set {
+    pub(crate) fn voting(&self) -> Set {
         self.matching(|i, s| s.list.voters & bit(i) != 0)
     }
 
@@ -248,7 +248,7 @@ impl Model {
         self.matching(|_, s| matches!(s.life, Life::Following | Life::Leading))
     }
 
-    pub fn leader(&self) -> Option<usize> {
+    pub(crate) fn leader(&self) -> Option<usize> {
         self.servers.iter().position(|s| s.as_ref().is_some_and(|s| s.life == Life::Leading))
     }
 
@@ -285,7 +285,7 @@ impl Model {
     }
 
     /// Holds an election among the responsive servers except `without`. Returns whether a leader was elected.
-    pub fn elect(&mut self, without: Option<usize>) -> bool {
+    pub(crate) fn elect(&mut self, without: Option<usize>) -> bool {
         each(self.responsive()).for_each(|i| self.set_life(i, Life::Looking));
         let group = self.electable(self.responsive() & !without.map_or(0, bit));
         let followers =
@@ -298,15 +298,6 @@ impl Model {
         }
         self.join_all(without);
         true
-    }
-
-    /// Lets the ensemble stabilize: the leader stays if a majority follows it, else there is an election.
-    #[cfg(test)]
-    pub fn settle(&mut self) {
-        self.join_all(None);
-        if !self.leader().is_some_and(|leader| self.is_followed(leader)) {
-            self.elect(None);
-        }
     }
 
     fn set_life(&mut self, server: usize, life: Life) {
@@ -326,7 +317,7 @@ impl Model {
     }
 
     /// Marks `servers` as down, and returns the effect on writes.
-    pub fn stop(&mut self, servers: Set) -> Effect {
+    pub(crate) fn stop(&mut self, servers: Set) -> Effect {
         let led = self.leader();
         for i in each(servers) {
             self.set_life(i, Life::Down);
@@ -348,7 +339,7 @@ impl Model {
     }
 
     /// Starts a server, or restarts it, with a list.
-    pub fn restart(&mut self, server: usize, list: Arc<List>) -> Effect {
+    pub(crate) fn restart(&mut self, server: usize, list: Arc<List>) -> Effect {
         let was_up = self.life(server) != Life::Down;
         let mut effect = if was_up { self.stop(bit(server)) } else { Effect::None };
         self.set(server, list, Life::Looking);
@@ -363,7 +354,7 @@ impl Model {
     }
 
     /// Restarts or starts servers at the same time.
-    pub fn restart_together(&mut self, servers: Set, list: impl Fn(usize) -> Arc<List>) {
+    pub(crate) fn restart_together(&mut self, servers: Set, list: impl Fn(usize) -> Arc<List>) {
         for i in each(servers) {
             self.set(i, list(i), Life::Looking);
         }
@@ -372,7 +363,7 @@ impl Model {
 
     /// If stopping `servers` would halt writes: how many voters would remain, and how many are needed (`None` with
     /// groups and weights). `None` if writes would continue.
-    pub fn missing_without(&self, servers: Set) -> Option<(u32, Option<u32>)> {
+    pub(crate) fn missing_without(&self, servers: Set) -> Option<(u32, Option<u32>)> {
         let mut then = self.clone();
         if self.leader().is_some() && then.stop(servers) < Effect::Gap {
             return None;
@@ -388,7 +379,7 @@ impl Model {
 
     /// The voters in a leader's list that could acknowledge its writes: each accepts it as leader, as does a quorum of
     /// that voter's own list.
-    pub fn supporters(&self, leader: usize) -> Set {
+    fn supporters(&self, leader: usize) -> Set {
         let accepts = |i: &usize| self.list(*i).is_some_and(|list| list.voters & bit(leader) != 0);
         let group =
             shrink(set_of(each(self.voting()).filter(accepts)), |i, group| self.counts_majority(i, group));
@@ -396,7 +387,7 @@ impl Model {
     }
 
     /// Every server that could lead, with its possible quorums.
-    pub fn possible_leaders(&self) -> Vec<Majorities> {
+    pub(crate) fn possible_leaders(&self) -> Vec<Majorities> {
         each(self.voting())
             .filter_map(|leader| {
                 let (list, supporters) = (self.list(leader)?, self.supporters(leader));
@@ -408,7 +399,7 @@ impl Model {
 
     /// Two servers that could lead at the same time (split brain), each with a majority by its own list; `None` if all
     /// majorities intersect. Servers that are down count, since they may return.
-    pub fn split(&self) -> Option<(usize, usize)> {
+    pub(crate) fn split(&self) -> Option<(usize, usize)> {
         let all = self.possible_leaders();
         let pairs = all.iter().enumerate().flat_map(|(n, a)| all[n + 1..].iter().map(move |b| (a, b)));
         pairs.filter(|(a, b)| self.can_miss(a, b)).map(|(a, b)| (a.leader, b.leader)).next()
@@ -427,7 +418,7 @@ impl Model {
 
 /// The possible quorums of a leader: any `needed` of its `supporters`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Majorities {
+pub(crate) struct Majorities {
     pub leader: usize,
     pub supporters: Set,
     pub needed: u32,
@@ -435,7 +426,7 @@ pub struct Majorities {
 
 impl Majorities {
     /// Whether the two leaders can have disjoint majorities.
-    pub fn can_miss(&self, other: &Majorities) -> bool {
+    pub(crate) fn can_miss(&self, other: &Majorities) -> bool {
         let common = (self.supporters & other.supporters).count_ones();
         let from_common = |own: &Majorities| own.needed.saturating_sub(own.supporters.count_ones() - common);
         from_common(self) + from_common(other) <= common

@@ -27,7 +27,7 @@ use zkctl_proto::text::{Kind, has_raw_bytes, latin1};
 
 /// The files of one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rendered {
+pub(crate) struct Rendered {
     pub zoo_cfg: String,
     pub my_id: String,
     /// The systemd unit, for hosts that have systemd.
@@ -81,7 +81,7 @@ impl Rendered {
 
 /// Why a file could not be rendered.
 #[derive(Debug, Error)]
-pub enum RenderError {
+pub(crate) enum RenderError {
     /// A template is invalid, or uses an undefined value.
     #[error("template {name}: {reason}")]
     Template { name: String, reason: String },
@@ -109,7 +109,7 @@ pub const SCRIPTS: &[(&str, &str)] = &[
     ("zkEnv.sh", include_str!("../../../templates/zkEnv.sh")),
 ];
 
-pub struct Renderer {
+pub(crate) struct Renderer {
     environment: Environment<'static>,
     /// Keys of zoo.cfg whose values are not shown.
     secrets: BTreeSet<String>,
@@ -117,7 +117,7 @@ pub struct Renderer {
 
 impl Renderer {
     /// Loads the embedded templates, or their overrides in `directory`.
-    pub fn new(directory: Option<&Path>) -> Result<Renderer, RenderError> {
+    pub(crate) fn new(directory: Option<&Path>) -> Result<Renderer, RenderError> {
         let mut environment = environment().map_err(|e| template(ZOO_CFG, &e))?;
         for (name, embedded) in [
             (ZOO_CFG, include_str!("../../../templates/zoo.cfg.j2")),
@@ -143,13 +143,13 @@ impl Renderer {
     }
 
     /// Treats the values of these keys as secrets too.
-    pub fn hide(mut self, secrets: BTreeSet<String>) -> Renderer {
+    pub(crate) fn hide(mut self, secrets: BTreeSet<String>) -> Renderer {
         self.secrets.extend(secrets);
         self
     }
 
     /// Warnings about settings that the server ignores or may misread, without duplicates.
-    pub fn warnings(&self, ensemble: &Ensemble) -> Vec<String> {
+    pub(crate) fn warnings(&self, ensemble: &Ensemble) -> Vec<String> {
         let mut out: Vec<String> = Vec::new();
         for node in &ensemble.nodes {
             let is_ours = node.engine.profile().reads_zkctl_settings;
@@ -178,27 +178,27 @@ impl Renderer {
     }
 
     /// A file's text without the secrets in it.
-    pub fn mask(&self, text: &str) -> String {
+    pub(crate) fn mask(&self, text: &str) -> String {
         secrets::mask(text, &self.secrets)
     }
 
     /// Whether the value of a key is not shown.
-    pub fn hides(&self, key: &str) -> bool {
+    pub(crate) fn hides(&self, key: &str) -> bool {
         self.secrets.contains(key) || secrets::is_secret(key)
     }
 
     /// The keys whose values are not shown.
-    pub fn secrets(&self) -> impl Iterator<Item = &String> {
+    pub(crate) fn secrets(&self) -> impl Iterator<Item = &String> {
         self.secrets.iter()
     }
 
     /// Whether this text holds a secret, so that only the server and root may read the file.
-    pub fn is_secret(&self, text: &str) -> bool {
+    pub(crate) fn is_secret(&self, text: &str) -> bool {
         text.lines().filter_map(|line| line.split_once('=')).any(|(key, _)| self.secrets.contains(key))
     }
 
     /// Renders one node's files with a member list, and reads its zoo.cfg back.
-    pub fn render(
+    pub(crate) fn render(
         &self,
         ensemble: &Ensemble,
         node: &Node,
@@ -321,7 +321,7 @@ fn java(node: &Node) -> BTreeMap<&'static str, String> {
 }
 
 /// A node's zoo.cfg settings: the common ones first, then its own.
-pub fn settings(node: &Node) -> impl Iterator<Item = (&str, &str)> {
+pub(crate) fn settings(node: &Node) -> impl Iterator<Item = (&str, &str)> {
     let fixed =
         SETTINGS.iter().map(|(key, value)| (*key, node.config.get(*key).map_or(*value, String::as_str)));
     let is_ours = node.engine.profile().reads_zkctl_settings;

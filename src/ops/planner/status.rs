@@ -15,12 +15,13 @@ use crate::identity::{MemberHistory, databases};
 use crate::inventory::{Ensemble, Node};
 use zkctl_proto::config::{MemberList, Role};
 use zkctl_proto::ids::Sid;
-pub use zkctl_reports::ensemble::{Health, NodeState, Row, Status, TlsState, TlsStates};
+pub(crate) use zkctl_reports::ensemble::TlsState;
+pub use zkctl_reports::ensemble::{Health, NodeState, Row, Status, TlsStates};
 
 const DAY_S: i64 = 24 * 60 * 60;
 
 /// Computes the ensemble's health, its summary line and a row for each node.
-pub fn status(ensemble: &Ensemble, views: &[NodeView]) -> Status {
+pub(crate) fn status(ensemble: &Ensemble, views: &[NodeView]) -> Status {
     status_with(ensemble, views, |_| true)
 }
 

@@ -100,7 +100,7 @@ pub(crate) struct Reconfig {
 }
 
 /// Writes the snapshot from which the ensemble starts in an epoch, and returns its path.
-pub type WriteSnapshot = Box<dyn FnOnce(Epoch) -> Result<PathBuf, String> + Send>;
+pub(crate) type WriteSnapshot = Box<dyn FnOnce(Epoch) -> Result<PathBuf, String> + Send>;
 
 /// The backup that the steps of one restore share.
 #[derive(Default)]

@@ -44,7 +44,7 @@ pub struct Entry {
 
 impl Entry {
     /// The entry for a command that is about to execute `plan`.
-    pub fn new(cluster: &str, who: &str, command: &str, plan: &Plan) -> Entry {
+    pub(crate) fn new(cluster: &str, who: &str, command: &str, plan: &Plan) -> Entry {
         Entry {
             id: new_id(),
             cluster: cluster.to_owned(),
@@ -56,13 +56,13 @@ impl Entry {
         }
     }
 
-    pub fn to_line(&self) -> String {
+    pub(crate) fn to_line(&self) -> String {
         serde_json::to_string(self).unwrap_or_default()
     }
 
     /// Appends the entry to the project's log. The log is not world-readable: the command of `exec` may contain a secret that
     /// was not recognised.
-    pub fn write_here(&self, directory: &Path) -> io::Result<()> {
+    pub(crate) fn write_here(&self, directory: &Path) -> io::Result<()> {
         let dir = create_state_dir(directory)?;
         let mut file = fs::OpenOptions::new().create(true).append(true).mode(0o640).open(dir.join(FILE))?;
         writeln!(file, "{}", self.to_line())
@@ -84,12 +84,12 @@ fn changes(nodes: &[NodePlan]) -> Vec<String> {
 }
 
 /// The text of the project's log; empty if there is none.
-pub fn read_here(directory: &Path) -> String {
+pub(crate) fn read_here(directory: &Path) -> String {
     fs::read_to_string(state_dir(directory).join(FILE)).unwrap_or_default()
 }
 
 /// Merges one cluster's entries from several logs, oldest first. A finished entry replaces its unfinished copy.
-pub fn merged<'a>(logs: impl IntoIterator<Item = &'a str>, cluster: &str) -> Vec<Entry> {
+pub(crate) fn merged<'a>(logs: impl IntoIterator<Item = &'a str>, cluster: &str) -> Vec<Entry> {
     let mut out: Vec<Entry> = Vec::new();
     let lines = logs.into_iter().flat_map(str::lines);
     for entry in lines.filter_map(|line| serde_json::from_str::<Entry>(line).ok()) {

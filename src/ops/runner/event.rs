@@ -64,12 +64,12 @@ impl Question {
     }
 
     /// A prompt that is confirmed by typing `name`.
-    pub fn typed(text: impl Into<String>, name: &str) -> Question {
+    pub(crate) fn typed(text: impl Into<String>, name: &str) -> Question {
         Question { text: text.into(), typed: Some(name.to_owned()), certain: false }
     }
 
     /// Like `typed`, for irreversible actions: `--yes` does not confirm it.
-    pub fn certain(text: impl Into<String>, name: &str) -> Question {
+    pub(crate) fn certain(text: impl Into<String>, name: &str) -> Question {
         Question { certain: true, ..Question::typed(text, name) }
     }
 }

@@ -13,7 +13,7 @@ mod checks;
 mod consent;
 mod engine_change;
 pub mod event;
-pub mod executor;
+pub(crate) mod executor;
 mod final_check;
 pub(crate) mod job;
 mod lock;

@@ -18,7 +18,7 @@ use crate::base::support::{locked, names_in};
 use crate::base::{git, scratch};
 use crate::features::backup::manifest::Manifest;
 use crate::features::backup::retention::purge_beside;
-use crate::features::backup::store::{Stage, pack_stage};
+use crate::features::backup::store::{Stage, pack};
 use crate::features::backup::{Copied, backup, restore};
 use crate::features::check::{check, exit_code};
 use crate::features::{self, Context, ControlOptions, DeployRequest, MemberChange, NewMember, Outcome, Verb};
@@ -234,7 +234,7 @@ pub(super) fn run(
     ran.was_interrupted = session.was_interrupted();
     ran.vain_waits.clone_from(&session.vain_waits.lock().unwrap());
     if let Some(Err(failure)) = &result {
-        ran.advised = failure.advised_commands().to_vec();
+        ran.advised = failure.advice().commands().to_vec();
     }
     Ran { code: result.map(|result| result.unwrap_or_else(|failure| failure.exit)), ..ran }
 }
@@ -342,7 +342,7 @@ async fn back_up(line: &Line, context: &Context, backups: &mut Vec<Backup>) -> R
     let node = line.operands.first().map(String::as_str);
     let Copied { manifest, provenance, present } =
         backup(context, node, (&stage.0, contents_of), false).await?;
-    let (txns, archive) = (staged_txns(&stage.0).into(), pack_stage(&stage, &manifest, provenance).await?);
+    let (txns, archive) = (staged_txns(&stage.0).into(), pack(&stage, &manifest, provenance).await?);
     let file = stage.publish(&archive, &dir)?;
     if let Some(keep) = line.values("--keep").next() {
         let purged = purge_beside(&file, &manifest.cluster, keep.parse().unwrap(), &present)?;

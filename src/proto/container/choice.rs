@@ -1,7 +1,7 @@
 //! Chooses the dialect of a container, or refuses. A guess must not be able to ignore a database, split an ensemble or drop a protection.
 
 use std::cmp::Reverse;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::claims::{self, Claim};
 use super::reading::{Author, Config, Database, Files, Reading, author};
@@ -256,31 +256,4 @@ fn refusal(all: &[Candidate<'_>]) -> String {
         ),
         (None, None) => format!("no dialect can start. {objections}"),
     }
-}
-
-/// [`decide`] for a container without files. `databases` are the dialects whose data directory holds a database, with that directory.
-///
-/// # Errors
-/// As there.
-pub fn choose(
-    variables: &Variables,
-    databases: &[(Dialect, PathBuf)],
-    mounts: &Mounts,
-) -> Result<(Dialect, &'static str), String> {
-    struct Only<'a>(&'a Variables, &'a [(Dialect, PathBuf)]);
-    impl Files for Only<'_> {
-        fn text(&self, _: &Path) -> Option<Result<String, String>> {
-            None
-        }
-
-        fn secret(&self, _: &str) -> Result<String, String> {
-            Err("no such file".into())
-        }
-
-        fn database(&self, dir: &Path) -> Option<Database> {
-            let (_, dir) = self.1.iter().find(|(dialect, _)| dir == Path::new(dialect.data_dir(self.0)))?;
-            Some(Database { dir: dir.clone(), is_standalone: false })
-        }
-    }
-    decide(variables, mounts, &Only(variables, databases), None).map(|choice| (choice.dialect, choice.reason))
 }

@@ -18,7 +18,7 @@ mod typos;
 mod variables;
 mod whitelist;
 
-pub use choice::{Choice, choose, decide};
+pub use choice::{Choice, decide};
 pub use mounts::{Mounts, Storage};
 pub use reading::{Config, Database, Files, SCRIPTS};
 pub use variables::{Variables, command_environment};
@@ -107,12 +107,12 @@ impl Dialect {
     }
 
     /// Whether an existing configuration file takes precedence over the variables.
-    pub fn keeps_config(self, variables: &Variables) -> bool {
+    pub(crate) fn keeps_config(self, variables: &Variables) -> bool {
         self != Dialect::Confluent || !confluent::has_port(variables)
     }
 
     /// The `dataDir` of a generated configuration.
-    pub fn data_dir(self, variables: &Variables) -> &str {
+    pub(crate) fn data_dir(self, variables: &Variables) -> &str {
         match self {
             Dialect::Official => variables.get("ZOO_DATA_DIR").unwrap_or("/data"),
             Dialect::Confluent => "/var/lib/zookeeper/data",
@@ -162,7 +162,7 @@ impl Dialect {
     ///
     /// # Errors
     /// Which variable is missing or wrong.
-    pub fn check(self, variables: &Variables) -> Result<(), String> {
+    pub(crate) fn check(self, variables: &Variables) -> Result<(), String> {
         if self == Dialect::Bitnami { bitnami::check(variables) } else { Ok(()) }
     }
 

@@ -1,5 +1,7 @@
 //! Tables of variables, mounts and what they give. The expected settings are those of the three images' public scripts.
 
+use std::path::Path;
+
 use super::Dialect::{Bitnami, Confluent, Official};
 use super::*;
 use crate::config::{Draft, Jaas, MyId, Properties};
@@ -163,13 +165,30 @@ fn what_an_image_refuses_is_refused_with_the_variable() {
     assert_eq!(starts.map(|list| Bitnami.check(&variables(list)).is_ok()), [false, false, true, true]);
 }
 
+/// A container without files, in which these dialects have a database in these directories.
+struct OnlyDatabases<'a>(&'a Variables, &'a [(Dialect, &'a str)]);
+
+impl Files for OnlyDatabases<'_> {
+    fn text(&self, _: &Path) -> Option<Result<String, String>> {
+        None
+    }
+
+    fn secret(&self, _: &str) -> Result<String, String> {
+        Err("no such file".into())
+    }
+
+    fn database(&self, dir: &Path) -> Option<Database> {
+        let (_, dir) = self.1.iter().find(|(dialect, _)| dir == Path::new(dialect.data_dir(self.0)))?;
+        Some(Database { dir: dir.into(), is_standalone: false })
+    }
+}
+
 #[test]
 fn the_dialect_follows_the_setting_the_database_the_variables_and_the_mounts() {
     let chosen = |list: &str, databases: &[(Dialect, &str)], named: &[&str]| {
-        let databases: Vec<_> =
-            databases.iter().map(|(dialect, dir)| (*dialect, PathBuf::from(dir))).collect();
-        let choice = choose(&variables(list), &databases, &mounts(named));
-        choice.map_or_else(|why| why, |(dialect, reason)| format!("{} by {reason}", dialect.name()))
+        let variables = variables(list);
+        let choice = decide(&variables, &mounts(named), &OnlyDatabases(&variables, databases), None);
+        choice.map_or_else(|why| why, |choice| format!("{} by {}", choice.dialect.name(), choice.reason))
     };
     let two = [(Official, "/data"), (Bitnami, "/bitnami/zookeeper/data")];
     let shared = [(Confluent, "/d"), (Bitnami, "/d")];

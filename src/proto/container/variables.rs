@@ -88,7 +88,7 @@ impl Variables {
     ///
     /// # Errors
     /// A file cannot be read. Bitnami's image goes on then, possibly without a password.
-    pub fn read_files(
+    pub(crate) fn read_files(
         &mut self,
         dialect: Dialect,
         read: impl Fn(&str) -> Result<String, String>,

@@ -72,7 +72,6 @@ impl Reporter for SilentReporter {
 }
 
 /// The servers that the web UI shows, and how it reaches them.
-#[doc(hidden)]
 pub struct Servers {
     name: String,
     channel: Channel,

@@ -52,7 +52,7 @@ pub(super) async fn export(
         HttpError(StatusCode::BAD_GATEWAY, format!("No export was made: {}", failure.what))
     };
     let access = site.tree.access().await;
-    let servers = zkctl_data::connect_checked(&access, site.tree.check.clone()).await.map_err(failed)?;
+    let servers = zkctl_data::connect(&access, site.tree.check.clone()).await.map_err(failed)?;
     let reading = Reading {
         context: &site.context,
         detail: Detail { data: true, acl: true },

@@ -126,7 +126,7 @@ pub(super) fn diff(cli: &Invocation, sides: &Sides, all: bool, shows_values: boo
     sides.run(cli, EVERYTHING, async |opener| {
         let (mut paths, mut differs) = (Vec::new(), false);
         let [mut first, mut second] = opener.pair().await.map_err(as_trouble)?;
-        let compared = zkctl_data::diff_with_values(opener.reading.context, [&mut first, &mut second], all, |path, difference, [a, b]| {
+        let compared = zkctl_data::diff(opener.reading.context, [&mut first, &mut second], all, |path, difference, [a, b]| {
             let (mut line, mut value) = describe(path, difference, "mode");
             if shows_values {
                 let diff = zkctl_data::value_diff(a, b);

@@ -315,7 +315,7 @@ impl Opener<'_> {
         let count = self.sessions.len();
         let access = zkctl_data::responsive_first(self.reading.context, access.clone()).await;
         let check = self.check.clone().filter(|_| is_plain_path(&self.sides[at].location));
-        self.sessions.push(zkctl_data::connect_checked(&access, check).await?);
+        self.sessions.push(zkctl_data::connect(&access, check).await?);
         Ok(&mut self.sessions[count])
     }
 

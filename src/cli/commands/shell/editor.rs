@@ -144,9 +144,7 @@ fn read_lines(
 
 /// `$XDG_STATE_HOME/zkctl/shell-history`. Creates the directory.
 fn history_file() -> Option<PathBuf> {
-    let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    let state = set("XDG_STATE_HOME").or_else(|| Some(set("HOME")?.join(".local/state")))?;
-    let directory = state.join("zkctl");
+    let directory = zkctl_data::state_dir().ok()?;
     std::fs::create_dir_all(&directory).ok()?;
     Some(directory.join("shell-history"))
 }

@@ -75,7 +75,7 @@ pub enum GssOutcome {
 
 impl GssOutcome {
     /// Whether the caller still has the exchange.
-    pub fn goes_on(&self) -> bool {
+    pub(crate) fn goes_on(&self) -> bool {
         matches!(self, GssOutcome::Token(_))
     }
 }

@@ -17,7 +17,8 @@ pub(crate) use logged_path::{LongRead, shown_path};
 pub use permit::Permit;
 pub(crate) use permit::{Holder, SessionScope};
 pub use rare_warning::{RareWarning, closed_text, not_logged};
-pub use settings::{ConfFacts, PeerLogins, Settings};
+pub(crate) use settings::ConfFacts;
+pub use settings::{PeerLogins, Settings};
 pub use shared_events::SharedEvents;
 pub(crate) use shared_events::{COMPARISON_WORK, Recorder};
 

@@ -12,12 +12,11 @@ mod stats;
 mod timings;
 
 pub(crate) use failures::{Failures, error_of};
-pub use meter::{LoadSample, LoadSamples};
+pub use meter::LoadSamples;
 pub(crate) use meter::{Meter, SampleSequence};
 pub(crate) use series::{Counter, Sample};
 pub(crate) use slow_operations::Operation;
-pub use stats::Stats;
-pub(crate) use stats::{LastAnswer, Sizes, Traffic};
+pub(crate) use stats::{LastAnswer, Sizes, Stats, Traffic};
 
 use crate::server::common::{Action, Level, Settings};
 use namespaces::Namespaces;

@@ -41,17 +41,17 @@ impl Latencies {
     }
 
     /// The shortest latency in milliseconds, rounded down.
-    pub fn min_ms(&self) -> i64 {
+    pub(crate) fn min_ms(&self) -> i64 {
         (self.min / 1000) as i64
     }
 
     /// The longest latency in milliseconds. It is rounded up, so that the mean, which has decimal places, is never above it.
-    pub fn max_ms(&self) -> i64 {
+    pub(crate) fn max_ms(&self) -> i64 {
         self.max.div_ceil(1000) as i64
     }
 
     /// The mean latency in milliseconds, rounded to four decimal places as in Apache ZooKeeper.
-    pub fn avg_ms(&self) -> f64 {
+    pub(crate) fn avg_ms(&self) -> f64 {
         let mean = if self.count == 0 { 0.0 } else { self.sum as f64 / self.count as f64 };
         (mean * 10.0).round() / 10_000.0
     }

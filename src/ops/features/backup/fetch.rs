@@ -65,7 +65,7 @@ impl Listing {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum Fetched {
+pub(crate) enum Fetched {
     /// All files were copied. Holds the last epoch that the server has accepted.
     All(Epoch),
     /// A file could not be copied, perhaps because the server has deleted it meanwhile.
@@ -78,7 +78,7 @@ pub enum Fetched {
 
 /// Copies a node's database to `stage/version-2`, ignoring the `skipped` newest snapshots. A snapshot that an earlier attempt
 /// copied is reused. Fails if the host's files cannot be listed.
-pub async fn fetch(
+pub(crate) async fn fetch(
     fleet: &Fleet,
     ensemble: &Ensemble,
     node: &Node,

@@ -476,7 +476,7 @@ pub(super) async fn with_current_nodes<T>(
 }
 
 /// What `read` makes of the files of the first node for which it succeeds, with that node's name. It gets the ensemble's last txn.
-pub async fn of_any_node<T>(
+pub(crate) async fn of_any_node<T>(
     context: &Context,
     what: &str,
     next: Advice,

@@ -3,7 +3,7 @@
 //! This crate cannot read a database: the caller passes functions that read and write one.
 
 pub mod archive;
-pub mod fetch;
+pub(crate) mod fetch;
 pub mod history;
 mod local;
 pub mod manifest;
@@ -14,14 +14,13 @@ mod restore;
 pub mod retention;
 mod scan;
 mod shelf;
-pub mod source;
+pub(crate) mod source;
 pub mod store;
 mod take;
 #[cfg(test)]
 mod tests;
 
-pub use crate::planner::step::WriteSnapshot as Write;
 pub use local::backup_here;
 pub use restore::restore;
 pub use shelf::refuse_directory_of_backups;
-pub use take::{Copied, Read, backup};
+pub use take::{Copied, backup};

@@ -7,7 +7,7 @@ use zkctl_proto::zxid::Zxid;
 
 /// The node whose files are copied: a follower or an observer that serves, the most up to date and then the one with the
 /// fewest clients; the leader only if there is no other.
-pub fn choose(views: &[NodeView]) -> Option<&NodeView> {
+pub(crate) fn choose(views: &[NodeView]) -> Option<&NodeView> {
     let rank = |view: &&NodeView| {
         let follows = match view.service() {
             Service::As(Mode::Follower | Mode::Observer) => true,
@@ -28,7 +28,7 @@ pub(super) fn serves(view: &NodeView) -> bool {
 
 /// The highest zxid among the serving servers. `None` if its counter is 0: that marks the start of an epoch, and a server that
 /// serves in it has all earlier txns.
-pub fn last_txn(views: &[NodeView]) -> Option<Zxid> {
+pub(crate) fn last_txn(views: &[NodeView]) -> Option<Zxid> {
     views.iter().filter_map(NodeView::zxid).max().filter(|zxid| zxid.counter() > 0)
 }
 
@@ -49,7 +49,7 @@ impl Listed {
 
 /// The files of a complete database: first the newest snapshot, ignoring `skipped` and those known to be incomplete; then every
 /// log that may hold a later txn.
-pub fn needed(files: &[Listed], skipped: usize) -> Vec<&Listed> {
+pub(crate) fn needed(files: &[Listed], skipped: usize) -> Vec<&Listed> {
     let mut snapshots: Vec<(SnapshotName, &Listed)> = files
         .iter()
         .filter_map(|file| Some((SnapshotName::parse(file.name())?, file)))

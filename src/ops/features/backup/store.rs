@@ -46,11 +46,6 @@ impl Stage {
         Ok(Stage(path))
     }
 
-    /// Packs the database that was copied here into an archive, named for cluster and time. Returns its path.
-    pub async fn pack(&self, manifest: &Manifest) -> Result<PathBuf, Failure> {
-        pack_stage(self, manifest, Provenance::default()).await
-    }
-
     /// Moves the archive durably into `dir`, and removes the stage. Returns the archive's new path.
     pub fn publish(self, archive: &Path, dir: &Path) -> Result<PathBuf, Failure> {
         let file = dir.join(archive.file_name().unwrap_or_default());
@@ -65,12 +60,9 @@ impl Drop for Stage {
     }
 }
 
-/// Like [`Stage::pack`], and records where the database came from.
-pub async fn pack_stage(
-    stage: &Stage,
-    manifest: &Manifest,
-    provenance: Provenance,
-) -> Result<PathBuf, Failure> {
+/// Packs the staged database into an archive, named for cluster and time, and records where the database came from.
+/// Returns the path of the archive.
+pub async fn pack(stage: &Stage, manifest: &Manifest, provenance: Provenance) -> Result<PathBuf, Failure> {
     let name = archive_name(manifest);
     let archive = stage.0.join(format!("{name}.tar.gz"));
     let (dir, manifest) = (stage.0.clone(), manifest.clone());

@@ -25,7 +25,7 @@ pub(super) const TRIES: u32 = 8;
 pub(super) const FIRST_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Reads the database below a directory.
-pub type Read = fn(&Path) -> Result<Contents, ReadError>;
+pub(crate) type Read = fn(&Path) -> Result<Contents, ReadError>;
 
 /// Describes a database that was copied into a stage.
 pub struct Copied {

@@ -25,14 +25,14 @@ const AUTHORITY_VALID_DAYS: u64 = 20 * 365;
 
 /// The subject of a certificate.
 #[derive(Clone, Copy, Debug)]
-pub enum Holder<'a> {
+pub(crate) enum Holder<'a> {
     /// A node's name, and the host names and addresses that its certificate must cover.
     Server(&'a str, &'a [String]),
     Client(&'a str),
 }
 
 /// A CA with its private key.
-pub struct Authority {
+pub(crate) struct Authority {
     cluster: String,
     issuer: Issuer<'static, KeyPair>,
     /// The CA certificate, as PEM.
@@ -41,7 +41,7 @@ pub struct Authority {
 
 impl Authority {
     /// Creates a CA. Also returns its key and certificate as PEM, for the caller to store.
-    pub fn create(cluster: &str, now: u64) -> Result<(Authority, String), Error> {
+    pub(crate) fn create(cluster: &str, now: u64) -> Result<(Authority, String), Error> {
         let key = KeyPair::generate()?;
         let params = authority_params(cluster, &format!("{cluster} authority"), now)?;
         let certificate = params.self_signed(&key)?.pem();
@@ -78,7 +78,7 @@ impl Authority {
     }
 
     /// Loads a CA from the PEM text that `create` returned.
-    pub fn read(cluster: &str, text: &str) -> Result<Authority, String> {
+    pub(crate) fn read(cluster: &str, text: &str) -> Result<Authority, String> {
         let text = &plain_pem(text.as_bytes())?;
         let key = PrivateKeyDer::from_pem_slice(text.as_bytes());
         let key = key.map_err(|_| "it contains no private key in PEM format")?;
@@ -90,12 +90,12 @@ impl Authority {
         Ok(Authority { cluster: cluster.to_owned(), issuer, certificate })
     }
 
-    pub fn certificate(&self) -> &str {
+    pub(crate) fn certificate(&self) -> &str {
         &self.certificate
     }
 
     /// Issues a new private key and certificate, as PEM.
-    pub fn issue(&self, holder: Holder<'_>, now: u64) -> Result<String, Error> {
+    pub(crate) fn issue(&self, holder: Holder<'_>, now: u64) -> Result<String, Error> {
         // Without a subject alternative name, a certificate is valid for the host in its subject, so a client named `zk1`
         // could impersonate that server. A client's subject has only a CN: ZooKeeper shells cannot parse an ACL whose
         // subject contains a comma.
@@ -169,7 +169,7 @@ fn valid_for(params: &mut CertificateParams, now: u64, days: u64) {
 }
 
 /// Why the first certificate in this PEM file must be renewed; `None` if it is still good.
-pub fn reason_to_renew(pem: &str, hosts: &[String], now: u64) -> Option<String> {
+pub(crate) fn reason_to_renew(pem: &str, hosts: &[String], now: u64) -> Option<String> {
     reason_within(VALID_DAYS * DAY / 2, pem, hosts, now)
 }
 

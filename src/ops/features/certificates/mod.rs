@@ -2,7 +2,7 @@
 //! clients; CA rotation and revocation.
 
 mod addresses;
-pub mod authority;
+pub(crate) mod authority;
 mod keyring;
 mod retired;
 mod revoke;
@@ -356,7 +356,7 @@ fn for_client(keyring: &Keyring, name: &str) -> Result<ClientCertificate, Failur
 
 /// The TLS settings for a client on the operator's machine, by what the servers require now. `None` if TLS is not required, or
 /// there is no certificate.
-pub fn client_tls(ensemble: &Ensemble) -> Result<Option<Tls>, Failure> {
+pub(crate) fn client_tls(ensemble: &Ensemble) -> Result<Option<Tls>, Failure> {
     // Without a certificate, the servers' answers could change nothing.
     if ensemble.tls.is_none() && matches!(own_tls(ensemble), Ok(None)) {
         return Ok(None);

@@ -18,9 +18,8 @@ mod watchdogs;
 
 use std::path::Path;
 
-pub use crate::hosts::facts::host_report::{
-    CheckedDirectory, Dial, HostReport, Listener, Reach, clock, dial, disks, read, ways,
-};
+pub use crate::hosts::facts::host_report::read;
+pub(crate) use crate::hosts::facts::host_report::{CheckedDirectory, Dial, HostReport, Reach, clock, ways};
 pub(crate) use preflight::{Preflight, name_port_holders};
 pub use run::{Checked, check};
 
@@ -35,7 +34,7 @@ use crate::planner::goal::Goal;
 
 /// Why a host could not be checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Trouble {
+pub(crate) enum Trouble {
     /// The ssh connection failed.
     Unreachable(String),
     /// ssh connected, but a command timed out.
@@ -46,7 +45,7 @@ pub enum Trouble {
 
 /// A host's nodes and the results of its checks.
 #[derive(Clone, Debug)]
-pub struct CheckedHost {
+pub(crate) struct CheckedHost {
     /// Never empty.
     pub nodes: Vec<Node>,
     pub report: Result<HostReport, Trouble>,
@@ -147,7 +146,7 @@ fn of_hosts(out: &mut Findings<'_>, views: &[NodeView], hosts: &[CheckedHost], c
 }
 
 /// Whether some servers run and all of those report that they are not serving.
-pub fn lacks_quorum(views: &[NodeView]) -> bool {
+pub(crate) fn lacks_quorum(views: &[NodeView]) -> bool {
     let mut running = views.iter().filter(|view| view.is_running()).peekable();
     running.peek().is_some() && running.all(|view| view.service() == Service::No)
 }

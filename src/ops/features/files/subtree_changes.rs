@@ -5,10 +5,11 @@ use std::fmt;
 
 use zkctl_client::subtree::path::relative;
 use zkctl_proto::ids::SessionId;
-use zkctl_proto::time::rfc3339;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::txn::{CreateKind, Txn, TxnHeader};
 use zkctl_proto::zxid::Zxid;
+
+use crate::features::backup::history::time_text;
 
 /// A session's deletes count as one deletion while none comes later than this after the one before.
 pub(super) const PAUSE_MS: i64 = 60_000;
@@ -91,10 +92,6 @@ impl Removal {
         });
         later.into_iter().chain(writes).chain(earlier).map(move |doubt| format!("{doubt}. {advice}"))
     }
-}
-
-fn time_text(ms: i64) -> String {
-    rfc3339(u64::try_from(ms / 1000).unwrap_or(0))
 }
 
 pub struct SubtreeChanges {

@@ -44,7 +44,7 @@ pub struct Process {
 
 /// The parsed output of `servers`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct HostReport {
+pub(crate) struct HostReport {
     pub name: String,
     /// The user that ran the script.
     pub login: String,
@@ -92,7 +92,7 @@ pub struct Files {
 
 /// The paths to read for one server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Wanted {
+pub(crate) struct Wanted {
     pub zoo_cfg: String,
     /// The directory that zkctl gave the node, if it did.
     pub own_dir: Option<String>,
@@ -107,12 +107,12 @@ pub struct Wanted {
 }
 
 /// Asks which servers run on a host.
-pub fn servers() -> Command {
+pub(crate) fn servers() -> Command {
     Command::host_scripts(&[UNIT_FUNCTIONS, include_str!("servers.sh")], [""; 0]).timeout(SCRIPT_TIMEOUT)
 }
 
 /// Asks for the files of servers.
-pub fn files(wanted: &[Wanted]) -> Command {
+pub(crate) fn files(wanted: &[Wanted]) -> Command {
     let values = wanted.iter().flat_map(|server| {
         [
             server.own_dir.as_ref().map(|dir| format!("{dir}/conf")).unwrap_or_default(),
@@ -145,7 +145,7 @@ fn lines(answer: &str) -> Option<Vec<(&str, &str)>> {
 }
 
 /// Parses the output of `servers`. `None` if it is truncated.
-pub fn read_servers(answer: &str) -> Option<HostReport> {
+pub(crate) fn read_servers(answer: &str) -> Option<HostReport> {
     let mut out = HostReport::default();
     for (word, value) in lines(answer)? {
         match word {
@@ -181,7 +181,7 @@ pub(super) fn read_listeners(answer: &str) -> Vec<(i32, u16)> {
 }
 
 /// Parses the output of `files`, one entry per server. `None` if it is truncated.
-pub fn read_files(answer: &str) -> Option<Vec<Files>> {
+pub(crate) fn read_files(answer: &str) -> Option<Vec<Files>> {
     let mut out: Vec<Files> = Vec::new();
     for (word, value) in lines(answer)? {
         if word == "server" {
@@ -261,7 +261,7 @@ impl Process {
     }
 
     /// The zoo.cfg that it was started with, as an absolute path without `..`.
-    pub fn zoo_cfg_path(&self) -> Option<String> {
+    pub(crate) fn zoo_cfg_path(&self) -> Option<String> {
         let named = match self.main() {
             Some(main) => self.command.get(main + 1)?,
             None => {
@@ -280,7 +280,7 @@ impl Process {
     }
 
     /// Java properties of ZooKeeper on the command line, without `zookeeper.`.
-    pub fn properties(&self) -> impl Iterator<Item = (&str, &str)> {
+    pub(crate) fn properties(&self) -> impl Iterator<Item = (&str, &str)> {
         self.command.iter().filter_map(|word| word.strip_prefix("-Dzookeeper.")?.split_once('='))
     }
 
@@ -290,18 +290,18 @@ impl Process {
     }
 
     /// The directory that zkctl gave the node, if `deploy` set it up.
-    pub fn own_dir(&self) -> Option<&str> {
+    pub(crate) fn own_dir(&self) -> Option<&str> {
         self.value_of("--state-file")?.strip_suffix("/run/server.json")
     }
 
-    pub fn log_dir(&self) -> Option<String> {
+    pub(crate) fn log_dir(&self) -> Option<String> {
         let property = self.properties().filter(|(key, _)| *key == "log.dir").last();
         let dir = property.map(|(_, value)| value).or_else(|| self.value_of("--log-dir"))?;
         dir.starts_with('/').then(|| normal(dir))
     }
 
     /// The JVM's maximum heap, in MB.
-    pub fn heap_mb(&self) -> Option<u64> {
+    pub(crate) fn heap_mb(&self) -> Option<u64> {
         let text = self.command.iter().rev().find_map(|word| word.strip_prefix("-Xmx"))?;
         let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
         let number: u64 = digits.parse().ok()?;
@@ -314,7 +314,7 @@ impl Process {
     }
 
     /// The zkServer.sh that has started the server, if its command line shows one.
-    pub fn scripts(&self) -> Vec<String> {
+    pub(crate) fn scripts(&self) -> Vec<String> {
         Vec::from_iter(script_of(&self.command))
     }
 }

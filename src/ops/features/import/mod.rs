@@ -12,9 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 pub use findings::version;
-pub use host_scripts::{
-    Files, HostReport, Process, ServerDirectory, Wanted, files, read_files, read_servers, servers,
-};
+pub(crate) use host_scripts::{Files, HostReport, Process, Wanted, files, read_files, read_servers, servers};
 pub use inventory_text::{Login, has_secrets};
 pub use run::{Import, ImportOptions, import};
 
@@ -85,7 +83,7 @@ fn own_dir<'a>(process: &'a Process, zoo_cfg: &str, key_store: Option<&'a str>) 
 const KEY_STORE: &str = "ssl.quorum.keyStore.location";
 
 /// The files to read for a server process. Fails if its zoo.cfg is unreadable or names no dataDir.
-pub fn wanted(process: &Process, login: &str) -> Result<Wanted, String> {
+pub(crate) fn wanted(process: &Process, login: &str) -> Result<Wanted, String> {
     let pid = process.pid;
     let unreadable = format!(
         "cannot be read as {login}; run the command again with --sudo, or with --user {}",
@@ -119,7 +117,7 @@ pub fn wanted(process: &Process, login: &str) -> Result<Wanted, String> {
 
 impl ImportedServer {
     /// Combines a host's reports about one server. Fails if its configuration is unreadable or invalid.
-    pub fn of(process: Process, wanted: Wanted, files: Files) -> Result<ImportedServer, String> {
+    pub(crate) fn of(process: Process, wanted: Wanted, files: Files) -> Result<ImportedServer, String> {
         if let Some(path) = &files.closed {
             let user = &process.user;
             return Err(format!(
@@ -207,7 +205,7 @@ impl ImportedServer {
     }
 
     /// The cluster file, if `deploy` set the server up.
-    pub fn deployed(&self) -> Option<ClusterFile> {
+    pub(crate) fn deployed(&self) -> Option<ClusterFile> {
         ClusterFile::read(self.files.cluster_file.as_deref()?)
     }
 
@@ -219,14 +217,14 @@ impl ImportedServer {
 
 /// A host's report and its servers, each of which may be unreadable.
 #[derive(Clone, Debug)]
-pub struct Seen {
+pub(crate) struct Seen {
     pub report: HostReport,
     pub servers: Vec<Result<ImportedServer, String>>,
 }
 
 /// A host, by its ssh name, with its report or the error.
 #[derive(Clone, Debug)]
-pub struct Asked {
+pub(crate) struct Asked {
     pub host: String,
     pub answer: Result<Seen, String>,
 }
@@ -276,7 +274,7 @@ pub struct Imported {
 
 impl Imported {
     /// The members whose servers were found.
-    pub fn servers(&self) -> impl Iterator<Item = (&Found, &ImportedServer)> {
+    pub(crate) fn servers(&self) -> impl Iterator<Item = (&Found, &ImportedServer)> {
         self.members.iter().filter_map(|found| Some((found, found.server.as_ref().ok()?)))
     }
 }
@@ -290,7 +288,7 @@ type Located<'a> = (&'a Asked, &'a ImportedServer);
 
 /// The ensemble of the first server that was found, or of the one with this client port. Also returns addresses of members
 /// whose hosts have not been asked yet. `None` if there is no server.
-pub fn assemble(asked: &[Asked], port: Option<u16>) -> Option<(Imported, BTreeSet<String>)> {
+pub(crate) fn assemble(asked: &[Asked], port: Option<u16>) -> Option<(Imported, BTreeSet<String>)> {
     let is_wanted = |server: &ImportedServer| port.is_none_or(|port| client_port(server) == port);
     let home = asked.iter().find(|host| host.servers().any(is_wanted))?;
     let first = home.servers().filter(|server| is_wanted(server)).min_by_key(|server| client_port(server))?;
@@ -495,7 +493,7 @@ pub(super) mod tests {
         let script = Some(format!("{dir}/bin/zkServer.sh"));
         let srvr = "Zookeeper version: 3.9.4-7, built on x\nLatency min/avg/max: 0/0.0/0\nReceived: 1\nSent: 0\nConnections: 1\n\
                     Outstanding: 0\nZxid: 0x0\nMode: follower\nNode count: 5\n";
-        let place = |path: &str, device: &str| ServerDirectory {
+        let place = |path: &str, device: &str| host_scripts::ServerDirectory {
             path: path.into(),
             device: device.into(),
             free_bytes: Some(1 << 40),

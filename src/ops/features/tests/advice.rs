@@ -5,7 +5,7 @@ use super::*;
 /// Runs the only command that the refusal of `refused` advises.
 fn follow_advice(world: &World, refused: &Invocation) {
     let failure = world.run(refused).unwrap_err();
-    let [command] = failure.advised_commands() else { panic!("not one command: {failure}") };
+    let [command] = &failure.commands[..] else { panic!("not one command: {failure}") };
     let invocation = match command.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["deploy"] => Invocation::Deploy,
         ["promote", name] => {
@@ -37,5 +37,5 @@ fn the_advice_after_a_loss_of_quorum_names_each_lost_member() {
     world.lose([2, 3]);
     let remove = Invocation::Members(MemberChange::Remove { name: "zk3".into(), gone: true });
     let failure = world.run(&remove).unwrap_err();
-    assert_eq!(failure.advised_commands(), [["deploy", "--gone", "2", "--gone", "3"]]);
+    assert_eq!(failure.advice().commands(), [["deploy", "--gone", "2", "--gone", "3"]]);
 }

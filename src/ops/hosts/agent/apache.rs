@@ -91,7 +91,7 @@ fn settings(zoo_cfg: &str) -> Option<String> {
 }
 
 /// Whether a server with this zoo.cfg takes part in a reconfig. One that does not keeps counting votes by its old list.
-pub fn allows_reconfig(zoo_cfg: &str) -> bool {
+pub(crate) fn allows_reconfig(zoo_cfg: &str) -> bool {
     let has = Properties::parse("", zoo_cfg).unwrap_or_default();
     has.get("reconfigEnabled").is_some_and(|entry| entry.value.trim().eq_ignore_ascii_case("true"))
 }
@@ -104,7 +104,7 @@ pub(super) fn last_members(zoo_cfg: &str) -> Option<String> {
 }
 
 /// Facts about a running server on a host without an agent, from its pid, its uptime and the age of its zoo.cfg.
-pub fn process_facts(
+pub(crate) fn process_facts(
     (pid, up, age): (i32, Duration, Duration),
     unit: Option<String>,
     zoo_cfg: &str,
@@ -172,13 +172,13 @@ fn members(zoo_cfg: &str, dynamic: Option<(&str, &str)>) -> String {
 }
 
 /// The members in a dynamic file, with the version from the file's name.
-pub fn members_in(file: &str, text: &str) -> String {
+pub(crate) fn members_in(file: &str, text: &str) -> String {
     let list = MemberList::from_dynamic_text(file, text).unwrap_or_default();
     MemberList { version: version_of_file_name(file), ..list }.to_dynamic_text()
 }
 
 /// The client address in zoo.cfg, and whether it requires TLS. `None` if only the dynamic file has it.
-pub fn client(zoo_cfg: &str) -> Option<(ClientAddress, bool)> {
+pub(crate) fn client(zoo_cfg: &str) -> Option<(ClientAddress, bool)> {
     client_of(&configuration(Some(&as_standalone(zoo_cfg)))?)
 }
 

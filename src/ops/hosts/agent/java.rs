@@ -15,7 +15,7 @@ pub struct Java {
 
 impl Java {
     /// The oldest Java version that Apache ZooKeeper supports, up to 3.9.
-    pub const OLDEST: u32 = 8;
+    const OLDEST: u32 = 8;
 
     /// The oldest Java version for the release that the name of an archive shows.
     pub(crate) fn needed_by(archive: &str) -> u32 {
@@ -24,7 +24,7 @@ impl Java {
     }
 
     /// Parses the output of `find_java`.
-    pub fn parse(text: &str) -> Option<Java> {
+    pub(crate) fn parse(text: &str) -> Option<Java> {
         let (version, home) = text.trim().split_once(' ')?;
         Some(Java { home: home.to_owned(), version: version.parse().unwrap_or(0) })
     }

@@ -127,7 +127,7 @@ fn in_utc(line: &str) -> String {
 }
 
 /// The timestamp at the start of a log line.
-pub fn time_of(line: &str) -> Option<&str> {
+pub(crate) fn time_of(line: &str) -> Option<&str> {
     line.split(' ').next().filter(|word| word.len() >= 20 && word.ends_with('Z') && word.contains('T'))
 }
 

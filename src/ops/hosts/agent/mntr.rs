@@ -11,11 +11,11 @@ pub struct Mntr<'a>(pub &'a str);
 
 impl<'a> Mntr<'a> {
     /// Whether the server's whitelist lacks the word.
-    pub fn is_refused(self) -> bool {
+    pub(crate) fn is_refused(self) -> bool {
         self.0 == refusal(Word::Mntr)
     }
 
-    pub fn text(self, name: &str) -> Option<&'a str> {
+    pub(crate) fn text(self, name: &str) -> Option<&'a str> {
         let value = |line: &'a str| line.strip_prefix("zk_")?.strip_prefix(name)?.strip_prefix('\t');
         self.0.lines().find_map(value).map(str::trim)
     }

@@ -51,11 +51,12 @@ mod untrusted_user;
 mod vitals;
 mod wire;
 
-pub use crate::engine::ARCHIVE;
 pub use admin_commands::{give_in, time_for};
-pub(crate) use apache::static_settings;
-pub use apache::{allows_reconfig, client, configuration, members_in, process_facts as apache_process_facts};
-pub(crate) use apache::{client_of_member, lacking_flags};
+pub use apache::configuration;
+pub(crate) use apache::{
+    allows_reconfig, client_of_member, lacking_flags, members_in, process_facts as apache_process_facts,
+    static_settings,
+};
 pub use changes::Change;
 pub(crate) use charset::Charset;
 pub use client_port::ClientPort;
@@ -69,19 +70,20 @@ pub use drop_in::{
     secure_client_address_of,
 };
 pub(crate) use full_tree::FullTree;
-pub use java::Java;
-pub use logs::time_of;
+pub(crate) use java::Java;
+pub(crate) use logs::time_of;
 pub use marks::foreign_database;
 pub use mntr::Mntr;
-pub(crate) use probe::has_systemd;
-pub use probe::{free_at, probe, process_facts, srvr_answer};
+pub use probe::probe;
+pub(crate) use probe::{free_at, has_systemd, process_facts, srvr_answer};
 pub use protocol::{Request, Response};
 pub use removed_server::read_dynamic;
 pub(crate) use roles::PathRole;
 pub(crate) use script_facts::OldUnit;
 pub(crate) use siblings::Sibling;
 pub(crate) use sockets::socket_address;
-pub use srvr::{Mode, Srvr};
+pub use srvr::Mode;
+pub(crate) use srvr::Srvr;
 pub use state::{State, Unit, note_members, write_state};
 pub(crate) use state::{has_no_server, settings_sha256, sha256};
 pub(crate) use storage_facts::{Directory, DirectoryUser, Owner, Storage};

@@ -240,7 +240,7 @@ pub(super) async fn word(node: &NodeSpec, word: &str) -> Result<String, String> 
 }
 
 /// Parses the response to `srvr`.
-pub fn srvr_answer(text: &str) -> Answer {
+pub(crate) fn srvr_answer(text: &str) -> Answer {
     match ServerReport::parse(text) {
         Ok(report) => Answer::Serving(report.into()),
         Err(ReportError::NotServing) => Answer::NotServing,
@@ -250,7 +250,7 @@ pub fn srvr_answer(text: &str) -> Answer {
 }
 
 /// Facts about the server that wrote `state`, given the text of /proc/PID/stat. `None` if it has exited or its pid was reused.
-pub fn process_facts(state: &State, stat: &str) -> Option<ProcessFacts> {
+pub(crate) fn process_facts(state: &State, stat: &str) -> Option<ProcessFacts> {
     process::is_of(state, process::parse_stat(stat)?).then(|| facts_of(state, 0))
 }
 
@@ -336,7 +336,7 @@ pub(super) fn free_bytes(node: &NodeSpec) -> Option<u64> {
 }
 
 /// The free space on the disk of a path, in bytes.
-pub fn free_at(path: &Path) -> Option<u64> {
+pub(crate) fn free_at(path: &Path) -> Option<u64> {
     let stat = rustix::fs::statvfs(path).ok()?;
     Some(stat.f_bavail.saturating_mul(stat.f_frsize))
 }

@@ -84,7 +84,7 @@ impl NodeSpec {
     }
 
     /// Whether the server is an Apache ZooKeeper that zkctl did not install.
-    pub fn is_foreign(&self) -> bool {
+    pub(crate) fn is_foreign(&self) -> bool {
         self.engine.installation(self.zoo_cfg.is_some()) == Installation::Foreign
     }
 
@@ -115,62 +115,62 @@ impl NodeSpec {
     }
 
     /// Like `of`, with the peer address, which the host needs to detect port conflicts.
-    pub fn for_request(ensemble: &Ensemble, node: &Node) -> NodeSpec {
+    pub(crate) fn for_request(ensemble: &Ensemble, node: &Node) -> NodeSpec {
         let address = (!node.listens_on_all()).then(|| node.address.clone());
         NodeSpec { peers: address, ..NodeSpec::of(ensemble, node) }
     }
 
     /// Whether a listener on this port and address (`None` for the wildcard) conflicts with one of the node's.
-    pub fn is_blocked_by(&self, port: u16, address: Option<IpAddr>) -> bool {
+    pub(crate) fn is_blocked_by(&self, port: u16, address: Option<IpAddr>) -> bool {
         let own = [&self.bind, &self.peers, &self.peers].map(|own| one_address(own.as_deref()));
         self.ports.iter().zip(own).any(|(own_port, own)| *own_port == port && may_clash(own, address))
     }
 
-    pub fn zoo_cfg(&self) -> String {
+    pub(crate) fn zoo_cfg(&self) -> String {
         self.zoo_cfg.clone().unwrap_or_else(|| format!("{}/conf/zoo.cfg", self.dir))
     }
 
     /// The path of the node's key and certificate.
-    pub fn certificate(&self) -> String {
+    pub(crate) fn certificate(&self) -> String {
         format!("{}/conf/tls/node.pem", self.dir)
     }
 
     /// The path of the CA certificate that the node trusts.
-    pub fn authority(&self) -> String {
+    pub(crate) fn authority(&self) -> String {
         format!("{}/conf/tls/ca.pem", self.dir)
     }
 
     /// The path of the file in which `apply` records how the server is run.
-    pub fn node_file(&self) -> String {
+    pub(crate) fn node_file(&self) -> String {
         format!("{}/conf/zkctl-node.json", self.dir)
     }
 
     /// The path of the file that records how all nodes of the cluster are reached.
-    pub fn cluster_file(&self) -> String {
+    pub(crate) fn cluster_file(&self) -> String {
         format!("{}/conf/zkctl-cluster.json", self.dir)
     }
 
     /// The content of `zkctl-node.json`.
-    pub fn to_node_file(&self, systemd: bool) -> String {
+    pub(crate) fn to_node_file(&self, systemd: bool) -> String {
         let spec = NodeSpec { systemd: Some(systemd), ..self.clone() };
         // Serializing strings, numbers and lists cannot fail.
         serde_json::to_string_pretty(&spec).map(|text| text + "\n").unwrap_or_default()
     }
 
     /// Parses `zkctl-node.json`.
-    pub fn from_node_file(text: &str) -> Option<NodeSpec> {
+    pub(crate) fn from_node_file(text: &str) -> Option<NodeSpec> {
         serde_json::from_str(text).ok()
     }
 
     /// Whether both servers have the same supervisor, unit, user and log directory.
-    pub fn is_kept_as(&self, other: &NodeSpec) -> bool {
+    pub(crate) fn is_kept_as(&self, other: &NodeSpec) -> bool {
         let how = |n: &NodeSpec| (n.systemd, n.user.clone(), n.logs.clone());
         let unit = |n: &NodeSpec| (n.systemd == Some(true)).then(|| (n.unit.clone(), n.user_unit));
         how(self) == how(other) && unit(self) == unit(other)
     }
 
     /// The path of the state file that `serve` writes.
-    pub fn state_file(&self) -> String {
+    pub(crate) fn state_file(&self) -> String {
         format!("{}/run/server.json", self.dir)
     }
 }
@@ -447,7 +447,7 @@ pub struct ApplyRequest {
 
 impl ApplyRequest {
     /// The content of `zkctl-node.json`.
-    pub fn node_file(&self) -> String {
+    pub(crate) fn node_file(&self) -> String {
         let has_foreign_unit = self.node.engine.profile().may_be_foreign && self.node.systemd == Some(true);
         self.node.to_node_file(self.unit.is_some() || has_foreign_unit)
     }
@@ -501,7 +501,7 @@ pub enum Request {
 }
 
 /// The reason in `Answer::Silent` when the server closed the connection.
-pub const NO_ANSWER: &str = "the connection was closed without an answer";
+pub(crate) const NO_ANSWER: &str = "the connection was closed without an answer";
 
 /// A response of `zkctl host`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

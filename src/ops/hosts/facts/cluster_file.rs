@@ -12,7 +12,7 @@ use crate::inventory::{Become, Ensemble, Node, Paths, Service};
 use zkctl_proto::ids::Sid;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClusterFile {
+pub(crate) struct ClusterFile {
     /// Random digits, chosen by the first deploy.
     pub id: String,
     pub name: String,
@@ -25,7 +25,7 @@ pub struct ClusterFile {
 
 /// How a node is reached, without paths on the operator's machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Contact {
+pub(crate) struct Contact {
     pub host: String,
     pub user: Option<String>,
     pub port: Option<u16>,
@@ -36,17 +36,21 @@ pub struct Contact {
 
 impl ClusterFile {
     /// `leaving` are servers that the inventory does not name any more and that are not stopped yet.
-    pub fn of<'a>(id: &str, ensemble: &'a Ensemble, leaving: impl Iterator<Item = &'a Node>) -> ClusterFile {
+    pub(crate) fn of<'a>(
+        id: &str,
+        ensemble: &'a Ensemble,
+        leaving: impl Iterator<Item = &'a Node>,
+    ) -> ClusterFile {
         let nodes = ensemble.nodes.iter().chain(leaving);
         let nodes = nodes.map(|node| (node.sid.0, Contact::of(ensemble, node))).collect();
         ClusterFile { id: id.to_owned(), name: ensemble.name.clone(), nodes, secrets: BTreeSet::new() }
     }
 
-    pub fn read(text: &str) -> Option<ClusterFile> {
+    pub(crate) fn read(text: &str) -> Option<ClusterFile> {
         serde_json::from_str(text).ok()
     }
 
-    pub fn to_text(&self) -> String {
+    pub(crate) fn to_text(&self) -> String {
         // Serializing strings, numbers and lists cannot fail.
         serde_json::to_string_pretty(self).map(|text| text + "\n").unwrap_or_default()
     }
@@ -57,7 +61,7 @@ impl ClusterFile {
     }
 
     /// Reconstructs a node that the inventory does not name. The ssh key and configuration files are the inventory's.
-    pub fn node(&self, sid: Sid, ensemble: &Ensemble) -> Option<Node> {
+    pub(crate) fn node(&self, sid: Sid, ensemble: &Ensemble) -> Option<Node> {
         self.nodes.get(&sid.0)?.node(sid, ensemble)
     }
 }

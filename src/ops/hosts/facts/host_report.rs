@@ -83,16 +83,12 @@ pub struct HostReport {
 }
 
 /// The command that prints the host's time, in ns.
-pub fn clock() -> Command {
+pub(crate) fn clock() -> Command {
     Command::new(["date", "+%s%N"]).timeout(SCRIPT_TIMEOUT)
 }
 
-/// The command that inspects the host and the disks of its nodes.
-pub fn disks(here: &[Node]) -> Command {
-    inspect(here, true)
-}
-
-/// Like `disks`. Unless it is `thorough`, it writes nothing, and so does not time the disks.
+/// The command that inspects the host and the disks of its nodes. Unless it is `thorough`, it writes nothing, and so does
+/// not time the disks.
 pub(crate) fn inspect(here: &[Node], thorough: bool) -> Command {
     let values = here.iter().flat_map(|node| {
         let (paths, user) = (&node.paths, node.service.user.clone().unwrap_or_default());
@@ -110,7 +106,7 @@ pub(crate) fn inspect(here: &[Node], thorough: bool) -> Command {
 }
 
 /// The command that resolves all nodes' addresses and connects to the peer ports of nodes on other hosts.
-pub fn ways(ensemble: &Ensemble, here: &[Node]) -> Command {
+pub(crate) fn ways(ensemble: &Ensemble, here: &[Node]) -> Command {
     let votes = |node: &Node| node.role == Role::Participant;
     let values = ensemble.nodes.iter().flat_map(|node| {
         let other = here.iter().all(|own| own.name != node.name);
@@ -126,7 +122,7 @@ pub fn ways(ensemble: &Ensemble, here: &[Node]) -> Command {
 }
 
 /// The command that connects to a node's client, quorum and election ports.
-pub fn dial(node: &Node) -> Command {
+pub(crate) fn dial(node: &Node) -> Command {
     let [name, address] = [&node.name, &node.address].map(Clone::clone);
     let [client, quorum, election] =
         [node.client_port, node.quorum_port, node.election_port].map(|port| port.to_string());

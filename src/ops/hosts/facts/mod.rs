@@ -24,7 +24,8 @@ use std::fmt;
 use std::time::Duration;
 
 pub(crate) use client_ports::ClientPorts;
-pub use cluster_file::{ClusterFile, Contact, new_id};
+pub use cluster_file::new_id;
+pub(crate) use cluster_file::{ClusterFile, Contact};
 pub(crate) use decoded::{Decoded, Facts};
 pub(crate) use fact::Fact;
 pub(crate) use lack::Lack;
@@ -46,7 +47,7 @@ use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Zxid;
 
 /// Timeout of each query while facts are gathered.
-pub const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
+pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Time limit for commands that only read, so that `status` ends within two seconds even with a dead host or a hung server.
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_millis(1800);
 /// Why nothing is known of a node.
@@ -63,7 +64,7 @@ pub struct Unreachable {
 }
 
 impl Unreachable {
-    pub fn new(reason: String) -> Unreachable {
+    pub(crate) fn new(reason: String) -> Unreachable {
         Unreachable { reason, is_connected: false, srvr: None, fails_check: false, untrusted_user: None }
     }
 
@@ -256,7 +257,7 @@ impl NodeView {
         hangs.then(|| Finding::warning(what, fix).on(&self.node.name))
     }
 
-    pub fn is_running(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         self.process().is_some()
     }
 
@@ -272,7 +273,7 @@ impl NodeView {
     }
 
     /// Whether Apache ZooKeeper runs on the node, whichever engine the inventory names.
-    pub fn runs_apache(&self) -> bool {
+    pub(crate) fn runs_apache(&self) -> bool {
         self.process().is_some_and(|process| process.engine == Engine::Apache)
     }
 
@@ -306,11 +307,11 @@ impl NodeView {
     }
 
     /// Whether `zkctl restore` was interrupted there.
-    pub fn is_half_restored(&self) -> bool {
+    pub(crate) fn is_half_restored(&self) -> bool {
         self.facts.as_ref().is_ok_and(|facts| facts.my_id.as_deref().map(str::trim) == Some(RESTORING))
     }
 
-    pub fn service(&self) -> Service {
+    pub(crate) fn service(&self) -> Service {
         let Ok(facts) = &self.facts else { return Service::Unknown };
         match &facts.answer {
             Answer::Serving(srvr) if srvr.mode != Mode::ReadOnly => Service::As(srvr.mode),
@@ -323,67 +324,67 @@ impl NodeView {
     }
 
     /// Whether the server reports that it leads. Its client port may be reachable when ssh is not.
-    pub fn says_it_leads(&self) -> bool {
+    pub(crate) fn says_it_leads(&self) -> bool {
         let srvr = self.srvr().or_else(|| self.facts.as_ref().err()?.srvr.as_ref());
         srvr.is_some_and(|srvr| matches!(srvr.mode, Mode::Leader | Mode::Standalone))
     }
 
     /// The last zxid of a server that serves.
-    pub fn zxid(&self) -> Option<Zxid> {
+    pub(crate) fn zxid(&self) -> Option<Zxid> {
         Zxid::parse(&self.srvr()?.zxid)
     }
 
     /// The number of client connections, if the server reports it.
-    pub fn clients(&self) -> Option<u64> {
+    pub(crate) fn clients(&self) -> Option<u64> {
         // The connection on which `srvr` was asked is one of them.
         Some(self.srvr()?.connections.saturating_sub(1))
     }
 
     /// The number of client connections with or without TLS, if the server reports it.
-    pub fn clients_by_tls(&self, has_tls: bool) -> Option<u64> {
+    pub(crate) fn clients_by_tls(&self, has_tls: bool) -> Option<u64> {
         let plain = self.facts.as_ref().ok()?.plain_clients?;
         if has_tls { self.clients().map(|all| all.saturating_sub(plain)) } else { Some(plain) }
     }
 
     /// Whether the server runs and lets queries time out. Closing the connection does not count: `maxClientCnxns` causes that.
-    pub fn is_silent(&self) -> bool {
+    pub(crate) fn is_silent(&self) -> bool {
         self.is_running()
             && self.facts.as_ref().is_ok_and(|facts| facts.answer.silence() == Some(Silence::Unanswered))
     }
 
     /// Whether the server's zoo.cfg names the certificate that zkctl deployed.
-    pub fn uses_certificate(&self) -> bool {
+    pub(crate) fn uses_certificate(&self) -> bool {
         self.zoo_cfg().is_some_and(|text| text.contains(&self.node.paths.certificate()))
     }
 
     /// Whether the node is known to have a zoo.cfg.
-    pub fn is_deployed(&self) -> bool {
+    pub(crate) fn is_deployed(&self) -> bool {
         self.zoo_cfg().is_some()
     }
 
     /// An error message if the node's directory belongs to a cluster other than `name`.
-    pub fn of_other_cluster(&self, name: &str) -> Option<String> {
+    pub(crate) fn of_other_cluster(&self, name: &str) -> Option<String> {
         let file = self.cluster_file()?;
         let dir = &self.node.paths.dir;
         (file.name != name).then(|| format!("{dir} belongs to cluster `{}`, not to `{name}`", file.name))
     }
 
     /// The working directory of the node's unit, if it is not the node's directory.
-    pub fn unit_elsewhere(&self) -> Option<String> {
+    pub(crate) fn unit_elsewhere(&self) -> Option<String> {
         let unit = self.facts.as_ref().ok()?.unit.as_deref()?;
         let dir = working_directory(unit)?;
         (dir != self.node.paths.dir).then_some(dir)
     }
 
     /// Whether a release has been uploaded to the node's host.
-    pub fn has_program(&self, release: &str) -> bool {
+    pub(crate) fn has_program(&self, release: &str) -> bool {
         let of_node = self.facts.iter().flat_map(|facts| &facts.releases);
         self.host.programs.iter().chain(of_node).any(|known| known == release)
     }
 
     /// The member list that the server uses, or would start with. A list from a reconfig overrides zoo.cfg. The server's own entry
     /// has the address that the others use for it (`own_line`).
-    pub fn members(&self) -> Option<MemberList> {
+    pub(crate) fn members(&self) -> Option<MemberList> {
         let facts = self.facts.as_ref().ok()?;
         let (running, last) = (facts.decoded().running_members.known(), facts.decoded().last_members.known());
         let decided = last.filter(|list| list.is_from_reconfig());
@@ -402,7 +403,7 @@ impl NodeView {
     }
 
     /// Whether systemd supervises the node's server.
-    pub fn under_systemd(&self) -> bool {
+    pub(crate) fn under_systemd(&self) -> bool {
         match self.node.service.manager {
             _ if self.node.is_foreign() => self.node.apache_unit().is_some(),
             Manager::Systemd => true,
@@ -412,7 +413,7 @@ impl NodeView {
     }
 
     /// Whether the server leads and accepts no sessions (`leaderServes=no`). Only the others can show that writes succeed.
-    pub fn takes_no_clients(&self) -> bool {
+    pub(crate) fn takes_no_clients(&self) -> bool {
         self.srvr().is_some() && self.facts.as_ref().is_ok_and(|facts| facts.session.is_none())
     }
 
@@ -424,7 +425,7 @@ impl NodeView {
     }
 
     /// Whether a write was acknowledged through this server just now.
-    pub fn acknowledges_writes(&self) -> bool {
+    pub(crate) fn acknowledges_writes(&self) -> bool {
         self.facts.as_ref().is_ok_and(|facts| matches!(facts.session, Some(Ok(_))))
     }
 }
@@ -440,12 +441,12 @@ pub(crate) fn leader_members(views: &[NodeView]) -> Option<MemberList> {
 }
 
 /// The ensemble's current member list: the leader's, else the newest of a running server.
-pub fn live_members(views: &[NodeView]) -> Option<MemberList> {
+pub(crate) fn live_members(views: &[NodeView]) -> Option<MemberList> {
     leader_members(views).or_else(|| newest_members(views.iter().filter(|view| view.is_running())))
 }
 
 /// Whether a write was acknowledged just now.
-pub fn acknowledges_writes(views: &[NodeView]) -> bool {
+pub(crate) fn acknowledges_writes(views: &[NodeView]) -> bool {
     views.iter().any(NodeView::acknowledges_writes)
 }
 

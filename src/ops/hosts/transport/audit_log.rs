@@ -6,10 +6,10 @@ use super::command::Command;
 use super::ssh::Remote;
 
 /// Timeout for reading or appending to the log.
-const TIMEOUT: Duration = Duration::from_secs(5);
+const LOG_TIMEOUT: Duration = Duration::from_secs(5);
 
 async fn run(remote: &Remote, command: Command) -> Result<String, String> {
-    let output = remote.run(command.timeout(TIMEOUT)).await.map_err(|error| error.to_string())?;
+    let output = remote.run(command.timeout(LOG_TIMEOUT)).await?;
     if !output.is_ok() {
         return Err(output.complaint());
     }

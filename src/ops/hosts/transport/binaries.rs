@@ -211,7 +211,7 @@ pub(crate) mod tests {
     use sha2::{Digest, Sha256};
 
     use super::*;
-    use crate::hosts::transport::Remote;
+    use crate::hosts::transport::ssh::Remote;
 
     pub(crate) const OWN_ARCH: &str = std::env::consts::ARCH;
     pub(crate) const OTHER_ARCH: &str = if cfg!(target_arch = "aarch64") { "x86_64" } else { "aarch64" };

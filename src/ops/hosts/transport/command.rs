@@ -31,13 +31,13 @@ pub struct Command {
 
 impl Command {
     /// A command with a timeout of 30 s.
-    pub fn new<S: Into<String>>(words: impl IntoIterator<Item = S>) -> Command {
+    pub(crate) fn new<S: Into<String>>(words: impl IntoIterator<Item = S>) -> Command {
         let words = words.into_iter().map(Into::into).collect();
         Command { words, input: Input::None, output_file: None, timeout: Duration::from_secs(30) }
     }
 
     /// A constant script for sh, with values as `$1`, `$2` and so on.
-    pub fn script<S: Into<String>>(script: &str, values: impl IntoIterator<Item = S>) -> Command {
+    pub(crate) fn script<S: Into<String>>(script: &str, values: impl IntoIterator<Item = S>) -> Command {
         let head = ["sh", "-c", script, "zkctl"].map(String::from);
         Command::new(head.into_iter().chain(values.into_iter().map(Into::into)))
     }
@@ -73,18 +73,18 @@ impl Command {
         }
     }
 
-    pub fn input(mut self, input: Input) -> Command {
+    pub(crate) fn input(mut self, input: Input) -> Command {
         self.input = input;
         self
     }
 
     /// Redirects the standard output to a file on the operator's machine.
-    pub fn output_to(mut self, file: PathBuf) -> Command {
+    pub(crate) fn output_to(mut self, file: PathBuf) -> Command {
         self.output_file = Some(file);
         self
     }
 
-    pub fn timeout(mut self, timeout: Duration) -> Command {
+    pub(crate) fn timeout(mut self, timeout: Duration) -> Command {
         self.timeout = timeout;
         self
     }
@@ -117,12 +117,12 @@ pub struct Output {
 
 impl Output {
     /// Whether the exit code is 0.
-    pub fn is_ok(&self) -> bool {
+    pub(crate) fn is_ok(&self) -> bool {
         self.code == Some(0)
     }
 
     /// Text for an error message: stderr, or stdout if that is empty, and the exit code.
-    pub fn said(&self) -> String {
+    pub(crate) fn said(&self) -> String {
         let out = if self.stderr.trim_ascii().is_empty() { &self.stdout } else { &self.stderr };
         self.with_code(out)
     }
@@ -133,7 +133,7 @@ impl Output {
     }
 
     /// Like `said`, but never includes stdout, which may contain files with secrets.
-    pub fn complaint(&self) -> String {
+    pub(crate) fn complaint(&self) -> String {
         self.with_code(&self.stderr)
     }
 

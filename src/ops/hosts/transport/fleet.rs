@@ -33,7 +33,7 @@ type Connected = Result<Arc<dyn Host>, NoFacts>;
 
 /// The time limit for gathering facts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FactsTimeout {
+pub(crate) enum FactsTimeout {
     /// For a host to accept the connection, and again for its answers once the login is complete.
     InAll(Duration),
     /// For each answer. Connecting has the inventory's own timeout.
@@ -126,7 +126,7 @@ impl Fleet {
     }
 
     /// Asks every host about its nodes, all at once.
-    pub async fn survey(
+    pub(crate) async fn survey(
         self: &Arc<Self>,
         ensemble: &Ensemble,
         nodes: &[Node],
@@ -174,19 +174,24 @@ impl Fleet {
     }
 
     /// Connects a node's host, if it is not yet.
-    pub async fn reach(&self, ensemble: &Ensemble, node: &Node) -> Result<(), String> {
+    pub(crate) async fn reach(&self, ensemble: &Ensemble, node: &Node) -> Result<(), String> {
         self.host(&Target::of(ensemble, node)).await.map(|_| ())
     }
 
     /// The hosts that have neither answered nor failed yet.
-    pub fn awaited(&self, ensemble: &Ensemble) -> Vec<String> {
+    pub(crate) fn awaited(&self, ensemble: &Ensemble) -> Vec<String> {
         let known = locked(&self.hosts);
         let hosts = by_host(ensemble, &ensemble.nodes).into_iter().map(|(target, _)| target);
         hosts.filter(|target| !known.contains_key(target)).map(|target| target.name().to_owned()).collect()
     }
 
     /// Uploads a binary or archive to a node's host. The operator's own binary becomes the host's agent.
-    pub async fn upload(&self, ensemble: &Ensemble, node: &Node, program: &Program) -> Result<(), String> {
+    pub(crate) async fn upload(
+        &self,
+        ensemble: &Ensemble,
+        node: &Node,
+        program: &Program,
+    ) -> Result<(), String> {
         let target = Target::of(ensemble, node);
         let base = node.paths.base();
         self.host(&target).await?.upload(&base, program).await?;
@@ -197,27 +202,32 @@ impl Fleet {
     }
 
     /// Runs a command on a node's host.
-    pub async fn run(&self, ensemble: &Ensemble, node: &Node, command: Command) -> Result<Output, String> {
+    pub(crate) async fn run(
+        &self,
+        ensemble: &Ensemble,
+        node: &Node,
+        command: Command,
+    ) -> Result<Output, String> {
         self.run_on(&Target::of(ensemble, node), command).await
     }
 
     /// Runs a command on a host that no inventory names yet.
-    pub async fn run_on(&self, target: &Target, command: Command) -> Result<Output, String> {
+    pub(crate) async fn run_on(&self, target: &Target, command: Command) -> Result<Output, String> {
         self.host(target).await?.run(command).await
     }
 
     /// Adds a line to the audit log of a host, below `base`.
-    pub async fn note(&self, target: &Target, base: &str, line: &str) -> Result<(), String> {
+    pub(crate) async fn note(&self, target: &Target, base: &str, line: &str) -> Result<(), String> {
         self.host(target).await?.note(base, line).await
     }
 
     /// The audit log of a host.
-    pub async fn notes(&self, target: &Target, base: &str) -> Result<String, String> {
+    pub(crate) async fn notes(&self, target: &Target, base: &str) -> Result<String, String> {
         self.host(target).await?.notes(base).await
     }
 
     /// Ends all connections.
-    pub async fn close(&self) {
+    pub(crate) async fn close(&self) {
         let hosts = std::mem::take(&mut *locked(&self.hosts));
         let mut tasks = JoinSet::new();
         for host in hosts.into_values().flatten() {
@@ -227,7 +237,7 @@ impl Fleet {
     }
 
     /// Locks these nodes host by host, all or none. An error comes with its node's name.
-    pub async fn lock(
+    pub(crate) async fn lock(
         &self,
         ensemble: &Ensemble,
         nodes: &[Node],
@@ -251,7 +261,7 @@ impl Fleet {
     }
 
     /// The hosts that have released a lock which the caller still holds. Another operator may be working there.
-    pub async fn lost_locks(&self, ensemble: &Ensemble, nodes: &[Node]) -> Vec<String> {
+    pub(crate) async fn lost_locks(&self, ensemble: &Ensemble, nodes: &[Node]) -> Vec<String> {
         let mut tasks = JoinSet::new();
         for (target, _) in by_host(ensemble, nodes) {
             let known = locked(&self.locks).get(&target).cloned();
@@ -266,7 +276,7 @@ impl Fleet {
 }
 
 /// The nodes on each host, in the order of the first of them.
-pub fn by_host<'a>(ensemble: &Ensemble, nodes: &'a [Node]) -> Vec<(Target, Vec<&'a Node>)> {
+pub(crate) fn by_host<'a>(ensemble: &Ensemble, nodes: &'a [Node]) -> Vec<(Target, Vec<&'a Node>)> {
     let mut out: Vec<(Target, Vec<&Node>)> = Vec::new();
     for node in nodes {
         let target = Target::of(ensemble, node);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::Reply;
 use super::command::Command;
 use super::heartbeat::LockStart;
-use super::ssh::{Remote, RemoteError};
+use super::ssh::Remote;
 
 /// Prefix of the script's reply line.
 pub(super) const ANSWER: &str = "zkctl: ";
@@ -50,7 +50,11 @@ impl HostLock {
 
     /// Locks all of these directories or none; an error carries the index of the directory that failed. One process
     /// holds all the locks, because sshd limits the sessions per connection.
-    pub async fn take(remote: &Remote, dirs: &[&str], who: &str) -> Result<HostLock, (usize, LockError)> {
+    pub(crate) async fn take(
+        remote: &Remote,
+        dirs: &[&str],
+        who: &str,
+    ) -> Result<HostLock, (usize, LockError)> {
         HostLock::take_within(remote, dirs, who, TAKE_TIMEOUT).await
     }
 
@@ -64,7 +68,7 @@ impl HostLock {
         let held = remote
             .hold(&Command::host_script(include_str!("lock.sh"), words).timeout(within))
             .await
-            .map_err(|e: RemoteError| (0, LockError::Failed(e.to_string())))?;
+            .map_err(|why| (0, LockError::Failed(why)))?;
         let (reply, stderr) = match held {
             LockStart::Held(heartbeat) => return Ok(HostLock::held_by(heartbeat)),
             LockStart::Ended { reply, stderr } => (reply, stderr),

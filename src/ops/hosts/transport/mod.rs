@@ -34,19 +34,20 @@ use std::time::Duration;
 
 pub use askpass::run_as_helper;
 pub use client::{SshClient, Terminal};
+pub use command::Output;
 #[cfg(test)]
 pub(crate) use command::run_here;
-pub use command::{Command, Input, Output};
-pub use fleet::{FactsTimeout, Fleet, Found, NoFacts, by_host};
+pub(crate) use command::{Command, Input};
+pub(crate) use fleet::{FactsTimeout, NoFacts, by_host};
+pub use fleet::{Fleet, Found};
 #[cfg(test)]
 pub(crate) use lock::Hold;
-pub use lock::{HostLock, LockError};
+pub(crate) use lock::{HostLock, LockError};
 pub(crate) use prelude::{decoded, host_address};
-pub use ssh::{Remote, RemoteError, Target};
+pub(crate) use ssh::Target;
 pub(crate) use sudo::fix as sudo_fix;
 pub(crate) use tunnel::Tunnel;
-pub(crate) use upload::unoptimized;
-pub use upload::{Program, ProgramError};
+pub(crate) use upload::{Program, unoptimized};
 
 use super::agent::protocol::{Answer, HostFacts, ProbeRequest, Request, Response};
 

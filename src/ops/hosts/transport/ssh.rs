@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use thiserror::Error;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::client::SshClient;
@@ -32,7 +31,7 @@ pub enum Target {
 }
 
 impl Target {
-    pub fn of(ensemble: &Ensemble, node: &Node) -> Target {
+    pub(crate) fn of(ensemble: &Ensemble, node: &Node) -> Target {
         match ensemble.connection {
             inventory::Connection::Local => Target::Local,
             inventory::Connection::Ssh => Target::Ssh(node.host.clone(), node.ssh.clone()),
@@ -40,7 +39,7 @@ impl Target {
     }
 
     /// The host's name for messages.
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         match self {
             Target::Local => crate::base::failure::THIS_MACHINE,
             Target::Ssh(host, _) => host,
@@ -48,19 +47,8 @@ impl Target {
     }
 }
 
-/// Why a host could not be used.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum RemoteError {
-    /// The connection could not be established.
-    #[error("{host}: {reason}")]
-    Connect { host: String, reason: String },
-    /// The connection broke or timed out.
-    #[error("{host}: {reason}")]
-    Lost { host: String, reason: String },
-}
-
 /// A connected host.
-pub struct Remote {
+pub(crate) struct Remote {
     host: String,
     /// `None` for this machine.
     connection: Option<Connection>,
@@ -103,7 +91,7 @@ impl Remote {
     }
 
     /// Runs a command to completion.
-    pub async fn run(&self, command: Command) -> Result<Output, RemoteError> {
+    pub(crate) async fn run(&self, command: Command) -> Result<Output, String> {
         let limit = command.timeout + UNRESPONSIVE_DELAY;
         let run = async {
             let (started, _slot) = self.start(&command, true, limit).await?;
@@ -114,11 +102,11 @@ impl Remote {
                 Started::Refused(output) => Ok(output),
             }
         };
-        run.await.map_err(|reason| RemoteError::Lost { host: self.host.clone(), reason })
+        run.await.map_err(|reason| format!("{}: {reason}", self.host))
     }
 
     /// Starts a command that holds a lock while it receives heartbeats on stdin, and reads its reply line.
-    pub(super) async fn hold(&self, command: &Command) -> Result<LockStart, RemoteError> {
+    pub(super) async fn hold(&self, command: &Command) -> Result<LockStart, String> {
         let held = async {
             match self.start(command, false, command.timeout).await?.0 {
                 Started::Running(process) => within(command.timeout, LockStart::of(*process)).await?,
@@ -127,7 +115,7 @@ impl Remote {
                 }
             }
         };
-        held.await.map_err(|reason| RemoteError::Lost { host: self.host.clone(), reason })
+        held.await.map_err(|reason| format!("{}: {reason}", self.host))
     }
 
     /// Starts a command, which takes at most `limit`. A `limited` command is terminated after its timeout.
@@ -186,7 +174,7 @@ impl Host for Remote {
             let body = serde_json::to_vec(request).map_err(|e| e.to_string())?;
             let script = without_comments(&[PROTECTED_PATHS, include_str!("run_agent.sh")]);
             let command = Command::script(&script, [agent]).input(Input::Bytes(body)).timeout(within);
-            let output = self.run(command).await.map_err(|e| e.to_string())?;
+            let output = self.run(command).await?;
             // The response is the last line: a script that the agent runs may print before it.
             let answer =
                 output.stdout.trim_ascii_end().rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
@@ -215,7 +203,7 @@ impl Host for Remote {
     }
 
     fn run(&self, command: Command) -> Reply<'_, Result<Output, String>> {
-        Box::pin(async move { Remote::run(self, command).await.map_err(|e| e.to_string()) })
+        Box::pin(Remote::run(self, command))
     }
 
     fn is_connected(&self) -> Reply<'_, bool> {
@@ -245,7 +233,7 @@ mod tests {
     async fn a_command_without_an_end_is_told_without_its_text() {
         let remote = Remote::local();
         let command = Command::script("sleep 20 # line 1\n# line 2", [""; 0]).timeout(Duration::from_secs(1));
-        let lost = remote.run(command).await.unwrap_err().to_string();
+        let lost = remote.run(command).await.unwrap_err();
         assert_eq!(lost, "this machine: nothing came back within 6 s");
     }
 }

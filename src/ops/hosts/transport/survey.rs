@@ -75,7 +75,7 @@ async fn by_script(
 /// Runs a script that answers `request`, and returns its output.
 async fn run(remote: &Remote, command: Command, request: &ProbeRequest) -> Result<String, String> {
     let limit = Duration::from_millis(request.timeout_ms) * 3 + SCRIPT_TIMEOUT;
-    let output = remote.run(command.timeout(limit)).await.map_err(|e| e.to_string())?;
+    let output = remote.run(command.timeout(limit)).await?;
     if output.code == Some(TIMED_OUT) {
         let seconds = limit.as_secs();
         return Err(format!(

@@ -40,7 +40,7 @@ pub struct Program {
 /// Why a binary could not be read.
 #[derive(Debug, Error)]
 #[error("{program}: {error}")]
-pub struct ProgramError {
+pub(crate) struct ProgramError {
     program: String,
     error: io::Error,
 }
@@ -109,7 +109,7 @@ impl Program {
     }
 
     /// The running binary. Its file is read once.
-    pub fn own() -> Result<Arc<Program>, ProgramError> {
+    pub(crate) fn own() -> Result<Arc<Program>, ProgramError> {
         static OWN: Mutex<Option<Arc<Program>>> = Mutex::new(None);
         let mut own = locked(&OWN);
         match &*own {
@@ -125,7 +125,7 @@ impl Program {
     }
 
     /// Reads a zkctl binary, or the one in a release archive; the running one if none is named.
-    pub fn of(program: Option<&Path>) -> Result<Program, ProgramError> {
+    pub(crate) fn of(program: Option<&Path>) -> Result<Program, ProgramError> {
         let named = program.map_or_else(own_file, Path::to_owned);
         let fail = |error| ProgramError::new(&named, error);
         let mut file = fs::File::open(&named).map_err(fail)?;
@@ -177,12 +177,12 @@ impl Program {
     }
 
     /// The binary's path on a host.
-    pub fn path_below(&self, base: &str) -> String {
+    pub(crate) fn path_below(&self, base: &str) -> String {
         format!("{base}/.zkctl/programs/{}/zkctl", self.release)
     }
 
     /// Copies it to a host; nothing is left behind when that fails.
-    pub async fn upload(&self, remote: &Remote, base: &str) -> Result<(), String> {
+    pub(crate) async fn upload(&self, remote: &Remote, base: &str) -> Result<(), String> {
         let file = Engine::of_release(&self.release).profile().package_file;
         let mut unpacked = None;
         if file == "zkctl" {
@@ -196,7 +196,7 @@ impl Program {
             Command::host_script(include_str!("upload.sh"), [base, &self.release, &self.sha256, file])
                 .input(Input::File(source.to_owned()))
                 .timeout(Duration::from_secs(600));
-        let output = remote.run(command).await.map_err(|e| e.to_string())?;
+        let output = remote.run(command).await?;
         if output.is_ok() { Ok(()) } else { Err(output.said()) }
     }
 }

@@ -63,7 +63,7 @@ fn refuse_planted(source: &Path, project: &Path) -> Result<(), String> {
 ///
 /// # Errors
 /// What is wrong, where, and what to do.
-pub fn read_group(
+pub(crate) fn read_group(
     source: &Path,
     group: Option<&str>,
     project: &Path,

@@ -153,7 +153,7 @@ impl Executor {
 }
 
 /// Fails if a host has released its lock, as happens when this process was suspended for a minute.
-pub async fn keeps_locks(fleet: &Fleet, ensemble: &Ensemble, nodes: &[Node]) -> Result<(), Failure> {
+pub(crate) async fn keeps_locks(fleet: &Fleet, ensemble: &Ensemble, nodes: &[Node]) -> Result<(), Failure> {
     let lost = fleet.lost_locks(ensemble, nodes).await;
     if lost.is_empty() {
         return Ok(());

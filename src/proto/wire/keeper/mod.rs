@@ -5,7 +5,7 @@
 
 mod request;
 
-pub use request::{CheckStatRequest, Details, Filter, ListRequest, Operation, Operations, plain_operations};
+pub use request::{Details, Filter, ListRequest, Operation, Operations, plain_operations};
 
 use super::connect::ConnectRequest;
 
