@@ -12,7 +12,10 @@ use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::limits;
 use zkctl_proto::wire::connect::{ConnectRequest, ConnectResponse, PASSWORD_LEN};
 use zkctl_proto::wire::frame;
+use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::reply::{REPLY_HEADER_LEN, ReplyHeader};
+use zkctl_proto::wire::request::RequestHeader;
+use zkctl_security::explain_io;
 
 /// What a client sends in the handshake to open a session, or to continue it on another server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,6 +25,21 @@ pub(super) struct Identity {
     pub(super) last_zxid: i64,
     /// Whether a server that takes writes has served the session, so that it may have ephemerals.
     pub(super) has_written: bool,
+}
+
+impl Identity {
+    /// The first frame of a connection.
+    pub(super) fn hello(&self, timeout_ms: i32, read_only: bool) -> Vec<u8> {
+        let request = ConnectRequest {
+            protocol_version: 0,
+            last_zxid_seen: self.last_zxid,
+            timeout_ms,
+            session: self.session,
+            password: &self.password,
+            read_only: Some(read_only),
+        };
+        framed(|out| request.encode(out))
+    }
 }
 
 pub(super) enum Handshake {
@@ -54,19 +72,9 @@ pub(super) async fn handshake(
     round: usize,
 ) -> Result<Handshake, HandshakeError> {
     let name = name(server);
-    let (read_only, within) = (options.read_only, options.connect);
+    let within = options.connect;
     let session_ms = i32::try_from(options.session.as_millis()).unwrap_or(i32::MAX);
-    let hello = framed(|out| {
-        let request = ConnectRequest {
-            protocol_version: 0,
-            last_zxid_seen: identity.last_zxid,
-            timeout_ms: session_ms,
-            session: identity.session,
-            password: &identity.password,
-            read_only: Some(read_only),
-        };
-        request.encode(out);
-    });
+    let hello = identity.hello(session_ms, options.read_only);
     let attempt = async {
         let mut stream = connect(server, options.tls.as_ref(), round).await?;
         stream.write_all(&hello).await?;
@@ -79,12 +87,17 @@ pub(super) async fn handshake(
             return Err(HandshakeError { reason, cause: HandshakeCause::Unreachable });
         }
         Ok(Err(error)) => {
-            let cause = match error.kind() {
-                ErrorKind::ConnectionRefused | ErrorKind::HostUnreachable => HandshakeCause::Unreachable,
-                ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => HandshakeCause::Closed,
-                _ => HandshakeCause::Other,
+            let (cause, why) = match error.kind() {
+                ErrorKind::ConnectionRefused => {
+                    (HandshakeCause::Unreachable, "no server listens there".into())
+                }
+                ErrorKind::HostUnreachable => (HandshakeCause::Unreachable, explain_io(error).to_string()),
+                ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => {
+                    (HandshakeCause::Closed, NO_SESSION.into())
+                }
+                _ => (HandshakeCause::Other, explain_io(error).to_string()),
             };
-            return Err(HandshakeError { reason: format!("{name}: {}", explain(error)), cause });
+            return Err(HandshakeError { reason: format!("{name}: {why}"), cause });
         }
         Ok(Ok(done)) => done,
     };
@@ -113,20 +126,27 @@ fn refusal(body: &[u8], error: jute::Error) -> String {
 const NO_SESSION: &str = "the server closed the connection instead of opening a session (it may have no leader, its \
  disk may be full, or this client's address may have reached maxClientCnxns)";
 
-fn explain(error: std::io::Error) -> String {
-    match error.kind() {
-        ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => NO_SESSION.into(),
-        ErrorKind::ConnectionRefused => "no server listens there".into(),
-        _ => zkctl_security::explain_io(error).to_string(),
-    }
-}
-
 /// Makes a frame of the bytes that `body` writes.
 pub(super) fn framed(body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     let mut out = Vec::new();
     let open = frame::begin(&mut out);
     body(&mut out);
     open.end(&mut out);
+    out
+}
+
+/// Appends a request as a frame: the header, and the body that `body` writes.
+pub(super) fn put_request(out: &mut Vec<u8>, xid: i32, op: OpCode, body: impl FnOnce(&mut Vec<u8>)) {
+    let open = frame::begin(out);
+    RequestHeader { xid, op: op.wire() }.encode(out);
+    body(out);
+    open.end(out);
+}
+
+/// A request as a frame.
+pub(super) fn packet(xid: i32, op: OpCode, body: &[u8]) -> Vec<u8> {
+    let mut out = Vec::new();
+    put_request(&mut out, xid, op, |out| out.extend_from_slice(body));
     out
 }
 

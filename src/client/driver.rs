@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::batch;
-use super::connection::{Handshake, HandshakeCause, HandshakeError, Identity, framed, handshake, read_frame};
+use super::connection::{Handshake, HandshakeCause, HandshakeError, Identity, handshake, packet, read_frame};
 use super::ensemble_check::{EnsembleCheck, MEMBERS_ZNODE, ReachedServer};
 use super::error::ClientError;
 use super::port::mismatch;
@@ -26,7 +26,7 @@ use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::frame;
 use zkctl_proto::wire::opcode::{OpCode, xid};
 use zkctl_proto::wire::reply::{EventKind, ReplyHeader, WatcherEvent};
-use zkctl_proto::wire::request::{AuthPacket, RequestHeader, WatchedRequest};
+use zkctl_proto::wire::request::{AuthPacket, WatchedRequest};
 
 /// Length of the queue of requests; senders wait when it is full.
 pub(super) const QUEUED_REQUESTS_MAX: usize = 1024;
@@ -395,15 +395,11 @@ impl Driver {
             let Some(connection) = stream.take() else { return self.expire(queue).await };
             let mut waiting = Waiting::default();
             let end = self.serve(connection, &mut queue, &mut waiting).await;
-            let lost = match (&end, self.link.borrow().clone()) {
-                (End::Lost, Link::Connected { server, .. }) => Some(server),
-                _ => None,
-            };
-            self.link.send_replace(match (&end, &lost) {
-                (End::Lost, Some(server)) => Link::Connecting(format!("{server}: the connection was lost")),
-                (End::Lost, None) => Link::Connecting(String::new()),
-                (End::Closed, _) => Link::Closed,
-                (End::OtherEnsemble(why), _) => Link::Connecting(why.clone()),
+            let server = name(&self.server());
+            self.link.send_replace(match &end {
+                End::Lost => Link::Connecting(format!("{server}: the connection was lost")),
+                End::Closed => Link::Closed,
+                End::OtherEnsemble(why) => Link::Connecting(why.clone()),
             });
             if let End::OtherEnsemble(why) = &end {
                 waiting.fail_requests(&ClientError::Refused(why.clone()));
@@ -411,15 +407,15 @@ impl Driver {
             waiting.fail();
             match end {
                 End::Closed => return,
-                End::Lost => self.fail_held(ClientError::ConnectionLoss),
+                End::Lost => {
+                    self.fail_held(ClientError::ConnectionLoss);
+                    self.report(Event::Disconnected { server });
+                }
                 End::OtherEnsemble(why) => {
                     // The session was the other ensemble's.
                     self.identity = Identity { last_zxid: self.identity.last_zxid, ..Identity::default() };
                     self.foreign_server = self.foreign_server.take().or(Some((self.server(), why)));
                 }
-            }
-            if let Some(server) = lost {
-                self.report(Event::Disconnected { server });
             }
         }
     }
@@ -699,11 +695,4 @@ impl Waiting {
             let _ = answer.send(Err(ClientError::ConnectionLoss));
         }
     }
-}
-
-fn packet(xid: i32, op: OpCode, body: &[u8]) -> Vec<u8> {
-    framed(|out| {
-        RequestHeader { xid, op: op.wire() }.encode(out);
-        out.extend_from_slice(body);
-    })
 }

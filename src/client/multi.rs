@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-use super::batch::{Batch, zxid_after};
+use super::batch::Batch;
 use super::error::ClientError;
 use super::operations::{NewZnode, acl_buf};
 use super::session::Client;
@@ -149,8 +149,5 @@ pub async fn advance_zxid(client: &Client) -> Result<i64, ClientError> {
     let mut batch = Batch::default();
     batch.push(OpCode::Multi, |out| out.extend(request));
     let answers = client.send_batch(batch).await?;
-    answers
-        .iter()
-        .find_map(Result::err)
-        .map_or(Ok(zxid_after(&answers)), |code| Err(ClientError::Server(code)))
+    answers.iter().find_map(Result::err).map_or(Ok(answers.zxid), |code| Err(ClientError::Server(code)))
 }

@@ -2,7 +2,7 @@
 //!
 //! Paths are relative to the chroot of the client's server list. They are checked before a request is sent.
 
-use super::driver::Event;
+use super::driver::{Event, Operation};
 use super::error::ClientError;
 use super::path;
 use super::session::Client;
@@ -102,7 +102,7 @@ pub(super) fn body(encode: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     out
 }
 
-pub(super) fn acl_buf(acl: &[AclItem]) -> AclBuf {
+pub fn acl_buf(acl: &[AclItem]) -> AclBuf {
     let mut list = AclBuf::new();
     for item in acl {
         list.push(AclEntry { perms: item.perms, scheme: item.scheme.as_bytes(), id: item.id.as_bytes() });
@@ -186,8 +186,9 @@ impl Client {
 
     async fn read(&self, op: OpCode, path: &str, effect: Option<Effect>) -> Result<Vec<u8>, ClientError> {
         let path = self.with_chroot(path)?;
-        let request = body(|out| WatchedRequest { path: &path, watch: effect.is_some() }.encode(out));
-        self.send_watching(op, request, effect.map(|effect| (effect, path))).await
+        let body = body(|out| WatchedRequest { path: &path, watch: effect.is_some() }.encode(out));
+        let effect = effect.map(|effect| (effect, path));
+        self.send_operation(Operation { op, body, effect, batch: None }).await
     }
 
     /// Reads a znode's data and stat. Null becomes empty data.
@@ -314,12 +315,13 @@ impl Client {
     /// Sets a persistent watch.
     pub async fn add_watch(&self, path: &str, mode: WatchMode) -> Result<(), ClientError> {
         let path = self.with_chroot(path)?;
-        let request = body(|out| PathIntRequest { path: &path, value: mode as i32 }.encode(out));
+        let body = body(|out| PathIntRequest { path: &path, value: mode as i32 }.encode(out));
         let effect = match mode {
             WatchMode::Persistent => Effect::Persistent,
             WatchMode::PersistentRecursive => Effect::Recursive,
         };
-        self.send_watching(OpCode::AddWatch, request, Some((effect, path))).await.map(|_| ())
+        let effect = Some((effect, path));
+        self.send_operation(Operation { op: OpCode::AddWatch, body, effect, batch: None }).await.map(|_| ())
     }
 
     /// Removes the watches of a kind from a path. With `locally` this also succeeds if no server can be reached: the
@@ -334,9 +336,9 @@ impl Client {
         if !self.watches.lock().has(kind, &path) {
             return Err(ClientError::Server(ErrorCode::NOWATCHER));
         }
-        let request = body(|out| PathIntRequest { path: &path, value: kind as i32 }.encode(out));
+        let body = body(|out| PathIntRequest { path: &path, value: kind as i32 }.encode(out));
         let effect = Some((Effect::Remove(kind), path.clone()));
-        match self.send_watching(OpCode::RemoveWatches, request, effect).await {
+        match self.send_operation(Operation { op: OpCode::RemoveWatches, body, effect, batch: None }).await {
             Err(ClientError::ConnectionLoss | ClientError::TimedOut { .. }) if locally => {
                 self.watches.lock().remove(kind, &path);
                 Ok(())

@@ -10,14 +10,15 @@ use std::sync::Arc;
 use tokio::io::AsyncWriteExt as _;
 use tokio::task::spawn_blocking;
 
-use super::connection::{framed, read_frame};
+use super::connection::{packet, read_frame};
 use super::ensemble_check::EnsembleCheck;
+use super::operations::body;
 use super::stream::Stream;
 use zkctl_gssapi::{Cause, ClientExchange, Initiator};
 use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::wire::opcode::{OpCode, xid};
 use zkctl_proto::wire::reply::ReplyHeader;
-use zkctl_proto::wire::request::{AuthPacket, RequestHeader};
+use zkctl_proto::wire::request::AuthPacket;
 
 type Respond = dyn Fn(&[u8]) -> Option<(Vec<u8>, Vec<u8>)> + Send + Sync;
 type Target = dyn Fn(&str) -> String + Send + Sync;
@@ -34,19 +35,10 @@ pub struct Authentication {
     pub ensemble: Option<EnsembleCheck>,
 }
 
-impl fmt::Debug for Authentication {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Authentication")
-    }
-}
-
 impl Authentication {
     pub(super) fn auth_bodies(&self) -> impl Iterator<Item = Vec<u8>> {
-        self.identities.iter().filter_map(|line| line.split_once(':')).map(|(scheme, auth)| {
-            let mut body = Vec::new();
-            AuthPacket { scheme, auth: auth.as_bytes() }.encode(&mut body);
-            body
-        })
+        let identities = self.identities.iter().filter_map(|line| line.split_once(':'));
+        identities.map(|(scheme, auth)| body(|out| AuthPacket { scheme, auth: auth.as_bytes() }.encode(out)))
     }
 
     /// For the load generator: begins the exchange that follows `done` others, and returns its first request. `None` after the last.
@@ -56,16 +48,12 @@ impl Authentication {
         server: SocketAddr,
     ) -> Result<Option<(Login, Vec<u8>)>, SaslError> {
         if let (Some(sasl), 0) = (&self.sasl, done) {
-            return Login::begin_at(sasl, server).map(Some);
+            let known = sasl.hosts.iter().find(|(address, _)| *address == server);
+            let host = known.map_or_else(|| server.ip().to_string(), |(_, host)| host.clone());
+            return Login::begin(sasl, &host, false).map(Some);
         }
-        let Some(body) = self.auth_bodies().nth(done - usize::from(self.sasl.is_some())) else {
-            return Ok(None);
-        };
-        let request = framed(|out| {
-            RequestHeader { xid: xid::AUTH, op: OpCode::Auth.wire() }.encode(out);
-            out.extend(body);
-        });
-        Ok(Some((Login::Identity, request)))
+        let body = self.auth_bodies().nth(done - usize::from(self.sasl.is_some()));
+        Ok(body.map(|body| (Login::Identity, packet(xid::AUTH, OpCode::Auth, &body))))
     }
 }
 
@@ -173,17 +161,8 @@ pub(super) enum Login {
     Identity,
 }
 
-impl fmt::Debug for Login {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Login")
-    }
-}
-
 fn request(token: &[u8]) -> Vec<u8> {
-    framed(|out| {
-        RequestHeader { xid: 0, op: OpCode::Sasl.wire() }.encode(out);
-        jute::put_buffer(out, token);
-    })
+    packet(0, OpCode::Sasl, &body(|out| jute::put_buffer(out, token)))
 }
 
 impl Login {
@@ -200,12 +179,6 @@ impl Login {
                 Ok((Login::Kerberos(Box::new(exchange)), request(&token)))
             }
         }
-    }
-
-    /// Like `begin`, for a connection of the load generator.
-    fn begin_at(sasl: &Sasl, server: SocketAddr) -> Result<(Login, Vec<u8>), SaslError> {
-        let known = sasl.hosts.iter().find(|(address, _)| *address == server);
-        Login::begin(sasl, &known.map_or_else(|| server.ip().to_string(), |(_, host)| host.clone()), false)
     }
 
     /// What it means that the server has closed the connection. It may do so instead of refusing a password.

@@ -12,7 +12,7 @@ use super::error::ClientError;
 use super::sasl::{Authentication, Sasl};
 use super::servers::ServerList;
 use super::stream::Tls;
-use super::watches::{Effect, SharedWatches};
+use super::watches::SharedWatches;
 use zkctl_proto::wire::connect::{PASSWORD_LEN, PROBE_MARK};
 use zkctl_proto::wire::opcode::OpCode;
 
@@ -178,17 +178,7 @@ impl Client {
     }
 
     pub(super) async fn send(&self, op: OpCode, body: Vec<u8>) -> Answer {
-        self.send_watching(op, body, None).await
-    }
-
-    /// Sends a request whose answer changes the watches on a path.
-    pub(super) async fn send_watching(
-        &self,
-        op: OpCode,
-        body: Vec<u8>,
-        effect: Option<(Effect, String)>,
-    ) -> Answer {
-        self.send_operation(Operation { op, body, effect, batch: None }).await
+        self.send_operation(Operation { op, body, effect: None, batch: None }).await
     }
 
     pub(super) async fn send_operation(&self, mut operation: Operation) -> Answer {

@@ -14,7 +14,6 @@ use zkctl_client::{
 };
 use zkctl_ops::base::durable;
 use zkctl_ops::base::failure::{Failure, exit};
-use zkctl_ops::features::Context;
 use zkctl_proto::text::Kind;
 
 /// How long the first connection may take. Later ones get `RECONNECT_TIMEOUT`, which outlasts an election.
@@ -91,11 +90,6 @@ pub async fn put_responsive_first(
         servers.rotate_left(at);
         break;
     }
-}
-
-pub async fn responsive_first(context: &Context, mut access: Access) -> Access {
-    put_responsive_first(&mut access.servers, access.tls.as_ref(), |text| context.note(text)).await;
-    access
 }
 
 /// A session.

@@ -33,6 +33,7 @@ pub fn is_digest_hash(text: &str) -> bool {
     STANDARD.decode(text).is_ok_and(|hash| HASH_BYTES.contains(&hash.len()))
 }
 
+#[derive(Default)]
 pub(super) struct Checks {
     lists_all: bool,
     findings: Vec<Finding>,
@@ -44,7 +45,7 @@ pub(super) struct Checks {
 
 impl Checks {
     pub(super) fn new(lists_all: bool) -> Checks {
-        Checks { lists_all, findings: Vec::new(), counts: BTreeMap::new(), ids: BTreeMap::new() }
+        Checks { lists_all, ..Checks::default() }
     }
 
     /// `kind` completes "and 3 more findings about".

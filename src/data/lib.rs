@@ -31,7 +31,7 @@ mod values;
 
 pub use access::{
     Access, Credentials, Servers, connect, credentials_line, failure as session_failure,
-    put_responsive_first, responsive_first, state_dir,
+    put_responsive_first, state_dir,
 };
 pub use apply::apply_audited;
 pub use checks::is_digest_hash;
@@ -39,7 +39,7 @@ pub use export::{export, export_to};
 pub use export_reader::reformat_export;
 pub use inspect::{Filter, diff, du, find};
 pub use location::{Location, znode_path};
-pub use open::{Reading, Selection, before_delete};
+pub use open::{Reading, Selection};
 pub use overlap::keep_apart;
 pub use plan::{Action, Plan, PlanOptions, plan, plan_deletion};
 pub use progress::counted;

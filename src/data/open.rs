@@ -40,6 +40,8 @@ pub struct Selection {
     /// The subtree of a database without `--path`; else its root.
     pub default_path: Option<String>,
     pub moment: Option<Moment>,
+    /// `--before-delete`.
+    pub before_delete: bool,
     /// `dataLogDir`, for a data directory.
     pub log_dir: Option<PathBuf>,
 }
@@ -48,7 +50,7 @@ impl Reading<'_> {
     /// A subtree on running servers.
     pub fn live(&self, servers: &Servers, top: &str) -> Result<Source, Failure> {
         let walk = Walk::new(&servers.client, top, self.detail, self.rate).map_err(failure)?;
-        let mut source = self.source("the ensemble", top, Input::Live(Box::new(walk)));
+        let mut source = Source::new(self, "the ensemble", top, Input::Live(Box::new(walk)));
         source.client = Some(servers.client.clone());
         Ok(source)
     }
@@ -57,6 +59,12 @@ impl Reading<'_> {
     pub async fn past(&self, top: &str, moment: Moment) -> Result<Source, Failure> {
         let (node, rebuilt) = of_ensemble(self.context, moment, self.rebuild).await?;
         self.rebuilt((rebuilt, Some(moment)), &node, top).await
+    }
+
+    /// A subtree as it was before the last deletion of its top began, from the files on the inventory's hosts.
+    pub async fn before_delete(&self, top: &str) -> Result<Source, Failure> {
+        let (node, (removal, rebuilt)) = before_removal_in_ensemble(self.context, top, self.rebuild).await?;
+        self.before(&removal, rebuilt, &node, top).await
     }
 
     async fn before(
@@ -76,15 +84,6 @@ impl Reading<'_> {
 
     /// A subtree of a backup, data directory, snapshot or export.
     pub async fn file(&self, file: &Path, selection: &Selection) -> Result<Source, Failure> {
-        self.file_at(file, selection, false).await
-    }
-
-    async fn file_at(
-        &self,
-        file: &Path,
-        selection: &Selection,
-        before_delete: bool,
-    ) -> Result<Source, Failure> {
         let name = name_of(file);
         let top = selection.path.as_deref().or(selection.default_path.as_deref()).unwrap_or("/");
         let failed = |why: String| Failure::new(exit::FAILED, format!("{name}: {why}"));
@@ -106,7 +105,9 @@ impl Reading<'_> {
                     return Err(failed("a txn log alone is not enough to rebuild the data tree".into())
                         .next("name its data directory"));
                 }
-                _ if selection.moment.is_some() || before_delete => return Err(only_one_moment(&name)),
+                _ if selection.moment.is_some() || selection.before_delete => {
+                    return Err(only_one_moment(&name));
+                }
                 FileKind::Snapshot => {
                     let (file, mut input, mut bytes) = (file.to_owned(), input, Vec::new());
                     input.read_to_end(&mut bytes).map_err(|error| failed(error.to_string()))?;
@@ -115,7 +116,7 @@ impl Reading<'_> {
                 FileKind::Other => return self.export(input, &name, selection.path.clone()).await,
             }
         };
-        if before_delete {
+        if selection.before_delete {
             let (removal, rebuilt) =
                 before_removal(&history, top, None, self.rebuild).await.map_err(failed)?;
             return self.before(&removal, rebuilt, &name, top).await;
@@ -151,7 +152,7 @@ impl Reading<'_> {
         let (znodes, ancestor_acls) = in_background(move || Ok(read()))
             .await?
             .map_err(|why| Failure::new(exit::FAILED, format!("{name} is not a complete snapshot: {why}")))?;
-        let mut source = self.source(name, top, Input::Database(znodes.into_iter()));
+        let mut source = Source::new(self, name, top, Input::Database(znodes.into_iter()));
         source.ancestor_acls = ancestor_acls;
         Ok(source)
     }
@@ -179,29 +180,11 @@ impl Reading<'_> {
         }
         let ancestor_acls = std::mem::take(&mut export.ancestor_acls);
         // What the export lacks was agreed to when it was made.
-        let mut source =
-            Reading { skips_unreadable: true, ..*self }.source(name, &top, Input::Export(export));
+        let reading = Reading { skips_unreadable: true, ..*self };
+        let mut source = Source::new(&reading, name, &top, Input::Export(export));
         source.ancestor_acls = ancestor_acls;
         Ok(source)
     }
-
-    fn source(&self, name: &str, top: &str, input: Input) -> Source {
-        Source::new(self.context, (name, top), input, self.skips_unreadable)
-    }
-}
-
-/// A subtree as it was before the last deletion of its top began: from a file, or else from the inventory's hosts.
-pub async fn before_delete(
-    reading: &Reading<'_>,
-    file: Option<(&Path, &Selection)>,
-    top: &str,
-) -> Result<Source, Failure> {
-    if let Some((file, selection)) = file {
-        return reading.file_at(file, selection, true).await;
-    }
-    let (node, (removal, rebuilt)) =
-        before_removal_in_ensemble(reading.context, top, reading.rebuild).await?;
-    reading.before(&removal, rebuilt, &node, top).await
 }
 
 fn unopened(name: &str, error: &io::Error) -> Failure {

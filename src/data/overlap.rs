@@ -4,40 +4,24 @@ use super::access::{Servers, failure};
 use super::plan::PlanOptions;
 use super::source::{Source, THROUGH_A_FILE};
 use zkctl_client::subtree::path::{is_below, relative};
-use zkctl_client::subtree::{Batch, zxid_after};
-use zkctl_client::{Client, ClientError};
+use zkctl_client::{Client, ClientError, advance_zxid};
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::base::finding::Finding;
 use zkctl_ops::features::Context;
-use zkctl_proto::wire::opcode::OpCode;
-use zkctl_proto::wire::reply::put_multi_end;
-use zkctl_proto::wire::request::{MultiOp, PathIntRequest};
 
 /// How often each side is asked whether they are one ensemble.
 const ROUNDS: usize = 6;
-
-/// Commits a txn that changes nothing. Returns a zxid that is at least the txn's.
-async fn tick(client: &Client) -> Result<i64, ClientError> {
-    let mut batch = Batch::default();
-    batch.push(OpCode::Multi, |out| {
-        MultiOp::Check(PathIntRequest { path: "/zookeeper", value: -1 }).encode(out);
-        put_multi_end(out);
-    });
-    let answers = client.send_batch(batch).await?;
-    answers.iter().next().transpose().map_err(ClientError::Server)?;
-    Ok(zxid_after(&answers))
-}
 
 /// One ensemble numbers the txns of both sessions in the order in which they are sent. Two do not, even if one was restored from the
 /// other, unless other clients' writes make their zxids overtake each other at every turn. Names and addresses cannot tell: there are
 /// aliases, proxies and tunnels.
 async fn are_one_ensemble(sides: [&Client; 2]) -> Result<bool, ClientError> {
-    let (first, mut last) = (tick(sides[0]).await?, tick(sides[0]).await?);
+    let (first, mut last) = (advance_zxid(sides[0]).await?, advance_zxid(sides[0]).await?);
     if last <= first {
         return Err(ClientError::Malformed("the server's zxid did not increase after a txn".into()));
     }
     for client in sides.into_iter().rev().cycle().take(2 * ROUNDS) {
-        let zxid = tick(client).await?;
+        let zxid = advance_zxid(client).await?;
         if zxid <= last {
             return Ok(false);
         }
@@ -76,7 +60,7 @@ pub async fn keep_apart(
         (true, false) => {
             context
                 .note(format!("note: the target {top} is inside the source, and is excluded from the copy"));
-            source.leave_out(top);
+            source.left_out = relative(&source.top, top).map(str::to_owned);
         }
     }
     Ok(())

@@ -16,7 +16,7 @@ use super::source::{Source, is_ephemeral, next_pair};
 use super::spool::{Phase, Spool, Stage};
 use super::values::value_diff;
 use zkctl_client::subtree::path::{absolute, is_below, relative};
-use zkctl_client::subtree::{DEFAULT_RATE, Hidden, Mode, Znode};
+use zkctl_client::subtree::{DEFAULT_RATE, Hidden, Mode, Znode, acl_buf};
 use zkctl_client::{AclItem, ClientError, CreateMode, ErrorCode, Stat};
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::base::finding::{Finding, Severity};
@@ -67,22 +67,19 @@ pub enum Action {
     Advance(i64),
 }
 
+#[derive(Default)]
 pub struct Plan {
-    /// Actions with their paths in the target.
-    pub listed: Vec<(Action, String)>,
+    /// Actions with their paths in the target, and how the value changes if the plan shows that.
+    pub listed: Vec<(Action, String, Option<String>)>,
     pub creates: u64,
     pub changes: u64,
     pub deletes: u64,
     pub advances: u64,
     pub unchanged: u64,
     pub notes: Vec<String>,
-    /// Each finding as one line.
-    pub warnings: Vec<String>,
     /// The unreadable paths of both sides that are left out.
     pub skipped: Vec<String>,
-    findings: Vec<Finding>,
-    /// By position in `listed`.
-    value_diffs: BTreeMap<usize, String>,
+    pub findings: Vec<Finding>,
     pub(super) top: String,
     pub(super) spool: Spool,
     pub(super) identity: IdentityNeed,
@@ -97,25 +94,10 @@ impl Plan {
         self.creates + self.changes + self.deletes + self.advances
     }
 
-    pub(super) fn add(&mut self, finding: Finding) {
-        self.warnings.push(finding.to_string());
-        self.findings.push(finding);
-    }
-
-    /// What the plan warns of.
-    pub fn findings(&self) -> &[Finding] {
-        &self.findings
-    }
-
     /// Why the plan cannot be applied.
     pub fn refusal(&self) -> Option<Failure> {
         let finding = self.findings.iter().find(|finding| finding.severity == Severity::Error)?;
         Some(finding.clone().into_failure(exit::FAILED).state("nothing was changed"))
-    }
-
-    /// How the value changes in the listed action at this position, if the plan shows values.
-    pub fn value_diff(&self, at: usize) -> Option<&str> {
-        self.value_diffs.get(&at).map(String::as_str)
     }
 }
 
@@ -151,6 +133,7 @@ struct Tally {
     replaced: Replaced,
 }
 
+#[derive(Default)]
 struct Planner {
     options: PlanOptions,
     /// The importer's schemes and names.
@@ -203,9 +186,10 @@ pub async fn plan(
             {
                 let what =
                     format!("nothing can be written, since {top} itself is an ephemeral or cannot be read");
-                planner
-                    .plan
-                    .add(Finding::error(what, "choose another target, or pass an identity that may read it"));
+                planner.plan.findings.push(Finding::error(
+                    what,
+                    "choose another target, or pass an identity that may read it",
+                ));
             }
             source.skip_below(either);
             target.skip_below(either);
@@ -217,7 +201,7 @@ pub async fn plan(
     planner.explain(source, reading.rate);
     let Planner { mut plan, checks, .. } = planner;
     plan.skipped = [source.skipped.as_slice(), &target.skipped].concat();
-    checks.finish(&servers.client).await?.into_iter().for_each(|finding| plan.add(finding));
+    plan.findings.extend(checks.finish(&servers.client).await?);
     Ok(plan)
 }
 
@@ -259,7 +243,7 @@ pub async fn plan_deletion(
     planner.leave(None)?;
     target.end();
     let Planner { mut plan, checks, .. } = planner;
-    checks.finish(&servers.client).await?.into_iter().for_each(|finding| plan.add(finding));
+    plan.findings.extend(checks.finish(&servers.client).await?);
     Ok(plan)
 }
 
@@ -286,36 +270,10 @@ fn is_working(acl: &[AclItem]) -> bool {
 
 impl Planner {
     fn new(top: &str, options: PlanOptions, identities: Vec<(String, String)>) -> Result<Planner, Failure> {
-        let plan = Plan {
-            listed: Vec::new(),
-            creates: 0,
-            changes: 0,
-            deletes: 0,
-            advances: 0,
-            unchanged: 0,
-            notes: Vec::new(),
-            warnings: Vec::new(),
-            skipped: Vec::new(),
-            findings: Vec::new(),
-            value_diffs: BTreeMap::new(),
-            top: top.into(),
-            spool: Spool::new(!options.is_dry_run)?,
-            identity: IdentityNeed::None,
-            saves_before_creates: false,
-            unreadable_deletion: None,
-        };
+        let plan = Plan { top: top.into(), spool: Spool::new(!options.is_dry_run)?, ..Plan::default() };
         let is_super = identities.iter().any(|(scheme, _)| scheme == "super");
-        let (tally, checks) = (Tally::default(), Checks::new(options.is_dry_run));
-        Ok(Planner {
-            options,
-            identities,
-            is_super,
-            frames: Vec::new(),
-            unclosed_ancestors: Vec::new(),
-            tally,
-            checks,
-            plan,
-        })
+        let checks = Checks::new(options.is_dry_run);
+        Ok(Planner { options, identities, is_super, checks, plan, ..Planner::default() })
     }
 
     /// Whether an ACL might keep the importer from reading or writing. It cannot know which entries match it.
@@ -355,10 +313,7 @@ impl Planner {
 
     /// With a need, the working ACL.
     fn encoded(&mut self, acl: &[AclItem], need: IdentityNeed) -> AclBuf {
-        let mut list = AclBuf::new();
-        for item in acl {
-            list.push(AclEntry { perms: item.perms, scheme: item.scheme.as_bytes(), id: item.id.as_bytes() });
-        }
+        let mut list = acl_buf(acl);
         if need != IdentityNeed::None {
             self.plan.identity = self.plan.identity.max(need);
             list.push(IMPORTER);
@@ -377,12 +332,9 @@ impl Planner {
         };
         *count += 1;
         if self.options.is_dry_run || *count <= LISTED_MAX {
-            if self.options.shows_values
-                || self.options.shows_changes && matches!(action, Action::Change { data: true, .. })
-            {
-                self.plan.value_diffs.insert(self.plan.listed.len(), value_diff(old, new));
-            }
-            self.plan.listed.push((action, path.into()));
+            let shows_value = self.options.shows_values
+                || self.options.shows_changes && matches!(action, Action::Change { data: true, .. });
+            self.plan.listed.push((action, path.into(), shows_value.then(|| value_diff(old, new))));
         }
     }
 
@@ -615,7 +567,9 @@ impl Planner {
         self.record(Action::Change { data, acl }, &path, values);
         if data {
             self.tally.replaced.add(&path, &wanted.stat, stat);
-            if let Some(diff) = self.plan.value_diffs.get_mut(&at).filter(|_| self.options.shows_changes) {
+            if let Some((.., Some(diff))) =
+                self.plan.listed.get_mut(at).filter(|_| self.options.shows_changes)
+            {
                 diff.insert_str(0, &diff_heading(&wanted.stat, stat));
             }
         }

@@ -1,10 +1,8 @@
 //! What `zkctl recover` adds to a copy from the past: a warning about the newer values that it replaces, and advice when it finds
 //! nothing.
 
-use std::sync::Arc;
-
 use super::progress::counted;
-use super::undo::OnlyProgress;
+use super::undo::only_progress;
 use zkctl_client::Stat;
 use zkctl_ops::base::advice::Advice;
 use zkctl_ops::base::failure::{Failure, exit};
@@ -74,9 +72,7 @@ pub async fn advise_recovery(context: &Context, top: &str, failure: Failure) -> 
     if failure.exit != exit::FAILED {
         return failure;
     }
-    let quiet =
-        Context { reporter: Arc::new(OnlyProgress(Arc::clone(&context.reporter))), ..context.clone() };
-    let Ok(overwrites) = last_overwrites(&quiet, top).await else { return failure };
+    let Ok(overwrites) = last_overwrites(&only_progress(context), top).await else { return failure };
     let mut advice = Advice::default();
     let mut text = String::from(match overwrites.is_empty() {
         true => {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::access::failure;
 use super::export_reader::Export;
+use super::open::Reading;
 use super::progress::Progress;
 use zkctl_client::subtree::path::{absolute, is_below, order, relative};
 use zkctl_client::subtree::{Hidden, Mode, Walk, Znode};
@@ -13,7 +14,6 @@ use zkctl_client::{AclItem, Client};
 use zkctl_ops::base::advice::{advice, zkctl};
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::base::finding::Finding;
-use zkctl_ops::features::Context;
 
 /// After this number of znodes, other tasks get a turn: pings and Ctrl-C.
 const ZNODES_PER_YIELD: u64 = 256;
@@ -46,7 +46,7 @@ pub struct Source {
     /// The descendants of this znode are left out.
     closed: Option<String>,
     /// This znode is left out, with its descendants.
-    left_out: Option<String>,
+    pub(super) left_out: Option<String>,
     /// Reading fails at this znode, because its copy would take the place of the source's top.
     pub(super) collides: Option<String>,
     count: u64,
@@ -54,17 +54,12 @@ pub struct Source {
 }
 
 impl Source {
-    pub(super) fn new(
-        context: &Context,
-        (name, top): (&str, &str),
-        input: Input,
-        skips_unreadable: bool,
-    ) -> Source {
+    pub(super) fn new(reading: &Reading<'_>, name: &str, top: &str, input: Input) -> Source {
         Source {
             name: name.into(),
             top: top.into(),
             skipped: Vec::new(),
-            skips_unreadable,
+            skips_unreadable: reading.skips_unreadable,
             client: None,
             has_protected: false,
             ancestor_acls: BTreeMap::new(),
@@ -74,7 +69,7 @@ impl Source {
             left_out: None,
             collides: None,
             count: 0,
-            progress: Progress::new(&context.reporter, top),
+            progress: Progress::new(&reading.context.reporter, top),
         }
     }
 
@@ -142,11 +137,6 @@ impl Source {
                 return Ok(Some(znode));
             }
         }
-    }
-
-    /// Leaves out the subtree at an absolute path, if that is below the top.
-    pub(crate) fn leave_out(&mut self, path: &str) {
-        self.left_out = relative(&self.top, path).filter(|rest| !rest.is_empty()).map(str::to_owned);
     }
 
     /// Leaves out the descendants of the znode that `next` has just returned.

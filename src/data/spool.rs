@@ -57,6 +57,7 @@ pub(super) struct Request {
     pub(super) body: Vec<u8>,
 }
 
+#[derive(Default)]
 pub(super) struct Spool {
     /// One for each phase; none for a plan that is only shown.
     files: Vec<BufWriter<File>>,

@@ -7,7 +7,6 @@ use std::fs::DirBuilder;
 use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use super::access::{Servers, random_hex, state_dir};
 use super::export::export;
@@ -19,7 +18,7 @@ use zkctl_ops::base::durable::{Access, PendingFile};
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::base::finding::Finding;
 use zkctl_ops::features::Context;
-use zkctl_ops::runner::event::{Event, Reporter};
+use zkctl_ops::runner::event::Event;
 
 const ADVICE: &str =
     "set XDG_STATE_HOME to save the undo file in another directory, or pass --no-undo to save none";
@@ -33,14 +32,8 @@ pub struct Undo {
 }
 
 /// Leaves out the notes and warnings of an export, which would seem to be about the plan.
-pub(super) struct OnlyProgress(pub(super) Arc<dyn Reporter>);
-
-impl Reporter for OnlyProgress {
-    fn report(&self, event: &Event<'_>) {
-        if matches!(event, Event::Working { .. } | Event::Done { .. }) {
-            self.0.report(event);
-        }
-    }
+pub(super) fn only_progress(context: &Context) -> Context {
+    context.reporting_only(|event| matches!(event, Event::Working { .. } | Event::Done { .. }))
 }
 
 fn create_file() -> io::Result<(PendingFile, PathBuf)> {
@@ -67,7 +60,7 @@ impl Undo {
         }
         let refuse = |plan: &mut Plan, why: &str, fix: &'static str| {
             let what = format!("{} cannot be saved for an undo: {why}", plan.top);
-            plan.add(match (is_required, is_dry_run) {
+            plan.findings.push(match (is_required, is_dry_run) {
                 (true, false) => Finding::error(what, fix),
                 (true, true) => Finding::warning(format!("the change will be refused, because {what}"), fix),
                 (false, _) => Finding::warning(what, fix),
@@ -87,8 +80,7 @@ impl Undo {
             Ok(created) => created,
             Err(why) => return refuse(plan, &why.to_string(), ADVICE),
         };
-        let reporter = Arc::new(OnlyProgress(Arc::clone(&reading.context.reporter)));
-        let context = &Context { reporter, ..reading.context.clone() };
+        let context = &only_progress(reading.context);
         let mut target = Reading { context, skips_unreadable: true, ..*reading }.live(servers, &plan.top)?;
         let name = file.display().to_string();
         match export(context, &mut target, pending.file(), &name).await {
@@ -102,7 +94,7 @@ impl Undo {
             let what = format!(
                 "the undo file lacks {count} that this client cannot read completely, such as {first}"
             );
-            plan.add(Finding::warning(
+            plan.findings.push(Finding::warning(
                 what,
                 "to save all znodes, pass an identity with READ and ADMIN permissions on them",
             ));

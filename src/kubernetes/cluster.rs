@@ -108,7 +108,8 @@ impl Kubernetes {
         Ok(Kubernetes { api: Api::of_this_pod()?, release: release.clone() })
     }
 
-    fn path(&self, group: &str, kind: &str, name: &str) -> String {
+    fn path(&self, kind: &str, name: &str) -> String {
+        let group = if kind == "statefulsets" { "apis/apps" } else { "api" };
         format!("/{group}/v1/namespaces/{}/{kind}/{name}", self.release.namespace)
     }
 
@@ -129,13 +130,7 @@ impl Kubernetes {
         streams: (Option<&mut dyn Read>, &mut dyn Write),
         silence: Duration,
     ) -> Result<(), String> {
-        exec::zkctl(
-            &self.api,
-            &self.path("api", "pods", &self.release.pod(ordinal)),
-            arguments,
-            streams,
-            silence,
-        )
+        exec::zkctl(&self.api, &self.path("pods", &self.release.pod(ordinal)), arguments, streams, silence)
     }
 }
 
@@ -145,11 +140,7 @@ impl Cluster for Kubernetes {
     }
 
     fn object(&self, kind: &str, name: &str) -> Result<Option<Value>, String> {
-        self.api.call(
-            "GET",
-            &self.path(if kind == "statefulsets" { "apis/apps" } else { "api" }, kind, name),
-            None,
-        )
+        self.api.call("GET", &self.path(kind, name), None)
     }
 
     fn set_replicas(&self, replicas: usize) -> Result<(), String> {
@@ -157,21 +148,17 @@ impl Cluster for Kubernetes {
         let scale = json!({
             "apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": { "name": name }, "spec": { "replicas": replicas },
         });
-        self.api
-            .call("PUT", &(self.path("apis/apps", "statefulsets", name) + "/scale"), Some(&scale))
-            .map(drop)
+        self.api.call("PUT", &(self.path("statefulsets", name) + "/scale"), Some(&scale)).map(drop)
     }
 
     fn delete_pod(&self, ordinal: usize, uid: &Value) -> Result<(), String> {
         let options = json!({ "apiVersion": "v1", "kind": "DeleteOptions", "preconditions": { "uid": uid } });
-        self.api
-            .call("DELETE", &self.path("api", "pods", &self.release.pod(ordinal)), Some(&options))
-            .map(drop)
+        self.api.call("DELETE", &self.path("pods", &self.release.pod(ordinal)), Some(&options)).map(drop)
     }
 
     fn record(&self) -> Result<Record, String> {
         let name = self.record_name();
-        let path = self.path("api", "configmaps", &name);
+        let path = self.path("configmaps", &name);
         let object = match self.api.call("GET", &path, None)? {
             // A Role can limit creation to one name only if that is in the URL, as with server-side apply.
             None => {
@@ -189,7 +176,7 @@ impl Cluster for Kubernetes {
         object["metadata"]["resourceVersion"] = json!(record.version);
         object["data"] = json!({ "ensemble.json": json!(record).to_string() });
         let name = self.record_name();
-        let replaced = self.api.call("PUT", &self.path("api", "configmaps", &name), Some(&object))?;
+        let replaced = self.api.call("PUT", &self.path("configmaps", &name), Some(&object))?;
         replaced.map(drop).ok_or_else(|| format!("ConfigMap {name} was deleted"))
     }
 
@@ -202,7 +189,7 @@ impl Cluster for Kubernetes {
         object["metadata"]["ownerReferences"] =
             json!([{ "apiVersion": "v1", "kind": "ConfigMap", "name": owner, "uid": uid }]);
         object["data"] = json!({ COMPARED: "yes" });
-        let path = self.path("api", "configmaps", &name) + "?fieldManager=zkctl&force=true";
+        let path = self.path("configmaps", &name) + "?fieldManager=zkctl&force=true";
         let made = self.api.call("PATCH", &path, Some(&object))?;
         made.map(drop).ok_or_else(|| format!("ConfigMap {name} cannot be created"))
     }

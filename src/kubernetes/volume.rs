@@ -104,11 +104,17 @@ pub(super) struct Volume<'a> {
     _lock: File,
 }
 
-pub(super) fn names_in(dir: &Path) -> io::Result<Vec<String>> {
-    match fs::read_dir(dir) {
-        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        entries => entries?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect(),
+/// `None` if the file does not exist.
+fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
     }
+}
+
+pub(super) fn names_in(dir: &Path) -> io::Result<Vec<String>> {
+    let entries = if_found(fs::read_dir(dir))?.into_iter().flatten();
+    entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
 }
 
 /// Whether a file holds a tree: a snapshot, or one from a leader that the next start installs.
@@ -169,10 +175,8 @@ impl<'a> Volume<'a> {
     }
 
     fn ticket_in(&self, dir: &str) -> io::Result<Option<Ticket>> {
-        match fs::read(self.path(dir).join(TICKET)) {
-            Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
-            bytes => Ok(Some(serde_json::from_slice(&bytes?)?)),
-        }
+        let Some(bytes) = if_found(fs::read(self.path(dir).join(TICKET)))? else { return Ok(None) };
+        Ok(Some(serde_json::from_slice(&bytes)?))
     }
 
     /// The ticket that waits for its decision.
@@ -289,10 +293,7 @@ impl<'a> Volume<'a> {
 
     /// The id in `myid`, as it is written there.
     pub(super) fn my_id(&self) -> io::Result<Option<String>> {
-        match read_config(self.path("myid")) {
-            Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
-            text => Ok(Some(text?.trim().to_owned())),
-        }
+        Ok(if_found(read_config(self.path("myid")))?.map(|text| text.trim().to_owned()))
     }
 
     pub(super) fn write_my_id(&self, id: &str) -> io::Result<()> {
@@ -373,10 +374,7 @@ impl<'a> Volume<'a> {
             write_durably(&self.path(FIRST_MEMBERS), members.to_dynamic_text().as_bytes())?;
             remove(&founded)?;
         }
-        let text = match read_config(self.path(FIRST_MEMBERS)) {
-            Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
-            text => text?,
-        };
+        let Some(text) = if_found(read_config(self.path(FIRST_MEMBERS)))? else { return Ok(None) };
         // A server that runs is not held if the ConfigMap is deleted.
         self.admit()?;
         let list =

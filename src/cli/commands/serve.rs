@@ -99,13 +99,13 @@ impl Run for Serve {
             }
             Err(why) => return refuse(zkctl_runtime::exit_code::CONFIG, &why),
         };
-        run_server(&ServeOptions { config, log_dir: self.log_dir, defines, run_dir }, record)
+        exit_code(serve(&ServeOptions { config, log_dir: self.log_dir, defines, run_dir }, Arc::new(record)))
     }
 }
 
 /// Runs a server that has no state file. Returns the exit code.
 pub(super) fn serve_unrecorded(options: &ServeOptions) -> u8 {
-    run_server(options, StateFile { file: None, unit: None })
+    exit_code(serve(options, Arc::new(StateFile { file: None, unit: None })))
 }
 
 /// Runs a server whose zoo.cfg, data and control socket are in a temporary directory.
@@ -139,10 +139,6 @@ async fn print_when_serving(address: SocketAddr) {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     out(&format!("{address}\n"));
-}
-
-fn run_server(options: &ServeOptions, record: StateFile) -> u8 {
-    exit_code(serve(options, Arc::new(record)))
 }
 
 /// Prints why a server has failed.

@@ -34,7 +34,7 @@ pub(super) async fn summarize(
 ) -> (String, u8) {
     let (mut rows, mut objects, mut worst) = (Vec::new(), Vec::new(), 0);
     for file in inventories {
-        let context = with_known_inventory(Context { argument: Some(file.clone()), ..context.clone() });
+        let context = Context { argument: Some(file.clone()), ..with_known_inventory(context) };
         let Summary { cluster, line, mut json, exit } = examine(&context).await.unwrap_or_else(|failure| {
             screen.print_error(&failure);
             let line = format!("error: {}", failure.what.lines().next().unwrap_or_default());

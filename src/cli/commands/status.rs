@@ -71,7 +71,7 @@ impl Status {
     async fn show_one(&self, context: &Context, nodes: &[String], screen: Screen) -> Result<u8, Failure> {
         let direct = self.client.only_with_server(context, nodes)?;
         let context = if self.watch && direct.is_none() {
-            with_known_inventory(context.settled()?)
+            with_known_inventory(&context.settled()?)
         } else {
             context.clone()
         };

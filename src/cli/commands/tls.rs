@@ -130,9 +130,9 @@ async fn check(context: &Context, screen: Screen) -> Result<u8, Failure> {
         return Ok(code);
     }
     for PlainHost { host, connections, nodes } in &hosts {
-        let plural = if *connections == 1 { "" } else { "s" };
+        let connections = zkctl_data::counted(*connections as u64, "connection");
         let nodes: Vec<&str> = nodes.iter().map(String::as_str).collect();
-        out(&format!("{host}: {connections} connection{plural} without TLS, to {}\n", nodes.join(", ")));
+        out(&format!("{host}: {connections} without TLS, to {}\n", nodes.join(", ")));
     }
     if hosts.is_empty() && code == 0 {
         out("all currently connected clients use TLS\n");

@@ -36,10 +36,6 @@ fn usage(what: impl Into<String>) -> Failure {
     Failure::new(exit::USAGE, what)
 }
 
-fn named_twice() -> Failure {
-    usage("--server cannot be used with an inventory or its nodes").next("leave out one of them")
-}
-
 fn variable() -> Option<String> {
     std::env::var_os(VARIABLE).filter(|text| !text.is_empty()).map(|text| text.to_string_lossy().into_owned())
 }
@@ -73,7 +69,7 @@ impl ClientFlags {
         let identities = self.auth.iter().filter(|text| !text.is_empty()).map(|text| identity(text));
         Ok(Login {
             tls: self.tls.load().map_err(usage)?,
-            sasl: self.sasl.load().map_err(usage)?.map(|sasl| (self.sasl.name(), sasl)),
+            sasl: self.sasl.load().map_err(usage)?.map(|sasl| (self.sasl.user.clone(), sasl)),
             identities: identities
                 .collect::<Result<_, _>>()
                 .map_err(|why| usage(format!("--auth: {why}")))?,
@@ -88,7 +84,10 @@ impl ClientFlags {
     /// `is_named` says whether the command line names an inventory or its nodes.
     fn unless_inventory(&self, is_named: bool) -> Result<Option<ServerList>, Failure> {
         match &self.server {
-            Some(_) if is_named => Err(named_twice()),
+            Some(_) if is_named => {
+                Err(usage("--server cannot be used with an inventory or its nodes")
+                    .next("leave out one of them"))
+            }
             Some(list) => Ok(Some(list.clone())),
             None if variable().is_none() || is_named || !default_inventory::lacks_default_inventory() => {
                 Ok(None)

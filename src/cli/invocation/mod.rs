@@ -20,7 +20,7 @@ use clap::{ArgMatches, FromArgMatches as _};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::cli::output::progress::{Plans, Progress};
+use crate::cli::output::progress::{Progress, shows_plans};
 use crate::cli::output::prompt::Prompt;
 use crate::cli::output::terminal::LoginTerminal;
 use crate::cli::output::{Screen, can_redraw, err, error_json, out, paint, plan, print_json, status};
@@ -214,7 +214,7 @@ impl Invocation {
             return Err(Failure::new(exit::USAGE, what)
                 .next("run the command once for each inventory; only `status` and `check` take several"));
         }
-        let plans = Plans::of(dry_run, *quiet, Prompt::can_ask(*yes));
+        let plans = shows_plans(dry_run, *quiet, Prompt::can_ask(*yes));
         let mut progress = Progress::new(*quiet, self.screen.terminal_err, self.screen.colour_err, plans);
         progress.names_inventory = self.names_inventory;
         let progress = Arc::new(progress);
@@ -315,7 +315,7 @@ impl Invocation {
             return if dry.exit_code && !plan.is_empty() { exit::PENDING } else { 0 };
         }
         if let Some(status) = status.as_ref().filter(|_| !screen.json) {
-            status::print(status, &[], false, screen.colour_out);
+            out(&status::for_stdout(status, &[], false, screen.colour_out));
         }
         if let Some(failure) = features::left_over(plan) {
             return screen.print_error(&failure);

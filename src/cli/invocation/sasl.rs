@@ -21,7 +21,7 @@ use zkctl_proto::text::Kind;
 pub(crate) struct SaslUser {
     /// Authenticate as this SASL user (DIGEST-MD5); the password is in ZKCTL_PASSWORD or --password-file
     #[arg(long, value_name = "NAME")]
-    user: Option<String>,
+    pub(super) user: Option<String>,
     /// A file that contains the password for --user
     #[arg(long, value_name = "FILE", requires = "user")]
     password_file: Option<PathBuf>,
@@ -56,11 +56,6 @@ impl SaslUser {
 
     pub(crate) fn is_given(&self) -> bool {
         self.user.is_some() || self.kerberos.is_asked_for()
-    }
-
-    /// The name that `--user` gives.
-    pub(crate) fn name(&self) -> Option<String> {
-        self.user.clone()
     }
 
     /// The user's name and authentication at the servers of an inventory; `loaded` is from `load`. If the inventory has `kerberos`, the

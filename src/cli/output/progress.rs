@@ -1,7 +1,7 @@
 //! Events as they happen: a line per node that redraws itself on a terminal. A pipe gets one line per node and step.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
@@ -15,26 +15,9 @@ use zkctl_ops::runner::event::{Event, Reporter};
 /// The least time between two lines in a pipe about one node's unfinished work.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Where plans are shown.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Plans {
-    /// On stderr: before a question always, else unless quiet.
-    Here,
-    /// Plans are the command's result, on stdout.
-    Elsewhere,
-    /// Nowhere.
-    Silent,
-}
-
-impl Plans {
-    /// A plan is always shown before a question about it.
-    pub(crate) fn of(dry_run: bool, quiet: bool, asks: bool) -> Plans {
-        match (dry_run, quiet && !asks) {
-            (true, _) => Plans::Elsewhere,
-            (false, true) => Plans::Silent,
-            (false, false) => Plans::Here,
-        }
-    }
+/// Whether plans are shown on stderr, as they always are before a question. That of a dry run is its result, on stdout.
+pub(crate) fn shows_plans(dry_run: bool, quiet: bool, asks: bool) -> bool {
+    !dry_run && (asks || !quiet)
 }
 
 /// Shows events on stderr.
@@ -42,7 +25,7 @@ pub(crate) struct Progress {
     pub(crate) names_inventory: bool,
     quiet: bool,
     colour: bool,
-    plans: Plans,
+    shows_plans: bool,
     live: Option<Live>,
     log: Mutex<WorkLog>,
     /// During a prompt, the lines to print after it.
@@ -89,13 +72,13 @@ impl WorkLog {
 }
 
 impl Progress {
-    pub(crate) fn new(quiet: bool, terminal: bool, colour: bool, plans: Plans) -> Progress {
+    pub(crate) fn new(quiet: bool, terminal: bool, colour: bool, shows_plans: bool) -> Progress {
         let live = (terminal && !quiet).then(|| Live { multi: MultiProgress::new(), bars: Mutex::default() });
         Progress {
             names_inventory: true,
             quiet,
             colour,
-            plans,
+            shows_plans,
             live,
             log: Mutex::default(),
             held: Mutex::default(),
@@ -174,7 +157,7 @@ impl Reporter for Progress {
                 // Without a step, what is left to do is printed later, as the command's error.
                 let follows = plan.is_empty() && !plan.verdict.refuses() && !plan.later.is_empty();
                 let text = plan::plan(plan, self.colour);
-                if self.plans == Plans::Here && !follows && !text.is_empty() {
+                if self.shows_plans && !follows && !text.is_empty() {
                     self.line(text.trim_end());
                 }
             }
@@ -198,19 +181,8 @@ impl Reporter for Progress {
 }
 
 /// The context for a command that has already named its inventory, and reads it again.
-pub(crate) fn with_known_inventory(mut context: Context) -> Context {
-    context.reporter = Arc::new(KnownInventory(context.reporter));
-    context
-}
-
-struct KnownInventory(Arc<dyn Reporter>);
-
-impl Reporter for KnownInventory {
-    fn report(&self, event: &Event<'_>) {
-        if !matches!(event, Event::Inventory { .. }) {
-            self.0.report(event);
-        }
-    }
+pub(crate) fn with_known_inventory(context: &Context) -> Context {
+    context.reporting_only(|event| !matches!(event, Event::Inventory { .. }))
 }
 
 #[cfg(test)]
@@ -219,10 +191,10 @@ mod tests {
 
     #[test]
     fn a_plan_is_shown_before_every_question() {
-        assert_eq!(Plans::of(false, true, true), Plans::Here);
-        assert_eq!(Plans::of(false, false, false), Plans::Here);
-        assert_eq!(Plans::of(false, true, false), Plans::Silent);
-        assert_eq!(Plans::of(true, false, true), Plans::Elsewhere);
+        assert!(shows_plans(false, true, true));
+        assert!(shows_plans(false, false, false));
+        assert!(!shows_plans(false, true, false));
+        assert!(!shows_plans(true, false, true));
     }
 
     #[test]

@@ -5,17 +5,11 @@ use std::collections::BTreeMap;
 use comfy_table::{Cell, CellAlignment, Color, Table};
 use serde::Serialize;
 
-use super::streams::out;
 use zkctl_ops::features::Builds;
 use zkctl_ops::planner::status::{Health, NodeState, Row, Status, TlsStates, duration};
 use zkctl_proto::text::escape_control;
 
-/// Prints the table, as wide as the terminal allows.
-pub(crate) fn print(status: &Status, notes: &[String], wide: bool, colour: bool) {
-    out(&for_stdout(status, notes, wide, colour));
-}
-
-/// What `print` prints.
+/// The table, as wide as the terminal allows.
 pub(crate) fn for_stdout(status: &Status, notes: &[String], wide: bool, colour: bool) -> String {
     text(status, notes, wide, colour, Table::new().width())
 }

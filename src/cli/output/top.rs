@@ -150,7 +150,7 @@ impl Layout {
     pub(crate) fn lines(&self, view: &Value, room: Option<(usize, usize)>, colour: bool) -> Vec<String> {
         let view = self.sorted(view.clone());
         let width = room.map(|(width, _)| width);
-        let clip = |line: &str| cut(line.trim_end(), width.unwrap_or(usize::MAX));
+        let clip = |line: &str| truncate_str(line.trim_end(), width.unwrap_or(usize::MAX), "…").into_owned();
         let mut lines: Vec<String> = summary(&view).iter().map(|line| clip(line)).collect();
         let rows = |list: &List| view[list.parts().0].as_array().map_or(&[][..], Vec::as_slice);
         let wanted: Vec<usize> = self.lists().iter().map(|list| rows(list).len()).collect();
@@ -219,23 +219,15 @@ impl Layout {
     }
 }
 
-/// The text in at most `width` columns of a terminal, where Chinese characters take two. `…` marks what is cut off.
-fn cut(text: &str, width: usize) -> String {
-    if measure_text_width(text) <= width {
-        text.to_owned()
-    } else {
-        truncate_str(text, width, "…").into_owned()
-    }
-}
-
-/// Like `cut`, but keeps both ends: names often differ only in the number at their end.
+/// The text in at most `width` columns of a terminal, where Chinese characters take two. `…` marks what is cut off. Both ends are
+/// kept: names often differ only in the number at their end.
 fn cut_middle(text: &str, width: usize) -> String {
     if measure_text_width(text) <= width {
         return text.to_owned();
     }
     let mut ends = text.char_indices().map(|(at, _)| &text[at..]);
     let end = ends.find(|end| measure_text_width(end) <= width / 2).unwrap_or_default();
-    cut(text, (width - measure_text_width(end)).max(1)) + end
+    truncate_str(text, (width - measure_text_width(end)).max(1), "…").into_owned() + end
 }
 
 /// Divides `room` rows among lists. What a short one does not need goes to the others.

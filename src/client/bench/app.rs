@@ -4,7 +4,8 @@
 //! A session depends on nothing that an earlier one has left, so a lost connection causes no later errors.
 
 use super::connection::{Connection, Kind};
-use super::requests::{Templates, close, creates_dir, framed, key_path, value};
+use super::requests::{Templates, close, creates_dir, key_path, value};
+use crate::connection::put_request;
 use zkctl_proto::wire::acl::AclList;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::reply::put_multi_end;
@@ -96,14 +97,14 @@ impl App {
     fn register(&self, connection: &mut Connection, at: u64) {
         let (xid, path) = (connection.begin(Kind::Write, at), format!("{}/worker-", self.members));
         let request = self.create(&path, EPHEMERAL_SEQUENTIAL);
-        framed(&mut connection.out, xid, OpCode::Create, |out| request.encode(out));
+        put_request(&mut connection.out, xid, OpCode::Create, |out| request.encode(out));
     }
 
     /// Creates this round's tasks and deletes an earlier round's. The last rounds only delete, and leave the queue empty.
     fn exchange_tasks(&self, queue: &str, round: u64, connection: &mut Connection, at: u64) {
         let (xid, first) = (connection.begin(Kind::Write, at), connection.created);
         let tasks = |round: u64| (0..TASKS).map(move |task| key_path(queue, first + round * TASKS + task));
-        framed(&mut connection.out, xid, OpCode::Multi, |out| {
+        put_request(&mut connection.out, xid, OpCode::Multi, |out| {
             for path in tasks(round).filter(|_| round + TASK_ROUNDS < ROUNDS) {
                 MultiOp::Create(OpCode::Create, self.create(&path, 0)).encode(out);
             }
@@ -118,7 +119,7 @@ impl App {
 /// Asks for a znode's children, and watches them.
 fn list(connection: &mut Connection, at: u64, path: &str) {
     let xid = connection.begin(Kind::Read, at);
-    framed(&mut connection.out, xid, OpCode::GetChildren, |out| {
+    put_request(&mut connection.out, xid, OpCode::GetChildren, |out| {
         WatchedRequest { path, watch: true }.encode(out)
     });
 }

@@ -13,7 +13,6 @@ use zkctl_proto::jute;
 use zkctl_proto::wire::connect::ConnectResponse;
 use zkctl_proto::wire::frame;
 
-pub(super) const SESSION_MS: i32 = 30_000;
 /// Upper limit for the length of the answer to a handshake.
 const HANDSHAKE_BYTES_MAX: usize = 1024;
 
@@ -54,7 +53,6 @@ enum State {
     Open(Socket<TcpStream>),
 }
 
-#[derive(Debug)]
 pub(super) struct Connection {
     state: State,
     pub(super) server: SocketAddr,
@@ -184,7 +182,7 @@ impl Connection {
             {
                 self.state = State::Opening(stream, Vec::new());
             }
-            self.out.extend_from_slice(&handshake(SESSION_MS));
+            self.out.extend_from_slice(&handshake());
         }
         self.blocked = false;
         self.flush()

@@ -3,7 +3,7 @@
 //! To save CPU time, all replies that arrive in one read share one reading of the clock, and all requests of one turn
 //! of the loop are sent with one write per connection.
 
-use super::app::App;
+use super::app::{self, App};
 use super::connection::{Connection, InFlight, Kind, Received};
 use super::fan_out::{FanOut, Next};
 use super::replies::Head;
@@ -89,6 +89,7 @@ impl<'a> Load<'a> {
         servers: &[SocketAddr],
         root: &str,
         authentication: &crate::Authentication,
+        app: Option<App>,
     ) -> Result<Load<'a>, BenchError> {
         let poll = Poll::new()?;
         let timer = Timer::new(&poll, TIMER)?;
@@ -98,7 +99,7 @@ impl<'a> Load<'a> {
         Ok(Load {
             options,
             templates: Templates::new(options, root),
-            app: None,
+            app,
             poll,
             timer,
             connections: connections.collect(),
@@ -121,10 +122,6 @@ impl<'a> Load<'a> {
             used: Usage::default(),
             buffer: vec![0; BUFFER_BYTES],
         })
-    }
-
-    pub(super) fn with_app(self, app: Option<App>) -> Load<'a> {
-        Load { app, ..self }
     }
 
     /// Whether a session has asked to be closed, so that it sends nothing more and a new one follows it.
@@ -195,7 +192,8 @@ impl<'a> Load<'a> {
                 match waiting {
                     None => {
                         let used = Usage::read(self.options)?.since(&self.first_usage);
-                        self.opening = Opening::new(now, &used);
+                        self.opening =
+                            Opening { seconds: now as f64 / 1e9, servers_seconds: used.of_servers() };
                         self.enter(Phase::WarmUp, now, now + self.options.warm_up.as_nanos() as u64);
                         self.left = u64::MAX;
                         self.next_due = now;
@@ -271,7 +269,8 @@ impl<'a> Load<'a> {
         used.count_memory(&self.first_usage)?;
         let seconds = (now - self.measuring_since) as f64 / 1e9;
         self.counted.end(now);
-        Ok(BenchReport::new(self.options, &self.counted, self.opening, seconds, &used))
+        let report = BenchReport::new(self.options, &self.counted, self.opening, seconds, &used);
+        Ok(if self.app.is_some() { BenchReport { mix: app::NAME, ..report } } else { report })
     }
 
     /// Waits for the answers to all requests in flight, so that the servers are idle when the run ends.

@@ -260,30 +260,19 @@ pub fn run(options: &BenchOptions) -> Result<BenchReport, BenchError> {
 /// Like `run`. With `sasl`, each session authenticates before its first request.
 #[doc(hidden)]
 pub fn run_as(options: &BenchOptions, sasl: Option<&Sasl>) -> Result<BenchReport, BenchError> {
-    run_load(options, &Authentication { sasl: sasl.cloned(), ..Authentication::default() }, false)
+    run_authenticated(options, &Authentication { sasl: sasl.cloned(), ..Authentication::default() }, false)
 }
 
 /// Like `run_as`, with the requests of an application instead of `options.mix`: multis of small creates and deletes, child
 /// lists, watches, and sessions that come and go.
 #[doc(hidden)]
 pub fn run_app(options: &BenchOptions, sasl: Option<&Sasl>) -> Result<BenchReport, BenchError> {
+    let options = &BenchOptions { mix: Mix::Mixed, ..options.clone() };
     run_authenticated(options, &Authentication { sasl: sasl.cloned(), ..Authentication::default() }, true)
 }
 
-/// Like `run_as` or `run_app`, with identities for `addauth` too.
+/// Like `run_as` or `run_app`, with identities for `addauth` too. `is_app` needs `Mix::Mixed`.
 pub fn run_authenticated(
-    options: &BenchOptions,
-    authentication: &Authentication,
-    is_app: bool,
-) -> Result<BenchReport, BenchError> {
-    if !is_app {
-        return run_load(options, authentication, false);
-    }
-    let report = run_load(&BenchOptions { mix: Mix::Mixed, ..options.clone() }, authentication, true)?;
-    Ok(BenchReport { mix: app::NAME, ..report })
-}
-
-fn run_load(
     options: &BenchOptions,
     authentication: &Authentication,
     is_app: bool,
@@ -294,8 +283,8 @@ fn run_load(
         let root = "/zkctl-bench-null";
         let server = NullServer::start(options.value_bytes, options.mix == Mix::Watch)?;
         let servers = [server.address];
-        let report = Load::new(options, &servers, root, &Authentication::default())
-            .and_then(|load| load.with_app(app(root)).run());
+        let report =
+            Load::new(options, &servers, root, &Authentication::default(), app(root)).and_then(Load::run);
         server.stop();
         return report;
     }
@@ -303,8 +292,8 @@ fn run_load(
     let subtree = Subtree::make(options, &servers, authentication)?;
     let app = app(&subtree.root);
     let parents = app.iter().try_for_each(|app| subtree.add(app.parents()));
-    let report = parents
-        .and_then(|()| Load::new(options, &servers, &subtree.root, authentication)?.with_app(app).run());
+    let report =
+        parents.and_then(|()| Load::new(options, &servers, &subtree.root, authentication, app)?.run());
     let removed = if options.keep { Ok(()) } else { subtree.remove() };
     let report = report?;
     removed.map(|()| report)

@@ -6,8 +6,6 @@ use mio::{Events, Interest, Poll, Token, Waker};
 use std::collections::HashMap;
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use zkctl_proto::jute;
 use zkctl_proto::wire::connect::{ConnectResponse, PASSWORD_LEN};
@@ -24,8 +22,8 @@ const FRAME_BYTES_MAX: usize = 64 << 20;
 #[derive(Debug)]
 pub(super) struct NullServer {
     pub(super) address: SocketAddr,
-    over: Arc<AtomicBool>,
-    waker: Arc<Waker>,
+    /// Ends the thread.
+    waker: Waker,
     thread: JoinHandle<()>,
 }
 
@@ -36,20 +34,16 @@ impl NullServer {
         let address = listener.local_addr()?;
         let poll = Poll::new()?;
         poll.registry().register(&mut listener, LISTENER, Interest::READABLE)?;
-        let waker = Arc::new(Waker::new(poll.registry(), WAKER)?);
-        let over = Arc::new(AtomicBool::new(false));
-        let stop = Arc::clone(&over);
+        let waker = Waker::new(poll.registry(), WAKER)?;
         let thread = std::thread::Builder::new().name("null-server".into()).spawn(move || {
             let (clients, answers) = (HashMap::new(), Answers::new(value_bytes, notifies));
-            let mut server = Loop { poll, listener, clients, next: 0, answers };
-            while !stop.load(Ordering::Relaxed) && server.turn().is_ok() {}
+            let _ = Loop { poll, listener, clients, next: 0, answers }.run();
         })?;
-        Ok(NullServer { address, over, waker, thread })
+        Ok(NullServer { address, waker, thread })
     }
 
     /// Stops the server and waits for its thread.
     pub(super) fn stop(self) {
-        self.over.store(true, Ordering::Relaxed);
         let _ = self.waker.wake();
         let _ = self.thread.join();
     }
@@ -118,24 +112,25 @@ struct Loop {
 }
 
 impl Loop {
-    fn turn(&mut self) -> io::Result<()> {
+    fn run(mut self) -> io::Result<()> {
         let mut events = Events::with_capacity(1024);
-        self.poll.poll(&mut events, None)?;
-        for event in &events {
-            match event.token() {
-                LISTENER => self.accept()?,
-                WAKER => {}
-                Token(token) => {
-                    let Some(client) = self.clients.get_mut(&token) else { continue };
-                    if serve(client, &self.answers).is_err() {
-                        self.clients.remove(&token);
-                    } else if std::mem::take(&mut client.changed) {
-                        self.notify();
+        loop {
+            self.poll.poll(&mut events, None)?;
+            for event in &events {
+                match event.token() {
+                    LISTENER => self.accept()?,
+                    WAKER => return Ok(()),
+                    Token(token) => {
+                        let Some(client) = self.clients.get_mut(&token) else { continue };
+                        if serve(client, &self.answers).is_err() {
+                            self.clients.remove(&token);
+                        } else if std::mem::take(&mut client.changed) {
+                            self.notify();
+                        }
                     }
                 }
             }
         }
-        Ok(())
     }
 
     fn notify(&mut self) {

@@ -89,16 +89,7 @@ pub(super) struct Usage {
     generator: f64,
     /// CPU seconds of this process: of the generator, and of the null server if it runs.
     process: f64,
-    servers: Vec<Used>,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Used {
-    pid: u32,
-    seconds: f64,
-    resident_kib: u64,
-    /// Growth of resident memory since the first session was opened.
-    grown_kib: u64,
+    servers: Vec<ServerUsage>,
 }
 
 impl Usage {
@@ -108,7 +99,7 @@ impl Usage {
             let failed = |error| BenchError::Process { pid, error };
             let seconds = usage::process_seconds(pid).map_err(failed)?;
             let resident_kib = usage::resident_kib(pid).map_err(failed)?;
-            Ok(Used { pid, seconds, resident_kib, grown_kib: 0 })
+            Ok(ServerUsage { pid, seconds, per_100k: 0.0, resident_kib, grown_kib: 0 })
         };
         let (generator, process) = (usage::this_thread_seconds(), usage::this_process_seconds());
         let servers = options.server_pids.iter().map(server).collect::<Result<_, BenchError>>()?;
@@ -122,7 +113,7 @@ impl Usage {
             generator: self.generator - before.generator,
             process: self.process - before.process,
             servers: servers
-                .map(|(now, then)| Used { seconds: now.seconds - then.seconds, ..*now })
+                .map(|(now, then)| ServerUsage { seconds: now.seconds - then.seconds, ..*now })
                 .collect(),
         }
     }
@@ -147,7 +138,7 @@ impl Usage {
         Ok(())
     }
 
-    fn of_servers(&self) -> f64 {
+    pub(super) fn of_servers(&self) -> f64 {
         self.servers.iter().map(|server| server.seconds).sum()
     }
 }
@@ -190,13 +181,6 @@ pub struct Opening {
     pub seconds: f64,
     /// CPU seconds of the processes in `BenchOptions::server_pids`.
     pub servers_seconds: f64,
-}
-
-impl Opening {
-    /// `took` is in nanoseconds.
-    pub(super) fn new(took: u64, used: &Usage) -> Opening {
-        Opening { seconds: took as f64 / 1e9, servers_seconds: used.of_servers() }
-    }
 }
 
 /// What a server's process used while measuring.
@@ -269,10 +253,7 @@ impl BenchReport {
         all.add(&counted.writes).unwrap_or_else(|e| unreachable!("histograms of one kind: {e}"));
         let operations = all.len();
         let per_100k = |cpu: f64| if operations == 0 { 0.0 } else { cpu * 1e5 / operations as f64 };
-        let server = |&Used { pid, seconds, resident_kib, grown_kib }: &Used| {
-            let per_100k = per_100k(seconds);
-            ServerUsage { pid, seconds, per_100k, resident_kib, grown_kib }
-        };
+        let server = |server: &ServerUsage| ServerUsage { per_100k: per_100k(server.seconds), ..*server };
         let servers: Vec<_> = used.servers.iter().map(server).collect();
         BenchReport {
             mix: options.mix.name(),
@@ -451,9 +432,10 @@ mod tests {
         counted.lost(3);
         counted.end(130_000_000);
         let options = BenchOptions { mix: Mix::Mixed, ..BenchOptions::default() };
-        let server = |pid, seconds| Used { pid, seconds, resident_kib: 9000, grown_kib: 1000 };
+        let server =
+            |pid, seconds| ServerUsage { pid, seconds, per_100k: 0.0, resident_kib: 9000, grown_kib: 1000 };
         let used = Usage { generator: 0.01, process: 0.01, servers: vec![server(7, 0.5), server(8, 0.25)] };
-        BenchReport::new(&options, &counted, Opening::new(1_000_000, &used), 2.0, &used)
+        BenchReport::new(&options, &counted, Opening::default(), 2.0, &used)
     }
 
     #[test]

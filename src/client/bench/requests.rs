@@ -2,17 +2,17 @@
 //! the key are filled in.
 
 use super::BenchOptions;
+use crate::connection::{Identity, put_request};
 use zkctl_proto::wire::acl::AclList;
-use zkctl_proto::wire::connect::ConnectRequest;
-use zkctl_proto::wire::frame;
 use zkctl_proto::wire::opcode::{OpCode, xid};
-use zkctl_proto::wire::request::{CreateRequest, RequestHeader, SetDataRequest, WatchedRequest};
+use zkctl_proto::wire::request::{CreateRequest, SetDataRequest, WatchedRequest};
 
 /// Number of digits that a key has in a path. A key is the number of a znode.
 const DIGITS: usize = 9;
 pub(super) const KEYS_MAX: u64 = 10u64.pow(DIGITS as u32);
 /// Offset of the xid in a frame, after the length.
 const XID_AT: usize = 4;
+const SESSION_MS: i32 = 30_000;
 
 /// Path of the znode with this key below `dir`.
 pub(super) fn key_path(dir: &str, key: u64) -> String {
@@ -29,33 +29,17 @@ pub(super) fn creates_dir(root: &str, connection: usize) -> String {
     format!("{root}/made-{connection:05}")
 }
 
-/// Appends a request as a frame: the header, and the body that `body` writes.
-pub(super) fn framed(out: &mut Vec<u8>, request_xid: i32, op: OpCode, body: impl FnOnce(&mut Vec<u8>)) {
-    let open = frame::begin(out);
-    RequestHeader { xid: request_xid, op: op.wire() }.encode(out);
-    body(out);
-    open.end(out);
-}
-
 /// A handshake that asks for a new session.
-pub(super) fn handshake(timeout_ms: i32) -> Vec<u8> {
-    let request = ConnectRequest {
-        protocol_version: 0,
-        last_zxid_seen: 0,
-        timeout_ms,
-        session: 0,
-        password: &[0; 16],
-        read_only: Some(false),
-    };
-    crate::connection::framed(|out| request.encode(out))
+pub(super) fn handshake() -> Vec<u8> {
+    Identity::default().hello(SESSION_MS, false)
 }
 
 pub(super) fn ping(out: &mut Vec<u8>) {
-    framed(out, xid::PING, OpCode::Ping, |_| {});
+    put_request(out, xid::PING, OpCode::Ping, |_| {});
 }
 
 pub(super) fn close(out: &mut Vec<u8>, request_xid: i32) {
-    framed(out, request_xid, OpCode::CloseSession, |_| {});
+    put_request(out, request_xid, OpCode::CloseSession, |_| {});
 }
 
 /// An encoded request without xid and key.
@@ -69,7 +53,7 @@ impl Template {
     fn new(op: OpCode, dir: &str, body: impl FnOnce(&str, &mut Vec<u8>)) -> Template {
         let path = key_path(dir, 0);
         let mut bytes = Vec::new();
-        framed(&mut bytes, 0, op, |out| body(&path, out));
+        put_request(&mut bytes, 0, op, |out| body(&path, out));
         // The path is the first field of every body, after the header (8 bytes) and its own length (4 bytes).
         let key_at = XID_AT + 8 + 4 + path.len() - DIGITS;
         Template { bytes, key_at }
@@ -136,6 +120,8 @@ impl Templates {
 mod tests {
     use super::*;
     use crate::bench::Mix;
+    use zkctl_proto::wire::frame;
+    use zkctl_proto::wire::request::RequestHeader;
 
     #[test]
     fn patched_requests_are_what_their_codecs_read() {

@@ -1,8 +1,9 @@
 //! Creates the znodes of a run before it, and deletes them after it, through a blocking connection.
 
-use super::requests::{creates_dir, framed, handshake, key_path, keys_dir, value};
+use super::requests::{creates_dir, handshake, key_path, keys_dir, value};
 use super::socket::{Encryption, Socket};
 use super::{BenchError, BenchOptions, CONNECT_TIMEOUT, Mix};
+use crate::connection::put_request;
 use crate::operations::body;
 use crate::sasl::{Authentication, SaslError};
 use std::collections::BTreeSet;
@@ -30,7 +31,6 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 const FIRST_SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to try again before the run fails.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
-const SESSION_MS: i32 = 30_000;
 
 /// How a session is encrypted and authenticated.
 type Access = (Encryption, Authentication);
@@ -50,7 +50,7 @@ impl SetupSession {
         stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
         let stream = Socket::new(stream, server, encryption)?;
         let mut session = SetupSession { stream, inbound: Vec::new(), next_xid: 1 };
-        session.stream.write_all(&handshake(SESSION_MS))?;
+        session.stream.write_all(&handshake())?;
         let response = ConnectResponse::decode(&session.frame()?).map_err(io::Error::other)?;
         if response.timeout_ms <= 0 {
             return Err(io::Error::other("the server opened no session"));
@@ -107,7 +107,7 @@ impl SetupSession {
     fn send(&mut self, requests: &[(OpCode, Vec<u8>)]) -> io::Result<Vec<(ErrorCode, Vec<u8>)>> {
         let mut out = Vec::new();
         for (op, body) in requests {
-            framed(&mut out, self.next_xid, *op, |out| out.extend_from_slice(body));
+            put_request(&mut out, self.next_xid, *op, |out| out.extend_from_slice(body));
             self.next_xid += 1;
         }
         self.stream.write_all(&out)?;
@@ -171,7 +171,6 @@ fn sync() -> (OpCode, Vec<u8>) {
 }
 
 /// The znodes of a run: a root, below it the parents, and below these the znodes for the load.
-#[derive(Debug)]
 pub(super) struct Subtree {
     pub(super) root: String,
     servers: Vec<SocketAddr>,

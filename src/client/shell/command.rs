@@ -208,18 +208,16 @@ pub(super) enum UsageError {
 }
 
 /// The command of a name; as Apache ZooKeeper, it minds case.
-pub(super) fn find(name: &str) -> Option<&'static Spec> {
+pub(super) fn find(name: &str) -> Result<&'static Spec, UsageError> {
     let name = if name == "exit" { "quit" } else { name };
-    COMMANDS.iter().find(|spec| spec.name == name)
+    let unknown = || UsageError::Unknown(name.into(), nearest(name, COMMANDS.iter().map(|spec| spec.name)));
+    COMMANDS.iter().find(|spec| spec.name == name).ok_or_else(unknown)
 }
 
 /// Understands the words of a command, and says what in them is deprecated.
 pub(super) fn parse(words: &[String]) -> Result<(Command, Option<&'static str>), UsageError> {
     let Some((name, rest)) = words.split_first() else { return Ok((Command::Help(None), None)) };
-    let Some(spec) = find(name) else {
-        let known = nearest(name, COMMANDS.iter().map(|spec| spec.name));
-        return Err(UsageError::Unknown(name.clone(), known));
-    };
+    let spec = find(name)?;
     let wrong = |what: String| UsageError::Usage(spec.name, what);
     let is_reconfig = spec.name == "reconfig";
     let rest = if is_reconfig { &reconfig::with_letters(rest) } else { rest };

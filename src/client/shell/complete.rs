@@ -71,7 +71,7 @@ pub fn paths(parent: &str, prefix: &str, names: &[String]) -> Vec<String> {
 /// The usage of the command that a line holds alone, shown behind the cursor.
 pub fn hint(line: &str) -> Option<&'static str> {
     let name = line.strip_suffix(' ')?;
-    find(name).map(|spec| spec.usage).filter(|usage| !usage.is_empty())
+    find(name).ok().map(|spec| spec.usage).filter(|usage| !usage.is_empty())
 }
 
 #[cfg(test)]

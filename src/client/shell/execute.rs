@@ -27,33 +27,24 @@ pub(super) async fn execute(
     walk: &mut Walk,
     emit: &mut impl FnMut(Reply) -> bool,
 ) -> Result<(), ClientError> {
-    let replies = match request {
+    let done = |()| Reply::Done;
+    let reply = match request {
         Request::LsAll { path, watch } => return list_all(client, path, *watch, walk, emit).await,
         Request::DeleteAll { path, batch } => return delete_all(client, path, *batch, walk).await,
         Request::SetAclAll { path, acl, version } => {
             return set_acl_all(client, path, acl, *version, walk).await;
         }
-        Request::Du { path, depth, skips_unreadable } => du(client, path, *depth, *skips_unreadable).await?,
-        Request::ListQuota { path } => quota::list(client, path).await?,
+        Request::Du { path, depth, skips_unreadable } => {
+            du(client, path, *depth, *skips_unreadable, emit).await?
+        }
+        Request::ListQuota { path } => quota::list(client, path, emit).await?,
         Request::Reconfig { list, version, stat: show } => {
             let (text, stat) = client.reconfig(&list.request(*version)).await?;
             let text = String::from_utf8_lossy(&text).into_owned();
-            vec![Reply::Reconfigured { text, stat, show: *show }]
+            Reply::Reconfigured { text, stat, show: *show }
         }
         Request::DelQuota { path, limit } => quota::delete(client, path, *limit).await?,
-        Request::SetQuota { path, limit, value } => quota::set(client, path, *limit, *value).await?,
-        _ => vec![ask(client, request).await?],
-    };
-    for reply in replies {
-        emit(reply);
-    }
-    Ok(())
-}
-
-/// The requests with exactly one answer.
-async fn ask(client: &Client, request: &Request) -> Result<Reply, ClientError> {
-    let done = |()| Reply::Done;
-    Ok(match request {
+        Request::SetQuota { path, limit, value } => quota::set(client, path, *limit, *value, emit).await?,
         Request::AddAuth { scheme, auth } => client.add_auth(scheme, auth.as_bytes()).await.map(done)?,
         Request::AddWatch { path, mode } => client.add_watch(path, *mode).await.map(done)?,
         Request::RemoveWatches { path, kind, locally } => {
@@ -101,27 +92,27 @@ async fn ask(client: &Client, request: &Request) -> Result<Reply, ClientError> {
             Reply::Line("Sync is OK".into())
         }
         Request::WhoAmI => Reply::Identities(client.who_am_i().await?),
-        // Handled by `execute`.
-        Request::LsAll { .. }
-        | Request::Du { .. }
-        | Request::DeleteAll { .. }
-        | Request::Reconfig { .. }
-        | Request::SetAclAll { .. }
-        | Request::ListQuota { .. }
-        | Request::DelQuota { .. }
-        | Request::SetQuota { .. } => Reply::Done,
-    })
+    };
+    emit(reply);
+    Ok(())
 }
 
-async fn du(client: &Client, path: &str, depth: usize, skips: bool) -> Result<Vec<Reply>, ClientError> {
+async fn du(
+    client: &Client,
+    path: &str,
+    depth: usize,
+    skips: bool,
+    emit: &mut impl FnMut(Reply) -> bool,
+) -> Result<Reply, ClientError> {
     let usage = measure(client, path, depth, DEFAULT_RATE).await?;
     if let Some(first) = usage.unreadable.first().filter(|_| !skips) {
         let why = format!("{first} is unreadable; `addauth` adds an identity, and `du -s` skips such znodes");
         return Err(ClientError::Path(why));
     }
-    let notes =
-        usage.unreadable.iter().map(|path| Reply::Note(format!("skipped {path}, which is unreadable")));
-    Ok(notes.chain([Reply::Usage(usage.clone())]).collect())
+    for path in &usage.unreadable {
+        emit(Reply::Note(format!("skipped {path}, which is unreadable")));
+    }
+    Ok(Reply::Usage(usage))
 }
 
 fn child(parent: &str, name: &str) -> String {

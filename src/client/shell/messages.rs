@@ -240,10 +240,7 @@ pub(super) fn help(name: Option<&str>) -> Result<String, Failure> {
         let line = |spec: &Spec| format!("  {:width$}  {}\n", usage(spec), spec.about);
         return Ok(COMMANDS.iter().map(line).collect());
     };
-    let spec = find(name).ok_or_else(|| {
-        let nearest = zkctl_proto::config::nearest(name, COMMANDS.iter().map(|spec| spec.name));
-        wrong(&UsageError::Unknown(name.to_owned(), nearest))
-    })?;
+    let spec = find(name).map_err(|unknown| wrong(&unknown))?;
     let options = options_of(spec.name).iter().map(|(option, about)| format!("  {option:14}  {about}\n"));
     Ok(format!("{}\n{}\n{}", usage(spec), spec.about, options.collect::<String>()))
 }
@@ -288,17 +285,12 @@ pub(super) fn apache_session_event(event: &Event) -> Option<String> {
         Event::AuthFailed { .. } => "AuthFailed",
         Event::Fired { .. } | Event::Removed { .. } => return None,
     };
-    Some(watcher(state, "None", "null", -1))
+    Some(state_event(state))
 }
 
-/// The end of a session as Apache ZooKeeper prints it.
-pub(super) fn closed() -> String {
-    watcher("Closed", "None", "null", -1)
-}
-
-/// The event that Apache ZooKeeper prints after a SASL authentication.
-pub(super) fn sasl_authenticated() -> String {
-    watcher("SaslAuthenticated", "None", "null", -1)
+/// The event that Apache ZooKeeper prints when a session reaches this state.
+pub(super) fn state_event(state: &str) -> String {
+    watcher(state, "None", "null", -1)
 }
 
 /// Describes a session event for people; `None` for a watch event.

@@ -80,40 +80,41 @@ async fn read(client: &Client, path: &str) -> Result<Quota, ClientError> {
     client.get(path).await.map(|(data, _)| Quota::parse(&data))
 }
 
-pub(super) async fn list(client: &Client, shown: &str) -> Result<Vec<Reply>, ClientError> {
+pub(super) async fn list(
+    client: &Client,
+    shown: &str,
+    emit: &mut impl FnMut(Reply) -> bool,
+) -> Result<Reply, ClientError> {
     let (client, path) = client.absolute(shown)?;
     let place = place(&path);
     let found = async {
         let limits = read(&client, &format!("{place}/{LIMITS}")).await?;
         Ok((limits, read(&client, &format!("{place}/{USAGE}")).await?))
     };
-    let first = Reply::Note(format!("absolute path is {place}/{LIMITS}"));
-    match found.await {
-        Ok((limits, used)) => Ok(vec![first, Reply::Quota { path: shown.into(), limits, used }]),
+    let reply = match found.await {
+        Ok((limits, used)) => Reply::Quota { path: shown.into(), limits, used },
         Err(ClientError::Server(ErrorCode::NONODE)) => {
-            Ok(vec![first, Reply::Note(format!("quota for {shown} does not exist."))])
+            Reply::Note(format!("quota for {shown} does not exist."))
         }
-        Err(error) => Err(error),
-    }
+        Err(error) => return Err(error),
+    };
+    emit(Reply::Note(format!("absolute path is {place}/{LIMITS}")));
+    Ok(reply)
 }
 
 /// `delquota`: one limit, or the whole quota with what only it needs.
-pub(super) async fn delete(
-    client: &Client,
-    shown: &str,
-    limit: Option<Limit>,
-) -> Result<Vec<Reply>, ClientError> {
+pub(super) async fn delete(client: &Client, shown: &str, limit: Option<Limit>) -> Result<Reply, ClientError> {
     let (client, path) = client.absolute(shown)?;
     let place = place(&path);
     let limits_at = format!("{place}/{LIMITS}");
     if client.exists(&limits_at).await?.is_none() {
-        return Ok(vec![Reply::Line(format!("Quota does not exist for {shown}"))]);
+        return Ok(Reply::Line(format!("Quota does not exist for {shown}")));
     }
     if let Some(limit) = limit {
         let mut limits = read(&client, &limits_at).await?;
         limits.set(limit, -1);
         client.set(&limits_at, limits.to_string().as_bytes(), -1).await?;
-        return Ok(vec![Reply::Done]);
+        return Ok(Reply::Done);
     }
     // Other children belong to quotas of znodes below this one.
     let children = client.children(&place).await?;
@@ -128,7 +129,7 @@ pub(super) async fn delete(
     }
     // In one transaction, so that a refused command leaves the quota in force.
     client.delete_together(&paths).await?;
-    Ok(vec![Reply::Done])
+    Ok(Reply::Done)
 }
 
 /// `setquota`. A quota above or below another one is refused, since servers count for one only.
@@ -137,7 +138,8 @@ pub(super) async fn set(
     shown: &str,
     limit: Limit,
     value: i64,
-) -> Result<Vec<Reply>, ClientError> {
+    emit: &mut impl FnMut(Reply) -> bool,
+) -> Result<Reply, ClientError> {
     let (client, path) = client.absolute(shown)?;
     if path == "/" {
         return Err(ClientError::Path("a quota cannot be set on /, only below it".into()));
@@ -173,9 +175,10 @@ pub(super) async fn set(
     // Servers write the current usage into this znode when it is created.
     make(&client, &used_at, Some("count=0,bytes=0")).await?;
     let used = read(&client, &used_at).await?;
-    let mut replies: Vec<Reply> = exceeded_by(&limits, &used).into_iter().map(Reply::Line).collect();
-    replies.push(Reply::Done);
-    Ok(replies)
+    for warning in exceeded_by(&limits, &used) {
+        emit(Reply::Line(warning));
+    }
+    Ok(Reply::Done)
 }
 
 /// Creates a znode unless it exists. Returns whether it was created. Checks first, because a failed create is

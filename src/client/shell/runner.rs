@@ -163,7 +163,8 @@ impl Shell {
     fn describe(&self, event: &Event) -> Option<String> {
         let session = match (self.style, event) {
             (OutputStyle::Apache, Event::Connected { .. }) if self.authentication.sasl.is_some() => {
-                messages::apache_session_event(event).map(|text| text + &messages::sasl_authenticated())
+                messages::apache_session_event(event)
+                    .map(|text| text + &messages::state_event("SaslAuthenticated"))
             }
             (OutputStyle::Apache, _) => messages::apache_session_event(event),
             // Programs need to know of lost connections only.
@@ -302,7 +303,7 @@ impl Shell {
     /// Ends the session by command, which Apache ZooKeeper reports as an event.
     async fn close(&mut self) {
         if self.end().await && self.style == OutputStyle::Apache && self.print_watches {
-            self.out(&messages::closed());
+            self.out(&messages::state_event("Closed"));
         }
     }
 

@@ -9,7 +9,8 @@ mod walk;
 mod znode;
 
 pub use super::acl::{item as acl_item, letters as acl_letters};
-pub use super::batch::{Answers, Batch, zxid_after};
+pub use super::batch::{Answers, Batch};
+pub use super::operations::acl_buf;
 pub use pace::{DEFAULT_RATE, Pace};
 pub use sizes::{Size, Sizes, Usage, measure};
 pub use walk::{Detail, Walk};

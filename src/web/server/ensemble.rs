@@ -74,11 +74,6 @@ impl Observer {
         Observer { channel, asking: Mutex::default(), last: std::sync::Mutex::default() }
     }
 
-    /// Connects to the hosts. The web UI shows which of them have failed.
-    pub(super) async fn log_in(&self) {
-        let _ = self.look(CACHE_TTL).await;
-    }
-
     fn last(&self) -> Option<Arc<EnsembleState>> {
         self.last.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

@@ -35,13 +35,13 @@ use zkctl_ops::features::direct::{Direct, Login, Survey};
 use zkctl_ops::features::{ClientPorts, Context, ensemble_check};
 use zkctl_ops::inventory::Connection;
 use zkctl_ops::planner::status::NodeState;
-use zkctl_ops::runner::event::{Event, Reporter};
+use zkctl_ops::runner::event::Event;
 use zkctl_web_assets::FILES;
 
 struct Site {
     /// The cluster's name.
     name: String,
-    /// A context that reports nothing.
+    /// A context that reports nothing: the web UI has no terminal, and shows the state itself.
     context: Context,
     observer: Observer,
     tree: Tree,
@@ -63,13 +63,6 @@ impl IntoResponse for HttpError {
 }
 
 type Reply = Result<Json<Value>, HttpError>;
-
-/// The web UI has no terminal to report to: it shows the state itself.
-struct SilentReporter;
-
-impl Reporter for SilentReporter {
-    fn report(&self, _: &Event<'_>) {}
-}
 
 /// The servers that the web UI shows, and how it reaches them.
 pub struct Servers {
@@ -97,7 +90,7 @@ impl Servers {
                 None
             });
         }
-        let context = Context { reporter: Arc::new(SilentReporter), argument: Some(file), ..context.clone() };
+        let context = Context { argument: Some(file), ..context.reporting_only(|_| false) };
         Ok(Servers {
             name: inventory.ensemble.name.clone(),
             tree: Tree::new(ports.servers(), Arc::new(login), Some(ensemble_check(&ports))),
@@ -137,7 +130,7 @@ pub async fn serve_on(
         matches!(&channel, Channel::Hosts(_, ensemble, _) if ensemble.connection == Connection::Ssh);
     let site = Site {
         name,
-        context: Context { reporter: Arc::new(SilentReporter), ..context.clone() },
+        context: context.reporting_only(|_| false),
         tree,
         sessions: SessionCache::default(),
         load: Mutex::default(),
@@ -146,7 +139,8 @@ pub async fn serve_on(
     };
     // Passwords are asked for now, while the operator still looks at the terminal.
     if needs_login {
-        site.observer.log_in().await;
+        // The web UI shows which hosts have failed.
+        let _ = site.observer.recent().await;
     }
     opened(&guard.address());
     let router =

@@ -14,13 +14,10 @@ use tokio::time::Instant;
 use super::tree::{explain, writer};
 use super::{HttpError, Reply, Shared};
 use zkctl_client::subtree::path::{absolute, relative};
-use zkctl_client::subtree::{Batch, DEFAULT_RATE, Detail, Mode, Walk};
-use zkctl_client::{Client, ClientError, ErrorCode};
+use zkctl_client::subtree::{DEFAULT_RATE, Detail, Mode, Walk};
+use zkctl_client::{Client, ClientError, ErrorCode, MultiError, Op};
 use zkctl_data::{Reading, counted};
 use zkctl_ops::base::failure::Failure;
-use zkctl_proto::wire::opcode::OpCode;
-use zkctl_proto::wire::reply::put_multi_end;
-use zkctl_proto::wire::request::{MultiOp, PathIntRequest};
 use zkctl_reports::znode::{CHILDREN, FindWanted, ZnodeWanted};
 
 /// A longer export is refused: this process and the browser both hold it in memory.
@@ -163,8 +160,10 @@ pub(super) async fn delete_all(State(site): Shared, Json(wanted): Json<Deletion>
             bytes += znode.0.len() + 20;
             some.push(znode);
         }
-        let Err((error, at)) = delete_together(&client, &some).await else { continue };
-        let path = &some[at].0;
+        let ops: Vec<Op<'_>> =
+            some.iter().map(|(path, version)| Op::Delete { path, version: *version }).collect();
+        let Err(MultiError { index, error, .. }) = client.multi(&ops).await else { continue };
+        let path = &some[index.unwrap_or(0)].0;
         let why = match error {
             ClientError::Server(ErrorCode::NOAUTH) => {
                 format!("The parent znode's ACL does not permit deleting {path}.")
@@ -184,28 +183,4 @@ pub(super) async fn delete_all(State(site): Shared, Json(wanted): Json<Deletion>
         return Err(HttpError(StatusCode::CONFLICT, format!("{why} {state}")));
     }
     Ok(Json(json!({ "znodes": all })))
-}
-
-/// Deletes znodes that have these versions, in one transaction. An error comes with the index of its znode.
-async fn delete_together(client: &Client, znodes: &[(String, i32)]) -> Result<(), (ClientError, usize)> {
-    let mut batch = Batch::default();
-    batch.push(OpCode::Multi, |out| {
-        znodes
-            .iter()
-            .for_each(|(path, value)| MultiOp::Delete(PathIntRequest { path, value: *value }).encode(out));
-        put_multi_end(out);
-    });
-    let answers = client.send_batch(batch).await.map_err(|error| (error, 0))?;
-    let answer = answers.iter().next().unwrap_or(Err(ErrorCode::MARSHALLINGERROR));
-    let mut reader = answer.map_err(|code| (ClientError::Server(code), 0))?;
-    for at in 0..znodes.len() {
-        let mut result = || {
-            let (kind, _, _) = (reader.i32()?, reader.bool()?, reader.i32()?);
-            // Those before the failed one are reported with error 0.
-            let code = ErrorCode(if kind == OpCode::Error.wire() { reader.i32()? } else { 0 });
-            if code.is_ok() { Ok(()) } else { Err(ClientError::Server(code)) }
-        };
-        result().map_err(|error| (error, at))?;
-    }
-    Ok(())
 }

@@ -42,11 +42,6 @@ pub(super) fn indented(diff: &str) -> String {
     diff.lines().map(|line| format!("    {line}\n")).collect()
 }
 
-/// Writes a line to stdout. Returns false when that is closed, as after `head`.
-fn print(line: &str) -> bool {
-    try_out(line).is_ok()
-}
-
 pub(super) fn du(cli: &Invocation, sides: &Sides, depth: usize, max_buffer: u64) -> u8 {
     sides.run(cli, Detail::default(), async |opener| {
         let mut usage = zkctl_data::du(&mut opener.source(0).await?, depth, max_buffer as usize).await?;
@@ -74,12 +69,12 @@ pub(super) fn find(cli: &Invocation, sides: &Sides, filter: &Filter) -> u8 {
         let mut source = opener.source(0).await?;
         let found = zkctl_data::find(&mut source, filter, |path, znode| {
             if !cli.screen.json {
-                return print(&format!("{path}\n"));
+                return try_out(&format!("{path}\n")).is_ok();
             }
             let stat = &znode.stat;
             let owner = format!("{:#x}", stat.ephemeral_owner);
             let line = json!({ "schema": 1, "path": path, "data_length": stat.data_length, "mtime": stat.mtime, "ephemeral_owner": owner });
-            print(&format!("{line}\n"))
+            try_out(&format!("{line}\n")).is_ok()
         });
         found.await.map(|()| 0)
     })
@@ -135,7 +130,7 @@ pub(super) fn diff(cli: &Invocation, sides: &Sides, all: bool, shows_values: boo
             }
             differs = true;
             paths.extend(cli.screen.json.then_some(value));
-            cli.screen.json || print(&line)
+            cli.screen.json || try_out(&line).is_ok()
         });
         compared.await.map_err(as_trouble)?;
         if cli.screen.json {

@@ -238,17 +238,10 @@ impl Run for Data {
             Data::Export { source, to, common } => inspect::export(&cli, &common, source, to.as_deref()),
             Data::Import { file, to, write, common } => {
                 let target = to.unwrap_or(Location::Ensemble { servers: None, path: None });
-                ["path", "to"]
-                    .into_iter()
-                    .try_for_each(|argument| cli.refuse_slash(argument))
-                    .and_then(|()| transfer::copy(&cli, &common, [Location::File(file), target], &[], &write))
+                transfer::copy(&cli, &common, [Location::File(file), target], &[], &write)
             }
             Data::Copy { source, target, target_auth, write, common } => {
-                // With a slash, the source would be the parent of the subtree that was meant.
-                ["source", "target", "path"]
-                    .into_iter()
-                    .try_for_each(|argument| cli.refuse_slash(argument))
-                    .and_then(|()| transfer::copy(&cli, &common, [source, target], &target_auth, &write))
+                transfer::copy(&cli, &common, [source, target], &target_auth, &write)
             }
             Data::Diff { first, second, all, values, second_auth, common } => {
                 let sides = Sides::to_read(&cli, &common, &[first, second], &second_auth);

@@ -106,7 +106,6 @@ struct Side {
     /// For running servers.
     access: Option<Access>,
     selection: Selection,
-    before_delete: bool,
 }
 
 /// The sources and the target of one command, before any is opened.
@@ -226,14 +225,10 @@ impl Sides {
                 path: select.path.clone(),
                 default_path,
                 moment,
+                before_delete: at == 0 && select.before_delete,
                 log_dir: select.log_dir.clone(),
             };
-            sides.push(Side {
-                location: location.clone(),
-                access,
-                selection,
-                before_delete: at == 0 && select.before_delete,
-            });
+            sides.push(Side { location: location.clone(), access, selection });
         }
         let ports = inventory.map(|(ports, _)| ports);
         Ok(Sides { sides, ports, rate: connect.rate, skips_unreadable: connect.skip_unreadable })
@@ -247,10 +242,7 @@ impl Sides {
         work: impl AsyncFnOnce(&mut Opener<'_>) -> Result<u8, Failure>,
     ) -> u8 {
         cli.operate(async |context, _| {
-            let mut context = context.clone();
-            if self.ports.is_some() {
-                context = with_known_inventory(context);
-            }
+            let context = if self.ports.is_some() { with_known_inventory(context) } else { context.clone() };
             let (rate, skips_unreadable) = (self.rate, self.skips_unreadable);
             let reading = Reading { context: &context, detail, rate, skips_unreadable, rebuild };
             let mut opener = Opener {
@@ -310,13 +302,12 @@ impl Opener<'_> {
     }
 
     pub(super) async fn connect(&mut self, at: usize) -> Result<&mut Servers, Failure> {
-        let access =
-            self.sides[at].access.as_ref().ok_or_else(|| usage("the target must be a running ensemble"))?;
-        let count = self.sessions.len();
-        let access = zkctl_data::responsive_first(self.reading.context, access.clone()).await;
+        let mut access =
+            self.sides[at].access.clone().ok_or_else(|| usage("the target must be a running ensemble"))?;
+        let note = |text| self.reading.context.note(text);
+        zkctl_data::put_responsive_first(&mut access.servers, access.tls.as_ref(), note).await;
         let check = self.check.clone().filter(|_| is_plain_path(&self.sides[at].location));
-        self.sessions.push(zkctl_data::connect(&access, check).await?);
-        Ok(&mut self.sessions[count])
+        Ok(self.sessions.push_mut(zkctl_data::connect(&access, check).await?))
     }
 
     /// A source, which must have its subtree.
@@ -345,7 +336,7 @@ impl Opener<'_> {
 
     /// `other` is the path of the other side.
     async fn open(&mut self, at: usize, other: Option<&str>) -> Result<Source, Failure> {
-        let (Side { location, selection, before_delete, .. }, reading) = (&self.sides[at], self.reading);
+        let (Side { location, selection, .. }, reading) = (&self.sides[at], self.reading);
         let default_path = selection.default_path.clone().or(other.map(str::to_owned));
         let selection = &Selection { default_path, ..selection.clone() };
         let top = location
@@ -354,11 +345,8 @@ impl Opener<'_> {
             .or(selection.default_path.as_deref())
             .unwrap_or("/");
         match (location, selection.moment) {
-            (Location::File(file), _) if *before_delete => {
-                zkctl_data::before_delete(&reading, Some((file, selection)), top).await
-            }
-            _ if *before_delete => zkctl_data::before_delete(&reading, None, top).await,
             (Location::File(file), _) => reading.file(file, selection).await,
+            _ if selection.before_delete => reading.before_delete(top).await,
             (_, Some(moment)) => reading.past(top, moment).await,
             (_, None) => reading.live(self.connect(at).await?, top),
         }

@@ -61,6 +61,8 @@ pub(super) fn copy(
     target_auth: &[String],
     flags: &WriteFlags,
 ) -> Result<u8, Failure> {
+    // With a slash, the source would be the parent of the subtree that was meant.
+    ["source", "target", "path", "to"].into_iter().try_for_each(|argument| cli.refuse_slash(argument))?;
     common.refuse_second_path(&locations[0])?;
     let sides = Sides::new(cli, common, &locations, target_auth)?;
     Ok(sides.run(cli, EVERYTHING, async |opener| {
@@ -214,8 +216,8 @@ async fn carry_out(
         false => context.reporter.report(&Event::Note(text(&plan, cuts_diffs).trim_end().into())),
         true => {}
     }
-    let refusal = plan.findings().iter().find(|finding| finding.severity == Severity::Error);
-    for finding in plan.findings().iter().filter(|finding| Some(*finding) != refusal) {
+    let refusal = plan.findings.iter().find(|finding| finding.severity == Severity::Error);
+    for finding in plan.findings.iter().filter(|finding| Some(*finding) != refusal) {
         context.reporter.report(&Event::Warning(finding.to_string()));
     }
     plan.refusal().map_or(Ok(()), Err)?;
@@ -293,11 +295,11 @@ fn cut(diff: &str) -> String {
 
 fn text(plan: &Plan, cuts_diffs: bool) -> String {
     let mut text = String::new();
-    for (at, (action, path)) in plan.listed.iter().enumerate() {
+    for (action, path, diff) in &plan.listed {
         let (word, detail) = describe(*action);
         text +=
             &format!("  {word} {path}{}\n", detail.map(|detail| format!(" ({detail})")).unwrap_or_default());
-        let diff = plan.value_diff(at).unwrap_or_default();
+        let diff = diff.as_deref().unwrap_or_default();
         text += &if cuts_diffs { indented(&cut(diff)) } else { indented(diff) };
     }
     if let more @ 1.. = plan.actions() - plan.listed.len() as u64 {
@@ -311,18 +313,19 @@ fn text(plan: &Plan, cuts_diffs: bool) -> String {
 }
 
 fn json(plan: &Plan) -> Value {
-    let step = |(at, (action, path)): (usize, &(Action, String))| {
+    let step = |(action, path, diff): &(Action, String, Option<String>)| {
         let (word, detail) = describe(*action);
         let mut step = json!({ "action": word, "path": path, "detail": detail });
-        if let Some(diff) = plan.value_diff(at) {
+        if let Some(diff) = diff.as_deref() {
             step["diff"] = diff.into();
         }
         step
     };
-    let Plan { creates, changes, deletes, advances, unchanged, notes, warnings, skipped, .. } = plan;
-    let steps: Value = plan.listed.iter().enumerate().map(step).collect();
+    let Plan { creates, changes, deletes, advances, unchanged, notes, skipped, .. } = plan;
+    let warnings: Vec<String> = plan.findings.iter().map(ToString::to_string).collect();
+    let steps: Value = plan.listed.iter().map(step).collect();
     json!({ "schema": 1, "plan": {
         "creates": creates, "changes": changes, "deletes": deletes, "advances": advances, "unchanged": unchanged,
-        "steps": steps, "notes": notes, "warnings": warnings, "findings": plan.findings(), "skipped": skipped,
+        "steps": steps, "notes": notes, "warnings": warnings, "findings": plan.findings, "skipped": skipped,
     } })
 }

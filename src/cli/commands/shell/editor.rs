@@ -27,26 +27,11 @@ const PROMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Lines kept in the history file.
 const HISTORY: usize = 1000;
 
-/// A result of the line editor.
-enum Input {
-    Line(String),
-    /// Ctrl-C at the prompt.
-    Interrupted,
-    /// Ctrl-D, or the terminal was closed.
-    End,
-}
-
 /// Runs until the user leaves.
 pub(super) async fn run(mut shell: Shell) -> u8 {
-    let mut editor = match editor(&shell) {
-        Ok(editor) => editor,
-        Err(error) => {
-            err(&format!("this terminal cannot be used: {error}\n"));
-            return 1;
-        }
-    };
-    let events = match editor.create_external_printer() {
-        Ok(printer) => print_above_prompt(printer),
+    let opened = editor(&shell).and_then(|mut editor| Ok((editor.create_external_printer()?, editor)));
+    let (events, editor) = match opened {
+        Ok((printer, editor)) => (print_above_prompt(printer), editor),
         Err(error) => {
             err(&format!("this terminal cannot be used: {error}\n"));
             return 1;
@@ -67,7 +52,7 @@ pub(super) async fn run(mut shell: Shell) -> u8 {
         }
         let input = loop {
             tokio::select! {
-                input = lines.recv() => break input.unwrap_or(Input::End),
+                input = lines.recv() => break input.unwrap_or(Err(ReadlineError::Eof)),
                 text = shell.next_event() => if let Some(text) = text {
                     // Fails only when the editor is gone, and then the loop ends.
                     let _ = events.send(text);
@@ -75,12 +60,14 @@ pub(super) async fn run(mut shell: Shell) -> u8 {
             }
         };
         match input {
-            Input::Interrupted => {}
-            Input::End => {
+            // Ctrl-C at the prompt.
+            Err(ReadlineError::Interrupted) => {}
+            // Ctrl-D, or the terminal was closed.
+            Err(_) => {
                 shell.end().await;
                 return 0;
             }
-            Input::Line(text) => {
+            Ok(text) => {
                 // Several lines may have been pasted at once.
                 for line in text.lines() {
                     let next = tokio::select! {
@@ -116,7 +103,7 @@ fn print_above_prompt(mut printer: impl ExternalPrinter + Send + 'static) -> std
 fn read_lines(
     mut editor: Editor<Help, FileHistory>,
     prompts: &std::sync::mpsc::Receiver<String>,
-    lines: &mpsc::Sender<Input>,
+    lines: &mpsc::Sender<rustyline::Result<String>>,
 ) {
     let file = history_file();
     if let Some(file) = &file {
@@ -124,18 +111,14 @@ fn read_lines(
         let _ = editor.load_history(file);
     }
     while let Ok(prompt) = prompts.recv() {
-        let input = match editor.readline(&prompt) {
-            Ok(line) => {
-                // `addauth` holds a password. Several lines may have been pasted at once.
-                let is_secret = line.lines().any(|line| line.trim_start().starts_with("addauth"));
-                if !is_secret && editor.add_history_entry(&line).is_ok() {
-                    let _ = file.as_ref().map(|file| editor.append_history(file));
-                }
-                Input::Line(line)
+        let input = editor.readline(&prompt);
+        if let Ok(line) = &input {
+            // `addauth` holds a password. Several lines may have been pasted at once.
+            let is_secret = line.lines().any(|line| line.trim_start().starts_with("addauth"));
+            if !is_secret && editor.add_history_entry(line).is_ok() {
+                let _ = file.as_ref().map(|file| editor.append_history(file));
             }
-            Err(ReadlineError::Interrupted) => Input::Interrupted,
-            Err(_) => Input::End,
-        };
+        }
         if lines.blocking_send(input).is_err() {
             return;
         }

@@ -45,6 +45,17 @@ pub struct Context {
     pub command: String,
 }
 
+struct Filtered(Arc<dyn Reporter>, fn(&Event<'_>) -> bool);
+
+impl Reporter for Filtered {
+    fn report(&self, event: &Event<'_>) {
+        let Filtered(reporter, passes) = self;
+        if passes(event) {
+            reporter.report(event);
+        }
+    }
+}
+
 /// The result of a command that changes an ensemble.
 #[derive(Clone, Debug)]
 pub struct Outcome {
@@ -120,6 +131,11 @@ impl Context {
 
     pub(crate) fn warn(&self, warnings: &[InventoryProblem]) {
         self.report_all(warnings.iter().map(ToString::to_string), Event::Warning);
+    }
+
+    /// A context that reports only the events which `passes` selects.
+    pub fn reporting_only(&self, passes: fn(&Event<'_>) -> bool) -> Context {
+        Context { reporter: Arc::new(Filtered(Arc::clone(&self.reporter), passes)), ..self.clone() }
     }
 
     pub fn note(&self, text: impl Into<String>) {
