@@ -3,7 +3,6 @@
 //! In and below such a directory, zkctl trusts only what belongs to the caller, to root, or to the user behind `sudo`. Elsewhere
 //! owners do not matter: a team shares a checkout, and a CI container has another uid than its files.
 
-use std::fmt;
 use std::fs::{self, Metadata};
 use std::io;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
@@ -13,20 +12,11 @@ use super::trust::name_of;
 use super::walk::Walk;
 
 /// A file, directory or link of another user.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{} belongs to the user {}, and lies below a directory that everybody may write to", path.display(), name_of(*owner))]
 pub struct Planted {
     pub(crate) path: PathBuf,
     pub(crate) owner: u32,
-}
-
-impl fmt::Display for Planted {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (path, owner) = (self.path.display(), name_of(self.owner));
-        write!(
-            f,
-            "{path} belongs to the user {owner}, and lies below a directory that everybody may write to"
-        )
-    }
 }
 
 /// The first planted part of `path`, with links followed.

@@ -149,7 +149,7 @@ impl ClientPorts {
 
 /// Where a node's client port is, seen from its host.
 fn on_its_host(node: &Node) -> (String, u16) {
-    let bind = node.bind.clone().filter(|bind| !bind.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()));
+    let bind = node.bind.clone().filter(|bind| !is_wildcard(bind));
     (bind.unwrap_or_else(|| "127.0.0.1".into()), node.client_port)
 }
 

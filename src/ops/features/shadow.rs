@@ -1,7 +1,6 @@
 //! What `shadow` finds out on the client ports before it joins: the members, the size of the tree, and obstacles to a migration.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 
 use super::check::other_engine::settings::on_zkctl;
 use super::direct::{Direct, Login};
@@ -10,6 +9,7 @@ use crate::engine::release_numbers;
 use crate::hosts::agent::protocol::Answer;
 use crate::hosts::agent::{Mntr, Mode, answer_to_srvr};
 use crate::hosts::facts::ANSWER_TIMEOUT;
+use crate::inventory::is_wildcard;
 use crate::runner::job::Context;
 use zkctl_client::four_letter_word;
 use zkctl_proto::config::{Draft, HostPort, Member, MemberList, MyId, escaped, is_loopback, names_members};
@@ -126,8 +126,7 @@ fn refused(settings: &BTreeMap<String, String>) -> Vec<String> {
 fn quorum_ports(list: &MemberList, source: &str) -> Vec<HostPort> {
     let mut places: Vec<HostPort> = list.voters().flat_map(Member::quorum_places).collect();
     for place in &mut places {
-        let is_any = place.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
-        if is_any || (is_loopback(&place.host) && !is_loopback(source)) {
+        if is_wildcard(&place.host) || (is_loopback(&place.host) && !is_loopback(source)) {
             place.host = source.into();
         }
     }

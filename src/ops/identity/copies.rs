@@ -102,7 +102,7 @@ impl Inquiry<'_> {
                 && found.joined >= view.node.joined;
             if is_same_member && is_wanted(&found.spec.dir) {
                 copies.extend(
-                    self.survey_at(view, found.paths(), timeout).await.map(|copy| (found.clone(), copy)),
+                    self.survey_at(view, found.spec.paths(), timeout).await.map(|copy| (found.clone(), copy)),
                 );
             }
         }
@@ -140,7 +140,7 @@ impl Inquiry<'_> {
         let (mut claims, mut left_behind) = (Vec::new(), Vec::new());
         for found in std::mem::take(&mut view.whereabouts.claims) {
             let old = if found.host == view.node.host {
-                self.survey_at(view, found.paths(), timeout).await
+                self.survey_at(view, found.spec.paths(), timeout).await
             } else {
                 None
             };

@@ -84,7 +84,7 @@ impl Inquiry<'_> {
                 name: only.spec.name.clone(),
                 host: only.host.clone(),
                 address: address.clone(),
-                paths: only.paths(),
+                paths: only.spec.paths(),
                 ..view.node.clone()
             };
             // A node that the command takes out of a copy of the inventory is still the original's.
@@ -168,7 +168,7 @@ impl Inquiry<'_> {
             match &view.whereabouts.claims[..] {
                 [] => nodes.extend(as_configured(view)),
                 [only] if view.in_inventory && is_beside(only, view, self.ensemble.connection) => {
-                    nodes.push(Node { paths: only.paths(), ..view.node.clone() });
+                    nodes.push(Node { paths: only.spec.paths(), ..view.node.clone() });
                 }
                 claims => view.discard_facts(places(claims)),
             }

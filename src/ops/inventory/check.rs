@@ -24,15 +24,15 @@ pub(super) fn check(top: &At<'_>, ensemble: &Ensemble) {
     };
     for (i, other) in repeated(ensemble, |n| n.name.clone()) {
         let message = format!("`{other}` is also the name of an earlier node");
-        node_place(i, "name").problem(message, Some("give each node its own name".into()));
+        node_place(i, "name").problem(message, "give each node its own name");
     }
     for (i, other) in repeated(ensemble, |n| n.sid.to_string()) {
         let help = "ids are unique, and never change once a node is deployed";
-        node_place(i, "id").problem(format!("id {other} is used by an earlier node"), Some(help.into()));
+        node_place(i, "id").problem(format!("id {other} is used by an earlier node"), help);
     }
     directories(ensemble, &node_place);
     for (i, other) in repeated(ensemble, |n| format!("{}:{}", n.address, n.quorum_port)) {
-        let help = Some("use another address, or other ports on the same address".into());
+        let help = "use another address, or other ports on the same address";
         node_place(i, "address").problem(format!("{other} is also an earlier node's quorum address"), help);
     }
     ports(ensemble, &node_place);
@@ -80,7 +80,7 @@ fn settings(top: &At<'_>, ensemble: &Ensemble) {
             let Some(place) = places.into_iter().flatten().find_map(|config| config.get(&key)) else {
                 continue;
             };
-            place.problem(format!("{key}: {}", problem.reason), problem.fix);
+            place.problem(format!("{key}: {}", problem.reason), problem.fix.unwrap_or_default());
         }
     }
 }
@@ -118,7 +118,7 @@ fn directories<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) 
                 let message = format!("{path} on {} is {other} and the {what} of {}", node.host, node.name);
                 let help =
                     "give each node its own directories; `{name}` in a path stands for the node's name";
-                place(i, key).problem(message, Some(help.into()));
+                place(i, key).problem(message, help);
                 break;
             }
         }
@@ -151,7 +151,7 @@ fn ports<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
                     .map(|(key, name)| format!("the {} of {name}", key.replace('_', " ")));
                 let message = format!("port {port} on {} is {other} and {this}", node.host);
                 let help = "give each listener on a host its own port, or its own address";
-                place(i, key).problem(message, Some(help.into()));
+                place(i, key).problem(message, help);
             }
         }
     }
@@ -166,7 +166,7 @@ fn loopback<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
     for (i, node) in ensemble.nodes.iter().enumerate().filter(|(_, n)| is_loopback(&n.address)) {
         place(i, "address").problem(
             format!("`{}` is a loopback address, but other nodes are on other hosts", node.address),
-            Some("write the address that the other hosts use".into()),
+            "write the address that the other hosts use",
         );
     }
 }
@@ -178,7 +178,7 @@ fn sudo_beside_a_user_s_unit<'a>(top: &At<'a>, ensemble: &Ensemble, place: &impl
     let at = top.get("ssh").and_then(|ssh| ssh.get("become")).unwrap_or_else(|| place(first, "ssh"));
     at.problem(
         "commands cannot run with sudo while service.scope is user: the units belong to the user who logs in",
-        Some("leave `become` out, or set service.scope to system".into()),
+        "leave `become` out, or set service.scope to system",
     );
 }
 
@@ -195,7 +195,7 @@ fn engines<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
         {
             place(i, "config").problem(
                 format!("with reconfigEnabled, Apache's server writes into the directory of zoo.cfg, but `{user}` may not write there"),
-                Some("remove either service.user or reconfigEnabled".into()),
+                "remove either service.user or reconfigEnabled",
             );
         }
     }
@@ -206,12 +206,9 @@ fn engines<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
              release archive nor an existing zoo.cfg",
                 node.name
             ),
-            Some(
-                "to have zkctl install Apache ZooKeeper, add `apache: { archive: \
+            "to have zkctl install Apache ZooKeeper, add `apache: { archive: \
                  apache-zookeeper-VERSION-bin.tar.gz }`. To use an existing installation, add `paths: { \
-                 zoo_cfg: /PATH/zoo.cfg }`; `zkctl import` can find that path"
-                    .into(),
-            ),
+                 zoo_cfg: /PATH/zoo.cfg }`; `zkctl import` can find that path",
         );
     }
 }
@@ -221,32 +218,26 @@ fn votes(top: &At<'_>, ensemble: &Ensemble) {
     let observers = ensemble.nodes.len() - voters;
     let at = top.get("nodes").unwrap_or_else(|| top.clone());
     match voters {
-        0 => at.problem("no node votes", Some("at least one node must not be an observer".into())),
+        0 => at.problem("no node votes", "at least one node must not be an observer"),
         1 if observers > 0 => {
             let help = "add voters; an ensemble of three voters tolerates one failure";
-            at.problem("an ensemble with only one voter cannot have observers", Some(help.into()));
+            at.problem("an ensemble with only one voter cannot have observers", help);
         }
         1 => {}
-        2 => at.warning(
-            "two voters tolerate no failure",
-            Some("use three voters, which tolerate one failure".into()),
-        ),
+        2 => at.warning("two voters tolerate no failure", "use three voters, which tolerate one failure"),
         n if n % 2 == 0 => {
             let message = format!("{n} voters tolerate no more failures than {}", n - 1);
-            at.warning(message, Some("an odd number of voters is better".into()));
+            at.warning(message, "an odd number of voters is better");
         }
         _ => {}
     }
     if let Err(reason) = ensemble.groups() {
         let help = "write each voter's id into one group, and use the same groups on all nodes: `group.1: \"1:2:3\"`";
-        top.get("config").unwrap_or_else(|| top.clone()).problem(reason, Some(help.into()));
+        top.get("config").unwrap_or_else(|| top.clone()).problem(reason, help);
     }
     // Another port may be forwarded to another machine.
     let is_here = |node: &Node| is_loopback(&node.host) && machine(node).1 == 22;
     if ensemble.connection == Connection::Ssh && ensemble.nodes.iter().all(is_here) {
-        at.warning(
-            "every host is this machine, reached over ssh",
-            Some("`connection: local` needs no ssh".into()),
-        );
+        at.warning("every host is this machine, reached over ssh", "`connection: local` needs no ssh");
     }
 }

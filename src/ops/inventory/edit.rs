@@ -55,13 +55,11 @@ fn path(steps: &[&str], index: Option<usize>) -> Vec<PathPart> {
 pub fn set_role(file: &str, text: &str, base: &Path, name: &str, role: Role) -> Result<String, EditError> {
     let by_hand = format!("`role: {role}` for node {name}");
     let refuse = || EditError::Unplaced { file: file.into(), by_hand: by_hand.clone() };
-    let (before, _) = parse(file, text, base).map_err(|_| refuse())?;
-    let mut wanted = before.clone();
+    let (mut wanted, _) = parse(file, text, base).map_err(|_| refuse())?;
     let index = wanted.nodes.iter().position(|n| n.name == name).ok_or_else(refuse)?;
     wanted.nodes[index].role = role;
     let edited = place_own(text, index, &[("role", role.word().into())]).ok_or_else(refuse)?;
-    let after = reread(file, &edited, base)?;
-    (after == wanted).then_some(edited).ok_or_else(refuse)
+    (reread(file, &edited, base)? == wanted).then_some(edited).ok_or_else(refuse)
 }
 
 /// Sets the engine of these nodes.
@@ -259,18 +257,16 @@ pub(crate) fn set_joined(
 pub fn remove_node(file: &str, text: &str, base: &Path, name: &str) -> Result<String, EditError> {
     let by_hand = format!("remove node {name} from the list");
     let refuse = || EditError::Unplaced { file: file.into(), by_hand: by_hand.clone() };
-    let (before, _) = parse(file, text, base).map_err(|_| refuse())?;
-    let index = before.nodes.iter().position(|n| n.name == name).ok_or_else(refuse)?;
+    let (mut wanted, _) = parse(file, text, base).map_err(|_| refuse())?;
+    let index = wanted.nodes.iter().position(|n| n.name == name).ok_or_else(refuse)?;
     let edited = remove_item(text, &path(&["nodes"], None), index, name).ok_or_else(refuse)?;
     if yaml::read(&edited).is_err() && text.contains('&') {
         let by_hand =
             format!("move the anchors of node {name} to a top-level key such as `x-node`, and try again");
         return Err(EditError::Unplaced { file: file.into(), by_hand });
     }
-    let after = reread(file, &edited, base)?;
-    let mut wanted = before;
     wanted.nodes.remove(index);
-    (after == wanted).then_some(edited).ok_or_else(refuse)
+    (reread(file, &edited, base)? == wanted).then_some(edited).ok_or_else(refuse)
 }
 
 /// Sets a key of a node.

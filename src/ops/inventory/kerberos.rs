@@ -85,13 +85,13 @@ pub(super) fn read(top: &At<'_>, connection: Connection, base: &Path, nodes: &mu
     let Some(shared) = top.entry("kerberos") else {
         for own in places.iter().filter_map(|at| at.entry("kerberos")) {
             let help = "add a `kerberos` section at the top; a node can only override its keytab, principal and krb5_conf";
-            own.key_problem("the ensemble does not use Kerberos", Some(help.into()));
+            own.key_problem("the ensemble does not use Kerberos", help);
         }
         return;
     };
     if !matches!(shared.value, Value::Map(_)) {
         let help = "write `kerberos: { keytab: /PATH }`, with a keytab on the hosts; without Kerberos, leave `kerberos` out";
-        return shared.key_problem("`kerberos` names no keytab", Some(help.into()));
+        return shared.key_problem("`kerberos` names no keytab", help);
     }
     shared.expect_keys(KEYS);
     let has_quorum = shared.word_of("quorum", &[("true", true), ("false", false)]).unwrap_or(true);
@@ -105,7 +105,7 @@ pub(super) fn read(top: &At<'_>, connection: Connection, base: &Path, nodes: &mu
         if said("keytab").is_none() {
             let help =
                 "add `keytab: /PATH`; the file must be on the hosts, since zkctl does not copy keytabs";
-            shared.key_problem(format!("`kerberos` names no keytab for {}", node.name), Some(help.into()));
+            shared.key_problem(format!("`kerberos` names no keytab for {}", node.name), help);
         }
         for (key, line) in [("keytab", KEYTAB), ("krb5_conf", KRB5_CONF)] {
             add(line, said(key).and_then(|at| path(&at, &node.name, connection, base)));
@@ -135,7 +135,7 @@ pub(super) fn read(top: &At<'_>, connection: Connection, base: &Path, nodes: &mu
             );
             users.key_problem(
                 message,
-                Some("move these clients to Kerberos first, or run zkctl's server on the node".into()),
+                "move these clients to Kerberos first, or run zkctl's server on the node",
             );
         }
     }
@@ -150,11 +150,11 @@ fn client_lines(at: &At<'_>, has_quorum: bool) -> Lines {
     if clients == "off" {
         if !has_quorum {
             let help = "leave `kerberos` out, or set `clients` or `quorum`";
-            at.key_problem("neither clients nor servers would use Kerberos", Some(help.into()));
+            at.key_problem("neither clients nor servers would use Kerberos", help);
         }
         let keys = ["rules", "remove_host", "remove_realm", "super_users", "digest_users"];
         for unused in keys.into_iter().filter_map(|key| at.get(key)) {
-            unused.warning("this has no effect with `clients: off`", None);
+            unused.warning("this has no effect with `clients: off`", "");
         }
         return lines;
     }
@@ -168,26 +168,22 @@ fn client_lines(at: &At<'_>, has_quorum: bool) -> Lines {
             add(line, "true");
         }
     }
-    let rules: Vec<String> = items(at, "rules").iter().filter_map(rule).collect();
+    let items = |key| at.get(key).map(|at| at.one_or_more()).unwrap_or_default();
+    let rules: Vec<String> = items("rules").iter().filter_map(rule).collect();
     if !rules.is_empty() {
         add(RULES, &rules.join(" "));
     }
-    for (index, user) in items(at, "super_users").iter().filter_map(super_user).enumerate() {
+    for (index, user) in items("super_users").iter().filter_map(super_user).enumerate() {
         add(&super_user_key(index), &user);
     }
     for user in at.get("digest_users").map(|users| users.items()).unwrap_or_default() {
         let Some((key, password)) = digest_user(&user) else { continue };
         if lines.insert(key, password).is_some() {
-            user.problem("this user name is already in the list", Some("keep one of them".into()));
+            user.problem("this user name is already in the list", "keep one of them");
         }
         lines.insert(ALLOW_DIGEST.into(), "true".into());
     }
     lines
-}
-
-/// The items of a list. A single value stands for a list of one.
-fn items<'a>(at: &At<'a>, key: &str) -> Vec<At<'a>> {
-    at.get(key).map(|at| if at.value.text().is_some() { vec![at] } else { at.items() }).unwrap_or_default()
 }
 
 /// Releases of Apache ZooKeeper before 3.9 may know only the first.
@@ -199,7 +195,7 @@ fn super_user(at: &At<'_>) -> Option<String> {
     let name = at.text()?;
     if name.is_empty() || name.contains(|c: char| c.is_whitespace() || c.is_control() || ",:".contains(c)) {
         let help = "write a list of identities in the form that follows `sasl:` in an ACL, such as [zookeeper, admin@EXAMPLE.COM]";
-        at.problem(format!("`{}` is not a valid identity", name.escape_debug()), Some(help.into()));
+        at.problem(format!("`{}` is not a valid identity", name.escape_debug()), help);
         return None;
     }
     Some(name)
@@ -212,7 +208,7 @@ fn rule(at: &At<'_>) -> Option<String> {
     let (config, _) = draft.finish(MyId::Unchecked, None).ok()?;
     if let Err(why) = config.kerberos().mapping("") {
         let help = "a rule is DEFAULT or RULE:[n:format](regex)s/from/to/; in a list with brackets, put it in single quotes";
-        at.problem(why, Some(help.into()));
+        at.problem(why, help);
     }
     Some(text).filter(|text| !text.is_empty())
 }
@@ -222,14 +218,14 @@ fn digest_user(at: &At<'_>) -> Option<(String, String)> {
     at.expect_keys(&["name", "password"]).then_some(())?;
     let (Some(name), Some(password)) = (at.text_of("name"), at.text_of("password")) else {
         let help = "write `{ name: NAME, password: \"file:PATH\" }`; `env:NAME` and `cmd:COMMAND` work too";
-        at.problem("a user needs a name and a password", Some(help.into()));
+        at.problem("a user needs a name and a password", help);
         return None;
     };
     if name.is_empty() || !name.chars().all(|c| c.is_alphanumeric() || "-_.@/".contains(c)) {
-        at.get("name")?.problem("this is not a valid user name", Some("letters, digits and `-_.@/`".into()));
+        at.get("name")?.problem("this is not a valid user name", "letters, digits and `-_.@/`");
     }
     if password.is_empty() || password.contains(['\n', '\r']) {
-        at.get("password")?.problem("a password must be a single, non-empty line", None);
+        at.get("password")?.problem("a password must be a single, non-empty line", "");
     }
     Some((format!("zkctl.jaas.user.{name}.password"), password))
 }
@@ -247,7 +243,7 @@ fn path(at: &At<'_>, node: &str, connection: Connection, base: &Path) -> Option<
     } else {
         ("is not absolute", "write the path of the file on the hosts; zkctl does not copy the file")
     };
-    at.problem(format!("`{}` {what}", text.escape_debug()), Some(help.into()));
+    at.problem(format!("`{}` {what}", text.escape_debug()), help);
     None
 }
 
@@ -264,7 +260,7 @@ fn principal(at: &At<'_>) -> Option<String> {
         }
         _ => {
             let help = "write SERVICE/HOST@REALM, such as zookeeper/_HOST@EXAMPLE.COM; `_HOST` stands for the node's address";
-            at.problem(format!("`{}` is not a service principal", text.escape_debug()), Some(help.into()));
+            at.problem(format!("`{}` is not a service principal", text.escape_debug()), help);
             None
         }
     }
@@ -280,12 +276,12 @@ fn check_peer(at: &At<'_>, node: &Node, service: &mut Option<String>) {
     if name != first {
         let message =
             format!("{} has the service name `{name}`, but an earlier node has `{first}`", node.name);
-        at.problem(message, Some("give all servers one service name, or set `quorum: false`".into()));
+        at.problem(message, "give all servers one service name, or set `quorum: false`");
     } else if !is_canonicalized && (host != address || *address != address.to_lowercase()) {
         let message =
             format!("the other servers know {} as {address}, but its principal is {text}", node.name);
         let help = "set the node's `address` to the host name in the principal, in lower case; or set `quorum: false`";
-        at.problem(message, Some(help.into()));
+        at.problem(message, help);
     }
 }
 
@@ -297,7 +293,7 @@ fn refuse_lines(config: &At<'_>, node: &Node, lines: &Lines) {
     };
     for (key, at) in node.config.keys().filter(is_ours).filter_map(|key| Some((key, config.get(key)?))) {
         let help = "configure this with `kerberos`; to keep a JAAS file of your own, leave `kerberos` out";
-        at.key_problem(format!("`{key}` is decided by `kerberos`"), Some(help.into()));
+        at.key_problem(format!("`{key}` is decided by `kerberos`"), help);
     }
 }
 

@@ -117,10 +117,10 @@ pub(super) fn parse_whole(file: &str, whole: &str, base: &Path) -> Result<Invent
     let is_readable = problems.is_empty() && !pasted.iter().any(|found| found.is_undecoded);
     let (is_clean, findings) =
         (pasted.is_empty(), if is_readable { &document.warnings } else { &document.problems });
-    pasted.into_iter().for_each(|found| findings.add(Some(found.span), found.message, Some(found.help)));
+    pasted.into_iter().for_each(|found| findings.add(Some(found.span), found.message, found.help));
     let mut findings = findings.take(file, text);
     match read {
-        Some(Content { ensemble, pin }) if is_readable => Ok(Inventory {
+        Some((ensemble, pin)) if is_readable => Ok(Inventory {
             ensemble,
             pin,
             text: whole.to_owned(),
@@ -137,13 +137,8 @@ pub(super) fn parse_whole(file: &str, whole: &str, base: &Path) -> Result<Invent
     }
 }
 
-/// What a valid inventory says.
-struct Content {
-    ensemble: Ensemble,
-    pin: Option<String>,
-}
-
-fn examine<'a>(text: &'a str, base: &Path) -> (Document<'a>, Option<Content>) {
+/// Returns the findings, and the ensemble with its `cluster_id` if they could be read.
+fn examine<'a>(text: &'a str, base: &Path) -> (Document<'a>, Option<(Ensemble, Option<String>)>) {
     let (problems, warnings) = (Findings::new(Severity::Error), Findings::new(Severity::Warning));
     let mut document = Document { text, tree: None, problems, warnings, rereadings: RefCell::default() };
     let value = spans::parse(text).map_err(Cause::from).map(|tree| {
@@ -156,7 +151,7 @@ fn examine<'a>(text: &'a str, base: &Path) -> (Document<'a>, Option<Content>) {
             let top = At { document: &document, value: &value, path: Vec::new() };
             let ensemble = read(&top, base).inspect(|ensemble| check::check(&top, ensemble));
             let pin = pin::read(&top);
-            return (document, ensemble.map(|ensemble| Content { ensemble, pin }));
+            return (document, ensemble.map(|ensemble| (ensemble, pin)));
         }
         Ok(Err(error)) if error.fault == Fault::DuplicateKey && report_duplicates(&document) => {
             return (document, None);
@@ -164,7 +159,7 @@ fn examine<'a>(text: &'a str, base: &Path) -> (Document<'a>, Option<Content>) {
         Ok(Err(error)) => explain(text, &error),
         Err(cause) => cause,
     };
-    document.problems.add(cause.at.map(|at| at..at), cause.message, Some(cause.help.into()));
+    document.problems.add(cause.at.map(|at| at..at), cause.message, cause.help);
     (document, None)
 }
 
@@ -181,12 +176,12 @@ fn report_anchors(document: &Document<'_>) {
         if rest.starts_with(|c: char| !c.is_whitespace() && !"[{#\"'".contains(c)) {
             let message = "this word is a YAML anchor that nothing uses; it is not part of the value";
             let help = "if it belongs to the value, put the whole value in single quotes";
-            document.warnings.add(Some(span.clone()), message.into(), Some(help.into()));
+            document.warnings.add(Some(span.clone()), message.into(), help);
         }
     }
     for span in anchors.into_iter().filter(|span| !seen.insert(&document.text[span.clone()])) {
         let message = "this anchor is defined twice, so its aliases may resolve to the wrong value";
-        document.warnings.add(Some(span), message.into(), Some("give each anchor its own name".into()));
+        document.warnings.add(Some(span), message.into(), "give each anchor its own name");
     }
 }
 
@@ -200,14 +195,14 @@ fn report_duplicates(document: &Document<'_>) -> bool {
         } else {
             "keep one of them".to_owned()
         };
-        document.problems.add(Some(found.again), message, Some(help));
+        document.problems.add(Some(found.again), message, help);
     }
     !document.problems.is_empty()
 }
 
 fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
     if matches!(top.value, Value::Null(_)) {
-        top.problem("this inventory is empty", Some("`zkctl init` writes one".into()));
+        top.problem("this inventory is empty", "`zkctl init` writes one");
         return None;
     }
     if !top.expect_keys(TOP) {
@@ -216,8 +211,7 @@ fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
     if let Some(version) = top.get("version")
         && version.integer() != Some(1)
     {
-        version
-            .problem("this inventory has an unsupported version", Some("this zkctl reads version 1".into()));
+        version.problem("this inventory has an unsupported version", "this zkctl reads version 1");
     }
     let name = mandatory(top, "cluster", "the ensemble has no name", "add a line `cluster: NAME`");
     let name = name.and_then(|at| read_name(&at, true, |earlier| was_deployed(base, earlier, None)));
@@ -273,7 +267,7 @@ fn read_nodes(list: &At<'_>, shared: &Shared<'_>) -> Option<Vec<Node>> {
     let within = |is_within: bool, what: String| {
         if !is_within {
             let message = format!("there are more than {what}, which is the limit for an inventory");
-            list.key_problem(message, Some("check that it is the right file".into()));
+            list.key_problem(message, "check that it is the right file");
         }
         is_within.then_some(())
     };
@@ -303,7 +297,7 @@ fn is_auth(at: &At<'_>, text: &str) -> bool {
 /// Records a problem unless a value is `good`, and returns `good`.
 fn require(at: &At<'_>, good: bool, problem: String, help: &str) -> bool {
     if !good {
-        at.problem(problem, Some(help.into()));
+        at.problem(problem, help);
     }
     good
 }
@@ -349,7 +343,7 @@ fn read_name(at: &At<'_>, of_cluster: bool, is_deployed: impl Fn(&str) -> bool) 
             let message = format!(
                 "`{typed}` is read as the name `{earlier}`, because an earlier zkctl read it that way"
             );
-            at.warning(message, Some(format!("write \"{earlier}\"")));
+            at.warning(message, format!("write \"{earlier}\""));
             return Some(earlier.to_owned());
         }
         at.document.note(Rereading::Name { of_cluster, now: typed.clone(), earlier: earlier.to_owned() });
@@ -366,7 +360,7 @@ fn read_host(node: &At<'_>, connection: Connection, ssh: &mut Ssh) -> Option<Str
     let at = mandatory(node, "host", "this node has no host", help)?;
     let text = at.text()?;
     let Some(Destination { user, host, port }) = Destination::parse(&text) else {
-        at.problem(format!("`{text}` is not a valid host"), Some(HOST_FORM.into()));
+        at.problem(format!("`{text}` is not a valid host"), HOST_FORM);
         return None;
     };
     let is_plain = connection == Connection::Ssh || user.is_none() && port.is_none();
@@ -381,7 +375,7 @@ fn read_host(node: &At<'_>, connection: Connection, ssh: &mut Ssh) -> Option<Str
     let differing =
         [("user", user.is_some() && user != ssh.user), ("port", port.is_some() && port != ssh.port)];
     for (key, _) in differing.into_iter().filter(|(key, differs)| *differs && own(key)) {
-        at.problem(format!("`{text}` and this node's `ssh.{key}` disagree"), Some("keep one of them".into()));
+        at.problem(format!("`{text}` and this node's `ssh.{key}` disagree"), "keep one of them");
     }
     (ssh.user, ssh.port) = (user.or(ssh.user.take()), port.or(ssh.port));
     let help = "write HOST or HOST:PORT; for an ssh alias, add `address`";
@@ -404,7 +398,7 @@ fn read_address(at: &At<'_>, ports: &str) -> Option<String> {
         Some(Destination { host, .. }) if is_address(&host) => return Some(host),
         _ => ("is not a valid address", format!("write a name or an IP address, and ports as {ports}")),
     };
-    at.problem(format!("`{text}` {what}"), Some(help));
+    at.problem(format!("`{text}` {what}"), help);
     None
 }
 
@@ -455,7 +449,7 @@ fn read_node(at: &At<'_>, shared: &Shared<'_>) -> Option<Node> {
     let [client_port, quorum_port, election_port] = read_ports(Some(at), shared.ports);
     if let Some(host) = at.get("host").filter(|_| ssh.port == Some(client_port)) {
         let message = format!("ssh would connect to port {client_port}, which is the port for clients");
-        host.warning(message, Some("a port in `host` is the ssh port".into()));
+        host.warning(message, "a port in `host` is the ssh port");
     }
     let mut config = shared.config.clone();
     read_monitoring(Some(at), &mut config);
@@ -470,7 +464,7 @@ fn read_node(at: &At<'_>, shared: &Shared<'_>) -> Option<Node> {
         service.apache = service.apache.map(|method| method.for_node(name));
     }
     if service.commands().is_some_and(|commands| commands.start.is_none()) {
-        at.problem("its `service` defines commands, but no `start` command", Some("add `start`".into()));
+        at.problem("its `service` defines commands, but no `start` command", "add `start`");
     }
     Some(Node {
         name: name?,
@@ -517,7 +511,7 @@ fn read_ssh(at: Option<&At<'_>>, base: &Path, otherwise: &Ssh) -> Ssh {
     ssh.host_keys = host_keys.unwrap_or(ssh.host_keys);
     missing_files(at, base, host_keys == Some(HostKeys::Strict));
     if let Some(found) = at.get("jump") {
-        let items = if found.value.text().is_some() { vec![found.clone()] } else { found.items() };
+        let items = found.one_or_more();
         let message =
             format!("there are more than {JUMPS_MAX} jump hosts, which is the limit for an inventory");
         require(
@@ -558,7 +552,7 @@ fn missing_files(at: &At<'_>, base: &Path, strict: bool) {
         if let Some(path) = found.text().map(|path| local(base, &path))
             && !path.exists()
         {
-            found.problem(format!("there is no file {}", path.display()), None);
+            found.problem(format!("there is no file {}", path.display()), "");
         }
     }
 }
@@ -588,7 +582,7 @@ fn read_apache(at: Option<&At<'_>>, keys: &[&str], base: &Path, otherwise: &Apac
         let is_sum = |text: &String| text.len() == 128 && text.chars().all(|c| c.is_ascii_hexdigit());
         let sum = found.text();
         if !sum.as_ref().is_some_and(is_sum) {
-            found.problem("this is not a SHA-512 checksum", Some("128 hexadecimal digits".into()));
+            found.problem("this is not a SHA-512 checksum", "128 hexadecimal digits");
         }
         apache.sha512 = sum.map(|sum| sum.to_lowercase());
     }

@@ -35,7 +35,7 @@ impl PathContext<'_> {
         };
         if !is_local && dir.contains(['"', '\'', '\\']) {
             let fix = "systemd cannot start a binary whose path has a quote or a backslash";
-            node.problem(format!("`{dir}` cannot be a node's directory"), Some(fix.into()));
+            node.problem(format!("`{dir}` cannot be a node's directory"), fix);
             return None;
         }
         let find = |key: &str| of(own.as_ref(), key).or_else(|| of(shared, key));
@@ -61,7 +61,7 @@ impl PathContext<'_> {
         };
         let text = typed.replace("{name}", self.node);
         let refuse = |message: String, help: &str| {
-            at.problem(message, Some(help.into()));
+            at.problem(message, help);
             None
         };
         if text.chars().any(char::is_control) || text.contains(['{', '}']) {
@@ -80,7 +80,7 @@ impl PathContext<'_> {
             return refuse(format!("`{text}` is not absolute"), "paths on hosts begin with /");
         }
         if text.starts_with('$') {
-            at.warning("variables are not expanded in paths", Some("`~/` is the home directory".into()));
+            at.warning("variables are not expanded in paths", "`~/` is the home directory");
         }
         let meant = if text.starts_with('~') { in_home(&text) } else { Some(text.clone().into()) };
         let meant = meant.map(|path| self.beside(&path.to_string_lossy()));
@@ -92,9 +92,7 @@ impl PathContext<'_> {
             let message = format!("`{typed}` still refers to {before}, where an earlier zkctl has put files");
             at.warning(
                 message,
-                Some(format!(
-                    "write `{keep}` to keep that directory; `zkctl check` says how to move the files"
-                )),
+                format!("write `{keep}` to keep that directory; `zkctl check` says how to move the files"),
             );
             let (node, key, now) = (self.node.to_owned(), key.to_owned(), meant.as_deref().map(own));
             at.document.note(Rereading::Path { node, key, earlier: own(&before), now, keep });
@@ -118,7 +116,7 @@ fn said<'a>(paths: &At<'a>, key: &str, is_local: bool) -> Option<At<'a>> {
         Value::Null(text) if text == "~" => {
             at.warning(
                 "a lone `~` is not a value in YAML, so the default is used",
-                Some("write the path, or remove the key".into()),
+                "write the path, or remove the key",
             );
             None
         }

@@ -8,7 +8,7 @@ pub(super) fn read(top: &At<'_>) -> Option<String> {
     let id = top.get("cluster_id").map_or(Some(String::new()), |at| at.text())?.to_ascii_lowercase();
     if id.len() != 16 || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         let help = "copy the line that the first deploy printed, or the `id` from conf/zkctl-cluster.json in a node's directory";
-        at.problem(format!("`{id}` is not a cluster id, which has 16 hexadecimal digits"), Some(help.into()));
+        at.problem(format!("`{id}` is not a cluster id, which has 16 hexadecimal digits"), help);
         return None;
     }
     Some(id)

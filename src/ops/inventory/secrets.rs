@@ -22,7 +22,7 @@ pub(super) fn is_elsewhere(value: &str) -> bool {
 
 /// A value as `config` must have it to mean this text, and not a reference to a secret.
 pub(crate) fn literal(value: &str) -> String {
-    if ["env:", "file:", "cmd:"].iter().any(|start| value.starts_with(start)) {
+    if is_elsewhere(value) {
         format!("cmd:printf %s '{}'", value.replace('\'', r"'\''"))
     } else {
         value.to_owned()

@@ -32,10 +32,8 @@ pub(super) fn read_config(at: &At<'_>, connection: Connection, into: &mut BTreeM
         let own_word = RESERVED.iter().find(|(reserved, _)| *reserved == key).map(|(_, word)| *word);
         let own_word = own_word.or_else(|| key.starts_with("server.").then_some("the list of nodes"));
         if let Some(word) = own_word {
-            value.key_problem(
-                format!("`{key}` is written by zkctl"),
-                Some(format!("configure this with `{word}`")),
-            );
+            value
+                .key_problem(format!("`{key}` is written by zkctl"), format!("configure this with `{word}`"));
             continue;
         }
         if key == MERGE_KEY {
@@ -44,18 +42,18 @@ pub(super) fn read_config(at: &At<'_>, connection: Connection, into: &mut BTreeM
         }
         if key.is_empty() || key.chars().any(|c| c.is_whitespace() || matches!(c, '=' | ':' | '\\')) {
             let help = "write `key: value`, with a space after the colon";
-            value.key_problem("this key is not valid in zoo.cfg", Some(help.into()));
+            value.key_problem("this key is not valid in zoo.cfg", help);
             continue;
         }
         if let Some(help) = flattened(&key, value.value) {
-            value.problem("a setting must have a single plain value, as in zoo.cfg", Some(help));
+            value.problem("a setting must have a single plain value, as in zoo.cfg", help);
             continue;
         }
         let Some(text) = value.text() else { continue };
         // `|` and `>` end a value with a line break.
         let text = text.trim_end_matches('\n');
         if text.contains(['\n', '\r']) {
-            value.problem("a value in zoo.cfg cannot contain a line break", None);
+            value.problem("a value in zoo.cfg cannot contain a line break", "");
             continue;
         }
         let meant = meant(&value, &key, text, connection);
@@ -89,7 +87,7 @@ fn meant(at: &At<'_>, key: &str, text: &str, connection: Connection) -> Option<S
         if connection == Connection::Local {
             return Some(in_home(text)?.to_string_lossy().into_owned());
         }
-        at.warning("the server does not expand `~`", Some("write it out, as in /home/USER/".into()));
+        at.warning("the server does not expand `~`", "write it out, as in /home/USER/");
     }
     let usual = match boolean(text) {
         _ if WORD_SWITCHES.contains(&key) => return None,

@@ -90,7 +90,7 @@ impl Commands {
         let own = ["start", "stop", "disable", "enable"].into_iter().find_map(|key| at.get(key))?;
         if at.get("unit").is_some() || at.get("script").is_some() {
             let help = "keep only one of `unit`, `script` and the commands";
-            own.key_problem("`service` names two ways to start the server", Some(help.into()));
+            own.key_problem("`service` names two ways to start the server", help);
         }
         let known = inherited.cloned().unwrap_or_default();
         Some(Commands {

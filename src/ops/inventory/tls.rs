@@ -84,7 +84,7 @@ fn said(top: &At<'_>, cluster: &str, base: &Path) -> Option<Tls> {
     if matches!(at.value, Value::Null(_)) {
         let help = "write `tls: auto`, `tls: { clients: required }` or `tls: { cert: ..., key: ..., ca: ... }`; without TLS, leave \
                     `tls` out";
-        at.key_problem("`tls` says nothing", Some(help.into()));
+        at.key_problem("`tls` says nothing", help);
         return None;
     }
     let expanded = |place: String| match place.strip_prefix("file:").filter(|path| path.starts_with('~')) {
@@ -108,14 +108,14 @@ fn said(top: &At<'_>, cluster: &str, base: &Path) -> Option<Tls> {
         (authority, [None, None, None]) => {
             if authority.as_deref().is_some_and(|text| !is_elsewhere(text)) {
                 let help = "write `file:PATH`, `env:NAME` or `cmd:COMMAND`";
-                at.get("authority")?.problem("the CA key must not be in the inventory", Some(help.into()));
+                at.get("authority")?.problem("the CA key must not be in the inventory", help);
             }
             made(authority)
         }
         _ => {
             let help =
                 "to use your own certificates, set all of `cert`, `key` and `ca`; otherwise set none of them";
-            at.problem("it is not clear where the certificates come from", Some(help.into()));
+            at.problem("it is not clear where the certificates come from", help);
             return None;
         }
     };
@@ -127,7 +127,7 @@ fn refuse_lines(config: &At<'_>) {
     let known = KEY_STORES.into_iter().chain(TRUST_STORES).chain(SWITCHES);
     for (key, at) in known.filter_map(|key| Some((key, config.get(key)?))) {
         let help = "configure this with `tls`, or leave `tls` out";
-        at.key_problem(format!("`{key}` is written by zkctl"), Some(help.into()));
+        at.key_problem(format!("`{key}` is written by zkctl"), help);
     }
 }
 

@@ -44,9 +44,9 @@ impl Findings {
         Findings { severity, all: RefCell::default() }
     }
 
-    pub(super) fn add(&self, span: Option<Range<usize>>, message: String, help: Option<String>) {
-        let finding =
-            Located { span, finding: Finding::new(self.severity, message, help.unwrap_or_default()) };
+    /// `help` is empty if there is no fix to suggest.
+    pub(super) fn add(&self, span: Option<Range<usize>>, message: String, help: impl Into<String>) {
+        let finding = Located { span, finding: Finding::new(self.severity, message, help.into()) };
         if !self.is_full() && !self.all.borrow().contains(&finding) {
             self.all.borrow_mut().push(finding);
         }
@@ -102,30 +102,30 @@ impl<'a> At<'a> {
         })
     }
 
-    fn report(&self, into: &Findings, on_key: bool, message: String, help: Option<String>) {
+    fn report(&self, into: &Findings, on_key: bool, message: String, help: String) {
         if !into.is_full() {
             into.add(self.span(on_key), message, help);
         }
     }
 
     /// Reports an error at this value.
-    pub(super) fn problem(&self, message: impl Into<String>, help: Option<String>) {
-        self.report(&self.document.problems, false, message.into(), help);
+    pub(super) fn problem(&self, message: impl Into<String>, help: impl Into<String>) {
+        self.report(&self.document.problems, false, message.into(), help.into());
     }
 
     /// Reports an error at this value's key.
-    pub(super) fn key_problem(&self, message: impl Into<String>, help: Option<String>) {
-        self.report(&self.document.problems, true, message.into(), help);
+    pub(super) fn key_problem(&self, message: impl Into<String>, help: impl Into<String>) {
+        self.report(&self.document.problems, true, message.into(), help.into());
     }
 
     /// Reports a warning at this value.
-    pub(super) fn warning(&self, message: impl Into<String>, help: Option<String>) {
-        self.report(&self.document.warnings, false, message.into(), help);
+    pub(super) fn warning(&self, message: impl Into<String>, help: impl Into<String>) {
+        self.report(&self.document.warnings, false, message.into(), help.into());
     }
 
     /// Reports a merge key that was not applied.
     pub(super) fn merge_problem(&self) {
-        self.problem("only mappings can be merged", Some("write `<<: *NAME`, or `<<: [*ONE, *TWO]`".into()));
+        self.problem("only mappings can be merged", "write `<<: *NAME`, or `<<: [*ONE, *TWO]`");
     }
 
     /// The value under a key, even if it is null.
@@ -143,7 +143,7 @@ impl<'a> At<'a> {
     pub(super) fn expect_keys(&self, known: &[&str]) -> bool {
         let Value::Map(entries) = self.value else {
             let help = format!("write `key: value`, with the keys {}", known.join(", "));
-            self.problem("a mapping is expected here", Some(help));
+            self.problem("a mapping is expected here", help);
             return false;
         };
         let is_top = self.path.is_empty();
@@ -157,10 +157,7 @@ impl<'a> At<'a> {
             } else if name == MERGE_KEY {
                 at.merge_problem();
             } else if name.contains([':', '=']) {
-                at.key_problem(
-                    "this is not `key: value`",
-                    Some("write a colon and a space after the key".into()),
-                );
+                at.key_problem("this is not `key: value`", "write a colon and a space after the key");
             } else {
                 let free = if is_top {
                     "; a key that exists only to define an anchor must start with `x-`"
@@ -170,7 +167,7 @@ impl<'a> At<'a> {
                 let help = nearest(name, known.iter().copied())
                     .map(|k| format!("did you mean `{k}`?"))
                     .unwrap_or_else(|| format!("known keys: {}{free}", known.join(", ")));
-                at.key_problem(format!("unknown key `{name}`"), Some(help));
+                at.key_problem(format!("unknown key `{name}`"), help);
             }
         }
         true
@@ -179,7 +176,7 @@ impl<'a> At<'a> {
     /// The entries of a mapping.
     pub(super) fn entries(&self) -> Vec<(String, At<'a>)> {
         let Value::Map(entries) = self.value else {
-            self.problem("a mapping is expected here", Some("write `key: value`, one on each line".into()));
+            self.problem("a mapping is expected here", "write `key: value`, one on each line");
             return Vec::new();
         };
         entries
@@ -190,10 +187,15 @@ impl<'a> At<'a> {
 
     pub(super) fn items(&self) -> Vec<At<'a>> {
         let Value::List(items) = self.value else {
-            self.problem("a list is expected here", Some("start each item with a dash and a space".into()));
+            self.problem("a list is expected here", "start each item with a dash and a space");
             return Vec::new();
         };
         items.iter().enumerate().map(|(i, value)| self.child(PathPart::Index(i), value)).collect()
+    }
+
+    /// The items of a list. A single value stands for a list of one.
+    pub(super) fn one_or_more(&self) -> Vec<At<'a>> {
+        if self.value.text().is_some() { vec![self.clone()] } else { self.items() }
     }
 
     /// A scalar as it was typed.
@@ -207,7 +209,7 @@ impl<'a> At<'a> {
             ),
             _ => ("a plain value is expected here", "text that starts with `[` or `{` needs quotes"),
         };
-        self.problem(message, Some(help.into()));
+        self.problem(message, help);
         None
     }
 
@@ -242,10 +244,7 @@ impl<'a> At<'a> {
         let number = self.integer().filter(|n| range.contains(n));
         if number.is_none() {
             let help = format!("{what} is a number from {} to {}", range.start(), range.end());
-            self.problem(
-                format!("`{}` is not a valid {what}", self.value.text().unwrap_or("this")),
-                Some(help),
-            );
+            self.problem(format!("`{}` is not a valid {what}", self.value.text().unwrap_or("this")), help);
         }
         number
     }
@@ -265,7 +264,7 @@ impl<'a> At<'a> {
             Some(near) => format!("did you mean `{near}`?"),
             None => format!("one of {}", known.join(", ")),
         };
-        self.problem(format!("`{found}` is not known here"), Some(help));
+        self.problem(format!("`{found}` is not known here"), help);
         None
     }
 }

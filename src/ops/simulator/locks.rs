@@ -35,7 +35,7 @@ pub(super) fn grant(locks: &Arc<Mutex<Locks>>, host: &str) -> HostLock {
     let mut all = locked(locks);
     *all.held.entry(host.to_owned()).or_default() += 1;
     all.granted.push(host.to_owned());
-    HostLock::held_by(Lock { locks: Arc::clone(locks), host: host.to_owned(), earlier_losses: all.losses })
+    Box::new(Lock { locks: Arc::clone(locks), host: host.to_owned(), earlier_losses: all.losses })
 }
 
 struct Lock {

@@ -13,8 +13,9 @@ use flate2::bufread::GzDecoder;
 use super::source::{Listed, needed};
 use crate::base::support::keyed_lines;
 use crate::hosts::agent::free_at;
-use crate::hosts::transport::{Command, Fleet};
-use crate::inventory::{Ensemble, Node};
+use crate::hosts::transport::Command;
+use crate::inventory::Node;
+use crate::runner::job::Job;
 use zkctl_proto::format::files::parse;
 use zkctl_proto::format::txn_log::{HEADER_LEN, RECORD_OVERHEAD};
 use zkctl_proto::jute::Reader;
@@ -41,9 +42,9 @@ struct Listing {
 }
 
 impl Listing {
-    async fn of(fleet: &Fleet, ensemble: &Ensemble, node: &Node) -> Result<Listing, String> {
+    async fn of(job: &Job<'_>, node: &Node) -> Result<Listing, String> {
         let command = Command::host_script(LIST, [&node.paths.data, &node.paths.txlog]);
-        Ok(Listing::read(&fleet.run(ensemble, node, command).await?.into_text()?))
+        Ok(Listing::read(&job.fleet.run(&job.ensemble, node, command).await?.into_text()?))
     }
 
     fn read(text: &str) -> Listing {
@@ -79,13 +80,12 @@ pub(crate) enum Fetched {
 /// Copies a node's database to `stage/version-2`, ignoring the `skipped` newest snapshots. A snapshot that an earlier attempt
 /// copied is reused. Fails if the host's files cannot be listed.
 pub(crate) async fn fetch(
-    fleet: &Fleet,
-    ensemble: &Ensemble,
+    job: &Job<'_>,
     node: &Node,
     (stage, skipped): (&Path, usize),
     tell: impl Fn(String),
 ) -> Result<Fetched, String> {
-    let listing = Listing::of(fleet, ensemble, node).await?;
+    let listing = Listing::of(job, node).await?;
     let wanted = needed(&listing.files, skipped);
     let Some(snapshot) = wanted.first().copied() else { return Ok(Fetched::NoSnapshot) };
     let dir = stage.join("version-2");
@@ -105,7 +105,7 @@ pub(crate) async fn fetch(
     for file in &wanted {
         let to = dir.join(file.name());
         if !to.exists()
-            && let Err(why) = copy(fleet, ensemble, node, file, to).await
+            && let Err(why) = copy(job, node, file, to).await
         {
             return Ok(Fetched::Changed(why));
         }
@@ -130,15 +130,15 @@ fn clear(dir: &Path, snapshot: &str) -> io::Result<()> {
 }
 
 /// The snapshots and txn logs of a node.
-pub(crate) async fn list(fleet: &Fleet, ensemble: &Ensemble, node: &Node) -> Result<Vec<Listed>, String> {
-    Ok(Listing::of(fleet, ensemble, node).await?.files)
+pub(crate) async fn list(job: &Job<'_>, node: &Node) -> Result<Vec<Listed>, String> {
+    Ok(Listing::of(job, node).await?.files)
 }
 
 /// Asks a host when its txn logs begin, without copying them.
-pub(super) async fn starts(fleet: &Fleet, ensemble: &Ensemble, node: &Node) -> Result<Starts, String> {
+pub(super) async fn starts(job: &Job<'_>, node: &Node) -> Result<Starts, String> {
     let bytes = (FIRST_TXN + TxnHeader::LEN).to_string();
     let command = Command::host_script(include_str!("fetch/heads.sh"), [&node.paths.txlog, &bytes]);
-    let text = fleet.run(ensemble, node, command).await?.into_text()?;
+    let text = job.fleet.run(&job.ensemble, node, command).await?.into_text()?;
     Ok(keyed_lines(&text).filter(|(key, _)| *key == "head").filter_map(|(_, line)| start_of(line)).collect())
 }
 
@@ -150,20 +150,18 @@ fn start_of(line: &str) -> Option<(String, i64)> {
 }
 
 /// Copies a snapshot or txn log to this machine.
-pub(crate) async fn copy(
-    fleet: &Fleet,
-    ensemble: &Ensemble,
-    node: &Node,
-    file: &Listed,
-    to: PathBuf,
-) -> Result<(), String> {
+pub(crate) async fn copy(job: &Job<'_>, node: &Node, file: &Listed, to: PathBuf) -> Result<(), String> {
     let mut part = to.clone().into_os_string();
     part.push(".part");
     let part = PathBuf::from(part);
     let command = Command::host_script(include_str!("fetch/read.sh"), [&file.path])
         .timeout(FILE_COPY_TIMEOUT)
         .output_to(part.clone());
-    fleet.run(ensemble, node, command).await?.into_text().map_err(|why| format!("{}: {why}", file.path))?;
+    job.fleet
+        .run(&job.ensemble, node, command)
+        .await?
+        .into_text()
+        .map_err(|why| format!("{}: {why}", file.path))?;
     let path = file.path.clone();
     let expanded = tokio::task::spawn_blocking(move || expand(&part, &to)).await;
     expanded.map_err(|e| e.to_string())?.map_err(|e| format!("{path}: {e}"))

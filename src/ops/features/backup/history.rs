@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::archive::unpack;
 use super::fetch::{self, Starts};
 use super::shelf::backups_in;
-use super::source::{Listed, choose, last_txn, needed, serves};
+use super::source::{Listed, choose, last_txn, logs, needed, serves};
 use super::store::Stage;
 use crate::base::advice::Advice;
 use crate::base::failure::{Failure, exit};
@@ -196,7 +196,7 @@ impl<'a> History<'a> {
     }
 
     pub(crate) async fn of_host(job: &'a Job<'a>, node: &'a Node) -> Result<History<'a>, String> {
-        let files = fetch::list(&job.fleet, &job.ensemble, node).await?;
+        let files = fetch::list(job, node).await?;
         Ok(History { host: Some((job, node)), ..History::new(files, stage()?) })
     }
 
@@ -206,9 +206,7 @@ impl<'a> History<'a> {
 
     /// The txn logs, oldest first.
     pub fn logs(&self) -> Vec<&Listed> {
-        let mut logs: Vec<&Listed> = self.files.iter().filter(|file| first_zxid(file).is_some()).collect();
-        logs.sort_by_key(|log| first_zxid(log));
-        logs
+        logs(&self.files)
     }
 
     /// The zxids in the names of the snapshots.
@@ -219,7 +217,7 @@ impl<'a> History<'a> {
     /// When the logs of a host begin. Empty for files on this machine, which cost nothing to look into.
     pub(super) async fn starts(&self) -> Result<Starts, String> {
         match self.host {
-            Some((job, node)) => fetch::starts(&job.fleet, &job.ensemble, node).await,
+            Some((job, node)) => fetch::starts(job, node).await,
             None => Ok(Starts::new()),
         }
     }
@@ -238,7 +236,7 @@ impl<'a> History<'a> {
         if !to.exists() {
             let text = format!("copying {}", file.name());
             job.context.reporter.report(&Event::Working { node: node.name.clone(), text });
-            let copied = fetch::copy(&job.fleet, &job.ensemble, node, file, to.clone()).await;
+            let copied = fetch::copy(job, node, file, to.clone()).await;
             job.context.reporter.report(&Event::Done { node: node.name.clone(), text: String::new() });
             copied?;
         }
@@ -455,21 +453,16 @@ async fn survey(job: &Job<'_>) -> Vec<NodeView> {
     views
 }
 
-/// The facts of the nodes whose history may be used. Fails if zkctl cannot tell which nodes have the current data.
-async fn current_nodes(job: &Job<'_>) -> Result<Vec<NodeView>, Failure> {
-    let views = survey(job).await;
-    let views = job.usable_nodes(&views, |_| false).await?;
-    job.refuse_second_leader(&views).await?;
-    Ok(views)
-}
-
-/// Does `work` with the facts of the current nodes, and closes the connections to their hosts.
+/// Does `work` with the facts of the nodes whose history may be used, and closes the connections to their hosts. Fails if zkctl
+/// cannot tell which nodes have the current data.
 pub(super) async fn with_current_nodes<T>(
     context: &Context,
     work: impl AsyncFnOnce(&Job<'_>, &[NodeView]) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     let (job, _) = Job::open(context, &[])?;
-    let views = current_nodes(&job).await?;
+    let views = survey(&job).await;
+    let views = job.usable_nodes(&views, |_| false).await?;
+    job.refuse_second_leader(&views).await?;
     let done = work(&job, &views).await;
     job.fleet.close().await;
     done
@@ -554,10 +547,8 @@ pub(super) async fn longest_first<'a>(
 /// Copies the txn logs of the serving node whose logs reach back furthest, without those that end before `since`
 /// (milliseconds since 1970).
 pub async fn logs_of_ensemble(context: &Context, since: Option<i64>) -> Result<History<'static>, Failure> {
-    let (job, _) = Job::open(context, &[])?;
-    let views = current_nodes(&job).await?;
-    let copied = async {
-        let (node, history) = longest_first(&job, &views).await?.remove(0);
+    with_current_nodes(context, async |job, views| {
+        let (node, history) = longest_first(job, views).await?.remove(0);
         let mut files = Vec::new();
         for log in history.logs().into_iter().rev() {
             let local = history.local(log).await;
@@ -572,8 +563,6 @@ pub async fn logs_of_ensemble(context: &Context, since: Option<i64>) -> Result<H
         let first = files.last().and_then(first_zxid).unwrap_or(Zxid::ZERO);
         context.note(format!("reading the txn logs of {}, from zxid {first} on", node.name));
         Ok(History::new(files, history.stage))
-    };
-    let copied = copied.await;
-    job.fleet.close().await;
-    copied
+    })
+    .await
 }

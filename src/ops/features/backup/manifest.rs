@@ -19,7 +19,7 @@ pub struct Manifest {
     /// When the backup began (RFC 3339). It holds every write that was acknowledged before then.
     pub taken: String,
     /// The latest epoch that the node's server had accepted.
-    #[serde(with = "epoch")]
+    #[serde(with = "EpochNumber")]
     pub epoch: Epoch,
     pub contents: Contents,
     /// The files in the archive, by their paths.
@@ -56,18 +56,9 @@ pub struct Lineage {
 }
 
 /// An epoch as a number.
-mod epoch {
-    use super::Epoch;
-    use serde::{Deserialize as _, Deserializer, Serializer};
-
-    pub(super) fn serialize<S: Serializer>(epoch: &Epoch, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_u32(epoch.0)
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Epoch, D::Error> {
-        u32::deserialize(deserializer).map(Epoch)
-    }
-}
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Epoch", transparent)]
+struct EpochNumber(u32);
 
 #[cfg(test)]
 impl Manifest {

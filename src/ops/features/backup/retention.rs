@@ -134,17 +134,7 @@ pub struct Purged {
 /// Deletes all but the newest `keep` backups of a cluster, after the backup `new` was written.
 /// Files that are dated later neither count nor are deleted: a clock was wrong.
 pub fn purge_beside(new: &Path, cluster: &str, keep: usize, present: &Present) -> Result<Purged, Failure> {
-    let name = new.file_name().unwrap_or_default().to_string_lossy();
-    purge_up_to(durable::directory(new), cluster, keep.max(1), Some(&name), present)
-}
-
-fn purge_up_to(
-    dir: &Path,
-    cluster: &str,
-    keep: usize,
-    newest: Option<&str>,
-    present: &Present,
-) -> Result<Purged, Failure> {
+    let (dir, newest) = (durable::directory(new), new.file_name().unwrap_or_default().to_string_lossy());
     let is_time = |text: &str| {
         let digit = |at: usize, byte: u8| if at == 8 { byte == b'T' } else { byte.is_ascii_digit() };
         text.len() == 15 && text.bytes().enumerate().all(|(at, byte)| digit(at, byte))
@@ -155,11 +145,11 @@ fn purge_up_to(
         let time = name.strip_prefix(cluster).and_then(|rest| rest.strip_prefix('-'));
         time.and_then(|rest| rest.strip_suffix("Z.tar.gz")).is_some_and(is_time)
     });
-    all.retain(|name| newest.is_none_or(|newest| name.as_str() <= newest));
+    all.retain(|name| name.as_str() <= &*newest);
     all.sort();
     let all: Vec<PathBuf> = all.iter().map(|name| dir.join(name)).collect();
-    let old = &all[..all.len().saturating_sub(keep)];
-    let mut spared = if old.is_empty() || keep == 0 { BTreeMap::new() } else { indispensable(&all, present) };
+    let old = &all[..all.len().saturating_sub(keep.max(1))];
+    let mut spared = if old.is_empty() { BTreeMap::new() } else { indispensable(&all, present) };
     spared.retain(|file, _| old.contains(file));
     let removed: Vec<PathBuf> = old.iter().filter(|file| !spared.contains_key(*file)).cloned().collect();
     removed.iter().try_for_each(fs::remove_file).map_err(io)?;
@@ -184,11 +174,9 @@ mod tests {
             "prod-keep-this.tar.gz",
         ];
         names.iter().for_each(|name| fs::write(dir.join(name), "").unwrap());
-        assert_eq!(
-            purge_up_to(&dir, "prod", 3, None, &Present::All).unwrap().removed,
-            [""; 0].map(PathBuf::from)
-        );
-        assert_eq!(purge_up_to(&dir, "prod", 2, None, &Present::All).unwrap().removed, [dir.join(names[0])]);
+        let removed = |keep| purge_beside(&dir.join(names[2]), "prod", keep, &Present::All).unwrap().removed;
+        assert_eq!(removed(3), [""; 0].map(PathBuf::from));
+        assert_eq!(removed(2), [dir.join(names[0])]);
         assert_eq!(fs::read_dir(&*dir).unwrap().count(), 4);
     }
 

@@ -58,12 +58,17 @@ pub(crate) fn needed(files: &[Listed], skipped: usize) -> Vec<&Listed> {
         .collect();
     snapshots.sort_by_key(|(name, _)| *name);
     let Some((name, snapshot)) = snapshots.into_iter().rev().nth(skipped) else { return Vec::new() };
-    let mut logs: Vec<(Zxid, &Listed)> =
-        files.iter().filter_map(|file| Some((parse(file.name(), "log")?, file))).collect();
-    logs.sort_by_key(|(first, _)| *first);
+    let logs = logs(files);
     // The last log that begins at or before the snapshot may reach beyond it.
-    let from = logs.partition_point(|(first, _)| *first <= name.zxid).saturating_sub(1);
-    std::iter::once(snapshot).chain(logs[from..].iter().map(|(_, file)| *file)).collect()
+    let from = logs.partition_point(|log| parse(log.name(), "log") <= Some(name.zxid)).saturating_sub(1);
+    std::iter::once(snapshot).chain(logs[from..].iter().copied()).collect()
+}
+
+/// The txn logs among these files, oldest first.
+pub(crate) fn logs(files: &[Listed]) -> Vec<&Listed> {
+    let mut logs: Vec<&Listed> = files.iter().filter(|file| parse(file.name(), "log").is_some()).collect();
+    logs.sort_by_key(|file| parse(file.name(), "log"));
+    logs
 }
 
 /// The snapshots and logs that reach further back than a copy that begins with the snapshot `first`.

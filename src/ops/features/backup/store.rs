@@ -10,6 +10,7 @@ use super::manifest::{Manifest, Provenance};
 use crate::base::durable::{self, Access, PendingFile};
 use crate::base::failure::{Failure, exit};
 use crate::base::support::names_in;
+use crate::features::files::kind::name_of;
 use zkctl_proto::format::contents::Contents;
 use zkctl_proto::format::files::SnapshotName;
 use zkctl_proto::zxid::Zxid;
@@ -61,34 +62,26 @@ impl Drop for Stage {
 }
 
 /// Packs the staged database into an archive, named for cluster and time, and records where the database came from.
-/// Returns the path of the archive.
+/// Reads the archive back, and returns its path.
 pub async fn pack(stage: &Stage, manifest: &Manifest, provenance: Provenance) -> Result<PathBuf, Failure> {
     let name = archive_name(manifest);
     let archive = stage.0.join(format!("{name}.tar.gz"));
     let (dir, manifest) = (stage.0.clone(), manifest.clone());
-    in_background(move || write_archive(&dir, &name, manifest, provenance, &archive).map(|()| archive)).await
+    in_background(move || {
+        let io = |e: io::Error| failed(format!("{}: {e}", archive.display()));
+        // A reader of the archive sees all znodes, regardless of their ACLs.
+        let pending = PendingFile::new(&archive, Access::PRIVATE).map_err(io)?;
+        pack_with(&dir, &name, manifest, provenance, BufWriter::new(pending.file())).map_err(failed)?;
+        pending.replace().map_err(io)?;
+        unpack(BufReader::new(File::open(&archive).map_err(io)?), None).map_err(failed)?;
+        Ok(archive)
+    })
+    .await
 }
 
 /// The name of a backup, without its extension.
 pub fn archive_name(manifest: &Manifest) -> String {
     format!("{}-{}", manifest.cluster, manifest.taken.replace([':', '-'], ""))
-}
-
-/// Writes an archive, and reads it back.
-fn write_archive(
-    stage: &Path,
-    name: &str,
-    manifest: Manifest,
-    provenance: Provenance,
-    archive: &Path,
-) -> Result<(), Failure> {
-    let io = |e: io::Error| failed(format!("{}: {e}", archive.display()));
-    // A reader of the archive sees all znodes, regardless of their ACLs.
-    let pending = PendingFile::new(archive, Access::PRIVATE).map_err(io)?;
-    pack_with(stage, name, manifest, provenance, BufWriter::new(pending.file())).map_err(failed)?;
-    pending.replace().map_err(io)?;
-    unpack(BufReader::new(File::open(archive).map_err(io)?), None).map_err(failed)?;
-    Ok(())
 }
 
 /// Unpacks the backup `file` (`-` for stdin) into `stage`, where `read` reads its database. If that reads it `whole`, its contents
@@ -99,10 +92,8 @@ pub fn open<D>(
     whole: bool,
     read: impl FnOnce(&Path) -> Result<(Contents, D), String>,
 ) -> Result<(Manifest, D), Failure> {
-    let is_stdin = file.as_os_str() == "-";
-    let name = if is_stdin { Path::new("standard input") } else { file }.display();
-    let named = |why: String| failed(format!("{name}: {why}"));
-    let manifest = match is_stdin {
+    let named = |why: String| failed(format!("{}: {why}", name_of(file)));
+    let manifest = match file.as_os_str() == "-" {
         true => unpack(io::stdin().lock(), Some(stage)),
         false => unpack(BufReader::new(File::open(file).map_err(|e| named(e.to_string()))?), Some(stage)),
     };

@@ -145,7 +145,7 @@ async fn copy(
     let last = last.filter(|_| serves);
     let (mut wait, mut skipped, mut problem) = (FIRST_RETRY_DELAY, 0, String::new());
     for tried in 1..=TRIES {
-        let fetched = fetch(&job.fleet, &job.ensemble, node, (stage, skipped), tell).await;
+        let fetched = fetch(job, node, (stage, skipped), tell).await;
         problem = match fetched.map_err(|why| failed(view, why))? {
             Fetched::Changed(why) => why,
             // The newest snapshot was unreadable, and may be complete by now.
@@ -197,11 +197,11 @@ async fn add_history(
     contents: &Contents,
     (stage, read): (&Path, Read),
 ) -> Result<(), String> {
-    let (files, dir) = (fetch::list(&job.fleet, &job.ensemble, node).await?, stage.join("version-2"));
+    let (files, dir) = (fetch::list(job, node).await?, stage.join("version-2"));
     let report = |event: Event<'_>| job.context.reporter.report(&event);
     for file in older(&files, contents.first_zxid, |name| dir.join(name).exists()) {
         report(Event::Working { node: node.name.clone(), text: format!("copying {}", file.name()) });
-        fetch::copy(&job.fleet, &job.ensemble, node, file, dir.join(file.name())).await?;
+        fetch::copy(job, node, file, dir.join(file.name())).await?;
     }
     report(Event::Done { node: node.name.clone(), text: String::new() });
     reads_the_same(stage, read, contents).await

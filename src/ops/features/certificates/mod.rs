@@ -18,7 +18,6 @@ pub use revoke::revoke;
 pub use rotate::{RotateOptions, rotate};
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -36,7 +35,7 @@ use crate::base::failure::{Failure, exit};
 use crate::base::pem::certificates_in;
 use crate::hosts::facts::NodeView;
 use crate::inventory::tls::{Certificates, for_node, own_authority};
-use crate::inventory::{self, Ensemble, Node};
+use crate::inventory::{self, Ensemble, Node, is_wildcard};
 use crate::planner::goal::Certificate;
 use crate::planner::step::AuthorityFile;
 use crate::runner::job::Context;
@@ -85,8 +84,7 @@ fn base(ensemble: &Ensemble) -> PathBuf {
 
 /// The names and addresses by which servers, clients and the node's own host reach it, and `more`.
 fn hosts(node: &Node, more: Vec<String>) -> Vec<String> {
-    let is_any = |bind: &String| bind.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
-    let bind = node.bind.clone().filter(|bind| !is_any(bind));
+    let bind = node.bind.clone().filter(|bind| !is_wildcard(bind));
     let mut hosts: Vec<String> =
         [node.address.clone(), node.host.clone()].into_iter().chain(bind).chain(more).collect();
     hosts.extend(["localhost", "127.0.0.1"].map(str::to_owned));

@@ -330,15 +330,9 @@ impl<'a> Rollout<'a> {
         let restart_due = if must_restart { server.pid } else { server.trust.restart_due };
         // The CA file comes first: after an interruption, it says that the restart is still due.
         let trust = Trust { restart_due, ..wanted.trust.clone() };
-        let mut files =
-            vec![CertificateFile { node: node.clone(), path: node.paths.authority(), text: trust.to_text() }];
-        if let Some(pem) = &wanted.identity {
-            files.push(CertificateFile {
-                node: node.clone(),
-                path: node.paths.certificate(),
-                text: pem.clone(),
-            });
-        }
+        let file = |path, text| CertificateFile { node: node.clone(), path, text };
+        let mut files = vec![file(node.paths.authority(), trust.to_text())];
+        files.extend(wanted.identity.clone().map(|pem| file(node.paths.certificate(), pem)));
         files
     }
 }

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use super::Findings;
 use super::host::{no_systemd, unwritable};
 use super::kerberos_script::KerberosReport;
-use super::{Findings, Severity};
 use crate::hosts::agent::{PathRole, socket_address};
 use crate::hosts::facts::NodeView;
 use crate::hosts::facts::named_files::named;
@@ -128,7 +128,7 @@ impl Conditions {
                 "run `chcon -h -t bin_t {}` as root on the host, or name the real directory in `paths` before the first deploy",
                 shell_words::quote(value)
             );
-            out.add(Severity::Warning, std::slice::from_ref(&node.name), what, fix);
+            out.warn(node, what, fix);
         }
         for (key, path) in named(node) {
             if out.hides(view, path) {

@@ -73,7 +73,6 @@ fn programs(out: &mut Findings<'_>, here: &CheckedHost, report: &HostReport) {
 }
 
 fn disks(out: &mut Findings<'_>, node: &Node, report: &HostReport, views: &[NodeView]) {
-    let name = std::slice::from_ref(&node.name);
     let view = views.iter().find(|view| view.node.name == node.name);
     // Less space than a deploy needs is already reported as an obstacle.
     let enough = view.map_or(0, |view| bytes_for_deploy(out.goal, view));
@@ -98,7 +97,7 @@ fn disks(out: &mut Findings<'_>, node: &Node, report: &HostReport, views: &[Node
             if free < DEPLOY_INODES && view.is_none_or(|view| !view.is_deployed()) {
                 out.blocks_files(node, what, fix);
             } else {
-                out.add(Severity::Error, name, what, fix);
+                out.add(Severity::Error, std::slice::from_ref(&node.name), what, fix);
             }
         }
         if !matches!(role, "data" | "txlog") {
@@ -106,12 +105,12 @@ fn disks(out: &mut Findings<'_>, node: &Node, report: &HostReport, views: &[Node
         }
         if let Some(free) = place.free_bytes.filter(|free| (enough..FREE_BYTES_MIN).contains(free)) {
             let what = format!("only {} MB are free in {path}", free >> 20);
-            out.add(Severity::Warning, name, what, "make room for txn logs and snapshots: 1 GB or more");
+            out.warn(node, what, "make room for txn logs and snapshots: 1 GB or more");
         }
         let kind = place.kind.as_str();
         if IN_MEMORY.contains(&kind) {
             let what = format!("{path} is in memory only ({kind}): a reboot deletes the node's data");
-            out.add(Severity::Warning, name, what, "set `paths` to a directory on a disk");
+            out.warn(node, what, "set `paths` to a directory on a disk");
         }
         // With forceSync=no, no write waits for the disk.
         if !place.txlog || node.config.get("forceSync").is_some_and(|value| value == "no") {
@@ -119,11 +118,11 @@ fn disks(out: &mut Findings<'_>, node: &Node, report: &HostReport, views: &[Node
         }
         if REMOTE.contains(&kind) {
             let what = format!("{path} is on another machine ({kind}): each write waits for the network");
-            out.add(Severity::Warning, name, what, "set paths.txlog to a directory on a local disk");
+            out.warn(node, what, "set paths.txlog to a directory on a local disk");
         }
         // Only `zkctl check` times a disk, and then names its device.
         if place.device != "-" {
-            latency(out, name, place, report);
+            latency(out, node, place, report);
         }
     }
 }
@@ -163,7 +162,7 @@ fn client_ports(out: &mut Findings<'_>, view: &NodeView, report: &HostReport) {
     }
 }
 
-fn latency(out: &mut Findings<'_>, name: &[String], place: &CheckedDirectory, report: &HostReport) {
+fn latency(out: &mut Findings<'_>, node: &Node, place: &CheckedDirectory, report: &HostReport) {
     let path = &place.path;
     let mut times = report.sync_ms.get(&place.device).cloned().unwrap_or_default();
     times.sort_by(f64::total_cmp);
@@ -172,11 +171,11 @@ fn latency(out: &mut Findings<'_>, name: &[String], place: &CheckedDirectory, re
             let what = format!(
                 "a synced write to {path} takes {median:.0} ms, and each change of a znode waits for such a write"
             );
-            out.add(Severity::Warning, name, what, "set paths.txlog to a directory on a faster disk");
+            out.warn(node, what, "set paths.txlog to a directory on a faster disk");
         }
         None if place.writable && report.finished == SCRIPT_COUNT => {
             let what = format!("the write speed of {path} was not checked: `dd` there cannot sync");
-            out.add(Severity::Warning, name, what, "install coreutils");
+            out.warn(node, what, "install coreutils");
         }
         _ => {}
     }
@@ -205,7 +204,7 @@ fn service(out: &mut Findings<'_>, view: &NodeView, report: &HostReport) {
         if let Some(limit) = report.max_files.filter(|limit| *limit < OPEN_FILES_MIN) {
             let what = format!("its server may open only {limit} files, and each client needs one");
             let fix = "raise `nofile` in /etc/security/limits.conf there, or set service.manager: systemd";
-            out.add(Severity::Warning, name, what, fix);
+            out.warn(node, what, fix);
         }
     } else if service.scope == Scope::User && !report.lingers {
         let user = node.ssh.user.as_deref().unwrap_or("USER");
@@ -217,7 +216,7 @@ fn service(out: &mut Findings<'_>, view: &NodeView, report: &HostReport) {
             let what = format!("{what}; the user is not permitted to enable lingering");
             out.blocks_files(node, what, fix);
         } else if view.is_deployed() {
-            out.add(Severity::Warning, name, what.to_owned(), fix);
+            out.warn(node, what, fix);
         }
     }
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use super::kerberos_script::{KerberosReport, Keytab, Login};
 use super::{CheckedHost, Findings};
-use crate::base::advice::Advice;
 use crate::base::finding::Severity;
 use crate::hosts::facts::NodeView;
 use crate::inventory::Node;
@@ -41,8 +40,12 @@ pub(super) fn judge(
     }
 }
 
-fn add(out: &mut Findings<'_>, severity: Severity, node: &Node, what: String, fix: impl Into<Advice>) {
-    out.add(severity, std::slice::from_ref(&node.name), what, fix);
+/// Adds an error about a clock. It keeps the server from starting only if that needs the KDC.
+fn add_skew(out: &mut Findings<'_>, node: &Node, what: String, needs_kdc: bool) {
+    match needs_kdc {
+        true => out.blocks_start(node, what, SYNCHRONIZE),
+        false => out.add(Severity::Error, std::slice::from_ref(&node.name), what, SYNCHRONIZE),
+    }
 }
 
 fn library(out: &mut Findings<'_>, node: &Node, report: &KerberosReport) {
@@ -54,13 +57,7 @@ fn library(out: &mut Findings<'_>, node: &Node, report: &KerberosReport) {
         Some(false) => {
             out.blocks_start(node, "there is no libgssapi_krb5.so.2, which Kerberos needs".into(), fix);
         }
-        None => add(
-            out,
-            Severity::Warning,
-            node,
-            "the presence of libgssapi_krb5.so.2 was not checked".into(),
-            fix,
-        ),
+        None => out.warn(node, "the presence of libgssapi_krb5.so.2 was not checked", fix),
     }
 }
 
@@ -85,11 +82,7 @@ fn krb5_conf(out: &mut Findings<'_>, view: &NodeView, report: &KerberosReport) {
                 None => return,
             },
         };
-    if was_on_jvm == on_jvm {
-        add(out, Severity::Warning, node, what, fix)
-    } else {
-        out.blocks_start(node, what, fix)
-    }
+    if was_on_jvm == on_jvm { out.warn(node, what, fix) } else { out.blocks_start(node, what, fix) }
 }
 
 /// Returns whether nothing is known against the keytab.
@@ -138,7 +131,7 @@ fn keytab(out: &mut Findings<'_>, view: &NodeView, login: &Login) -> bool {
         (Keytab::Listed, _) => return true,
         (Keytab::Unknown, _) => {
             let what = format!("the keytab {path} was not checked for a key for {principal}");
-            add(out, Severity::Warning, node, what, "look with `klist -k` there");
+            out.warn(node, what, "look with `klist -k` there");
             return true;
         }
     };
@@ -154,10 +147,7 @@ fn kdc(out: &mut Findings<'_>, node: &Node, login: &Login) {
     let says = |parts: &[&str]| parts.iter().any(|part| said.contains(part));
     let (what, fix) = if says(&["Clock skew"]) {
         let what = "clock skew: its clock differs from the KDC's by more than Kerberos allows".to_owned();
-        return match login.initiates {
-            true => out.blocks_start(node, what, SYNCHRONIZE),
-            false => add(out, Severity::Error, node, what, SYNCHRONIZE),
-        };
+        return add_skew(out, node, what, login.initiates);
     } else if says(&["not found in Kerberos database"]) {
         (format!("the KDC does not know {principal}"), "create the principal, and export its keytab again")
     } else if says(&["Preauthentication failed", "Password incorrect", "no suitable keys", "integrity check"])
@@ -180,13 +170,9 @@ fn kdc(out: &mut Findings<'_>, node: &Node, login: &Login) {
             _ => (said.as_str(), "try `kinit -k -t KEYTAB PRINCIPAL` there"),
         };
         let what = format!("the keytab and the clock were not checked with the KDC: {why}");
-        return add(out, Severity::Warning, node, what, fix);
+        return out.warn(node, what, fix);
     };
-    if login.initiates {
-        out.blocks_start(node, what, fix)
-    } else {
-        add(out, Severity::Warning, node, what, fix)
-    }
+    if login.initiates { out.blocks_start(node, what, fix) } else { out.warn(node, what, fix) }
 }
 
 /// Clients, and servers with `kerberos.canonicalizeHostNames`, ask for a ticket for the canonical name of the node's address.
@@ -196,13 +182,7 @@ fn host_name(out: &mut Findings<'_>, node: &Node, report: &KerberosReport, login
     let Some(canonical) = &report.canonical_name else {
         if login.serves_clients {
             let what = format!("the canonical name of {address} was not checked: the lookup failed");
-            add(
-                out,
-                Severity::Warning,
-                node,
-                what,
-                "on the host, try `getent hosts` with the host's IP address",
-            );
+            out.warn(node, what, "on the host, try `getent hosts` with the host's IP address");
         }
         return;
     };
@@ -221,7 +201,7 @@ fn host_name(out: &mut Findings<'_>, node: &Node, report: &KerberosReport, login
         let what = format!(
             "{what}: clients that resolve names in the same way ask for {name}/{canonical}, and fail"
         );
-        add(out, Severity::Warning, node, what, fix);
+        out.warn(node, what, fix);
     }
 }
 
@@ -250,14 +230,11 @@ fn clock(out: &mut Findings<'_>, node: &Node, report: &KerberosReport, hosts: &[
             host.nodes[0].host,
             (own - clock).abs()
         );
-        match report.has_quorum {
-            true => out.blocks_start(node, what, SYNCHRONIZE),
-            false => add(out, Severity::Error, node, what, SYNCHRONIZE),
-        }
+        add_skew(out, node, what, report.has_quorum);
     } else if own.abs() > limit {
         let what = format!(
             "clock skew: its clock differs from this machine's by more than the {limit} s that Kerberos allows"
         );
-        add(out, Severity::Warning, node, what, SYNCHRONIZE);
+        out.warn(node, what, SYNCHRONIZE);
     }
 }

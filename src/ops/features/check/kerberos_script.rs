@@ -8,13 +8,12 @@ use base64::engine::general_purpose::STANDARD;
 
 use crate::features::check::other_engine::host_files::HostFiles;
 use crate::features::check::other_engine::named_files::{Section, kerberos_logins};
-use crate::hosts::agent::configuration;
+use crate::features::check::other_engine::settings::settings_of;
 use crate::hosts::transport::{Command, Fleet, Target};
 use crate::inventory::kerberos::KRB5_CONF;
 use crate::inventory::{Ensemble, Node};
 use crate::planner::jaas_file;
 use zkctl_gssapi::krb5_conf::Files;
-use zkctl_proto::config::{escaped, names_members};
 
 /// What is known of a keytab.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -103,9 +102,7 @@ pub(super) async fn ask(
 
 /// A report without answers, from the node's JAAS file. `None` if that is not known to ask for Kerberos.
 async fn wanted(fleet: &Fleet, ensemble: &Ensemble, node: &Node) -> Option<KerberosReport> {
-    let lines = node.config.iter().filter(|(key, _)| !names_members(key));
-    let lines: String = lines.map(|(key, value)| format!("{}={}\n", escaped(key), escaped(value))).collect();
-    let config = configuration(Some(&format!("{lines}dataDir=/\nclientPort=1\nstandaloneEnabled=true\n")))?;
+    let config = settings_of(node)?;
     let file = config.logins.jaas_file.as_ref()?;
     let bytes = match jaas_file::render(node) {
         Some(text) => text.into_bytes(),

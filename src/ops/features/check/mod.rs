@@ -109,6 +109,10 @@ impl Findings<'_> {
         self.blocked.push((at, Blocks::Start(node.name.clone())));
     }
 
+    fn warn(&mut self, node: &Node, what: impl Into<String>, fix: impl Into<Advice>) {
+        self.merge(std::slice::from_ref(&node.name), Finding::warning(what, fix));
+    }
+
     fn add(&mut self, severity: Severity, nodes: &[String], what: String, fix: impl Into<Advice>) {
         self.merge(nodes, Finding::new(severity, what, fix));
     }

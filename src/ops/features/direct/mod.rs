@@ -21,11 +21,12 @@ use crate::base::support::locked;
 use crate::features::inspect::fan_out::known_word;
 use crate::hosts::agent::Mode;
 use crate::hosts::agent::protocol::Answer;
+use crate::inventory::is_wildcard;
 use crate::planner::status::Status;
 use crate::runner::job::{NodeReply, in_order};
 use kinship::{are_alike, are_one_ensemble};
 use probe::{Probe, probe};
-use zkctl_client::{Sasl, Tls, four_letter_word};
+use zkctl_client::{Sasl, Tls};
 use zkctl_proto::config::{HostPort, Member, MemberList};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::vitals::{ClientPorts, Vitals};
@@ -261,15 +262,10 @@ async fn ask_word(
     within: Duration,
 ) -> Vec<Result<String, String>> {
     let mut tasks = JoinSet::new();
-    for (place, HostPort { host, port }) in servers.iter().cloned().enumerate() {
-        let tls = login.tls.clone();
+    for (place, address) in servers.iter().cloned().enumerate() {
+        let login = login.clone();
         tasks.spawn(async move {
-            (
-                place,
-                four_letter_word(&host, port, tls.as_ref(), word.text(), within)
-                    .await
-                    .map_err(|why| why.to_string()),
-            )
+            (place, login.word(&address, word.text(), within).await.map_err(|why| why.to_string()))
         });
     }
     in_order(tasks).await
@@ -291,16 +287,14 @@ fn address_of(
     source: &HostPort,
     tls: bool,
 ) -> Option<(HostPort, Origin)> {
-    let ip = |host: &str| host.parse::<IpAddr>().ok();
-    let is_any = |host: &str| ip(host).is_some_and(|ip| ip.is_unspecified());
-    let is_own = |host: &str| host == "localhost" || ip(host).is_some_and(|ip| ip.is_loopback());
+    let is_own = |host: &str| host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
     let listed = member.secure_client.as_ref().filter(|_| tls).or(member.client.as_ref());
     let peer = &member.address().host;
-    let host = listed.map(|place| &place.host).filter(|host| !is_any(host)).unwrap_or(peer);
+    let host = listed.map(|place| &place.host).filter(|host| !is_wildcard(host)).unwrap_or(peer);
     // The loopback address in a list is that of the server's machine, not of this one.
-    let is_relative = is_any(host) || is_own(host) && !is_own(&source.host);
+    let is_relative = is_wildcard(host) || is_own(host) && !is_own(&source.host);
     let host = match is_relative {
-        true if is_any(peer) || is_own(peer) => source.host.clone(),
+        true if is_wildcard(peer) || is_own(peer) => source.host.clone(),
         true => peer.clone(),
         false => host.clone(),
     };

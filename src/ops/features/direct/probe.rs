@@ -12,8 +12,8 @@ use crate::hosts::agent::protocol::{Answer, NO_ANSWER};
 use crate::hosts::agent::{Charset, FullTree, Mntr, Mode, answer_to_srvr, ask_vitals};
 use crate::hosts::facts::ANSWER_TIMEOUT;
 use zkctl_client::{
-    Client, ClientError, ConnectFailure, ErrorCode, MEMBERS_ZNODE, Options, Stat, connect_with_cause,
-    four_letter_word, mismatch,
+    Client, ClientError, ConnectFailure, ErrorCode, MEMBERS_ZNODE, Options, Stat, WordError,
+    connect_with_cause, four_letter_word, mismatch,
 };
 use zkctl_proto::config::{HostPort, MemberList};
 use zkctl_proto::vitals::Vitals;
@@ -55,9 +55,7 @@ pub(super) struct Probe {
 
 pub(super) async fn probe(address: &HostPort, login: &Login, writes: bool) -> Probe {
     let server = (address.host.clone(), address.port);
-    let send = |text: &'static str| {
-        four_letter_word(&address.host, address.port, login.tls.as_ref(), text, ANSWER_TIMEOUT)
-    };
+    let send = |text: &'static str| login.word(address, text, ANSWER_TIMEOUT);
     let word = |word: Word| send(word.text());
     let begun = Instant::now();
     let mut probe = Probe { answer: answer_to_srvr(word(Word::Srvr).await), ..Probe::default() };
@@ -158,6 +156,15 @@ fn time_since_sync(config: &Stat) -> Option<u64> {
 }
 
 impl Login {
+    pub(super) async fn word(
+        &self,
+        at: &HostPort,
+        word: &str,
+        within: Duration,
+    ) -> Result<String, WordError> {
+        four_letter_word(&at.host, at.port, self.tls.as_ref(), word, within).await
+    }
+
     /// Gives a session the identities.
     pub async fn identify(&self, client: &Client) -> Result<(), ClientError> {
         for (scheme, auth) in self.identities.iter().filter_map(|line| line.split_once(':')) {

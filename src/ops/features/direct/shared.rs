@@ -17,7 +17,6 @@ use crate::hosts::agent::protocol::Answer;
 use crate::hosts::agent::{Mode, answer_to_srvr};
 use crate::hosts::facts::ANSWER_TIMEOUT;
 use crate::runner::job::in_order;
-use zkctl_client::four_letter_word;
 use zkctl_proto::config::{HostPort, Member};
 use zkctl_proto::wire::words::Word;
 
@@ -126,14 +125,7 @@ async fn misfits(address: &HostPort, mut last: Answer, login: &Login) -> usize {
         if fitting == FITTING || misfits == MISFITS || begun.elapsed() > SESSION_STEP_TIMEOUT {
             break;
         }
-        let said = four_letter_word(
-            &address.host,
-            address.port,
-            login.tls.as_ref(),
-            Word::Srvr.text(),
-            ANSWER_TIMEOUT,
-        );
-        let answer = answer_to_srvr(said.await);
+        let answer = answer_to_srvr(login.word(address, Word::Srvr.text(), ANSWER_TIMEOUT).await);
         let fits = match (&last, &answer) {
             (Answer::Serving(last), Answer::Serving(next)) => {
                 last.mode == next.mode && last.received <= next.received

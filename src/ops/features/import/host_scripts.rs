@@ -7,7 +7,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
 use crate::base::support::keyed_lines;
-use crate::engine::script_of;
 use crate::hosts::agent::UNIT_FUNCTIONS;
 use crate::hosts::transport::{Command, decoded, host_address};
 use crate::inventory::jvm_settings::misread;
@@ -102,8 +101,8 @@ pub(crate) struct Wanted {
     pub unit: Option<String>,
     pub bind: Option<String>,
     pub client_port: Option<u16>,
-    /// Candidate paths of zkServer.sh.
-    pub scripts: Vec<String>,
+    /// The zkServer.sh that has started the server, if its command line shows one.
+    pub script: Option<String>,
 }
 
 /// Asks which servers run on a host.
@@ -122,7 +121,7 @@ pub(crate) fn files(wanted: &[Wanted]) -> Command {
             server.unit.clone().unwrap_or_default(),
             server.bind.clone().unwrap_or_else(|| "127.0.0.1".into()),
             server.client_port.map(|port| port.to_string()).unwrap_or_default(),
-            server.scripts.join(":"),
+            server.script.clone().unwrap_or_default(),
         ]
     });
     Command::host_script(include_str!("files.sh"), values).timeout(SCRIPT_TIMEOUT)
@@ -279,11 +278,6 @@ impl Process {
         (!self.cwd.is_empty()).then(|| normal(&format!("{}/{named}", self.cwd)))
     }
 
-    /// Java properties of ZooKeeper on the command line, without `zookeeper.`.
-    pub(crate) fn properties(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.command.iter().filter_map(|word| word.strip_prefix("-Dzookeeper.")?.split_once('='))
-    }
-
     /// The argument that follows a flag.
     fn value_of(&self, flag: &str) -> Option<&str> {
         self.command.iter().skip_while(|word| *word != flag).nth(1).map(String::as_str)
@@ -295,8 +289,8 @@ impl Process {
     }
 
     pub(crate) fn log_dir(&self) -> Option<String> {
-        let property = self.properties().filter(|(key, _)| *key == "log.dir").last();
-        let dir = property.map(|(_, value)| value).or_else(|| self.value_of("--log-dir"))?;
+        let property = self.command.iter().rev().find_map(|word| word.strip_prefix("-Dzookeeper.log.dir="));
+        let dir = property.or_else(|| self.value_of("--log-dir"))?;
         dir.starts_with('/').then(|| normal(dir))
     }
 
@@ -311,11 +305,6 @@ impl Process {
             "k" => number >> 10,
             _ => number >> 20,
         })
-    }
-
-    /// The zkServer.sh that has started the server, if its command line shows one.
-    pub(crate) fn scripts(&self) -> Vec<String> {
-        Vec::from_iter(script_of(&self.command))
     }
 }
 
@@ -378,7 +367,7 @@ pub(super) mod tests {
             ("-cp /opt/zk/lib/zookeeper-3.9.6.jar", "", ""),
         ] {
             let process = process(&format!("java {flags} {MAIN} /opt/zk/bin/../conf/zoo.cfg{variables}"), "");
-            assert_eq!(process.scripts().concat(), script, "{flags}");
+            assert_eq!(crate::engine::script_of(&process.command).unwrap_or_default(), script, "{flags}");
         }
     }
 

@@ -263,19 +263,21 @@ enum Part {
 /// Moves the values that all nodes share into the returned map. In paths, `{name}` stands for the node's name. Unknown nodes
 /// are assumed to be like the others.
 fn shared(nodes: &mut [Node<'_>], part: Part) -> Map {
-    let Some(first) = nodes.iter().position(|node| node.found.server.is_ok()) else { return Map::new() };
+    let maps: Vec<(&Found, Map)> =
+        nodes.iter_mut().map(|node| (node.found, node.part(part).clone())).collect();
+    let Some((first, values)) = maps.iter().find(|(found, _)| found.server.is_ok()) else {
+        return Map::new();
+    };
     let mut out = Map::new();
-    for (key, value) in nodes[first].part(part).clone() {
-        let same = |text: &dyn Fn(&Node<'_>, &String) -> String| {
-            let expected = text(&nodes[first], &value);
-            let is_same = |node: &Node<'_>| {
-                let own = node.part(part).get(&key);
-                own.map_or(node.found.server.is_err(), |own| text(node, own) == expected)
+    for (key, value) in values.clone() {
+        let same = |text: &dyn Fn(&Found, &String) -> String| {
+            let expected = text(first, &value);
+            let is_same = |(found, own): &(&Found, Map)| {
+                own.get(&key).map_or(found.server.is_err(), |own| text(found, own) == expected)
             };
-            nodes.iter().all(is_same).then_some(expected)
+            maps.iter().all(is_same).then_some(expected)
         };
-        let by_name =
-            same(&|node, value| value.replace(&node.found.name, "{name}")).filter(|_| nodes.len() > 1);
+        let by_name = same(&|found, value| value.replace(&found.name, "{name}")).filter(|_| nodes.len() > 1);
         let common = by_name
             .filter(|_| part == Part::Paths || key == "script")
             .or_else(|| same(&|_, value| value.clone()));
@@ -283,7 +285,7 @@ fn shared(nodes: &mut [Node<'_>], part: Part) -> Map {
     }
     for node in nodes {
         let name = &node.found.name;
-        node.part_mut(part).retain(|key, _| !out.contains_key(key));
+        node.part(part).retain(|key, _| !out.contains_key(key));
         // `base` exists only at the top level.
         if part == Part::Paths
             && let Some(base) = node.paths.remove("base")
@@ -348,17 +350,7 @@ impl<'a> Node<'a> {
         }
     }
 
-    fn part(&self, part: Part) -> &Map {
-        match part {
-            Part::Ssh => &self.ssh,
-            Part::Service => &self.service,
-            Part::Paths => &self.paths,
-            Part::Ports => &self.ports,
-            Part::Config => &self.config,
-        }
-    }
-
-    fn part_mut(&mut self, part: Part) -> &mut Map {
+    fn part(&mut self, part: Part) -> &mut Map {
         match part {
             Part::Ssh => &mut self.ssh,
             Part::Service => &mut self.service,

@@ -16,6 +16,7 @@ pub(crate) use host_scripts::{Files, HostReport, Process, Wanted, files, read_fi
 pub use inventory_text::{Login, has_secrets};
 pub use run::{Import, ImportOptions, import};
 
+use crate::engine::script_of;
 use crate::hosts::agent::protocol::Answer;
 use crate::hosts::agent::srvr_answer;
 use crate::hosts::facts::own_line::with_host;
@@ -110,7 +111,7 @@ pub(crate) fn wanted(process: &Process, login: &str) -> Result<Wanted, String> {
         bind: value("clientPortAddress").filter(|address| address != "0.0.0.0"),
         client_port: value("clientPort").and_then(|port| port.parse().ok()),
         own_dir: own_dir(process, &path, value(KEY_STORE).as_deref()).map(str::to_owned),
-        scripts: if process.engine().profile().may_be_foreign { process.scripts() } else { Vec::new() },
+        script: script_of(&process.command).filter(|_| process.engine().profile().may_be_foreign),
         zoo_cfg: path,
     })
 }

@@ -12,10 +12,10 @@ use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::agent::saved_flags;
 use crate::hosts::agent::server_release::{AFTER_FIRST, is_before, is_downgrade, is_first, precedes};
 use crate::hosts::facts::NodeView;
-use crate::hosts::transport::{Command, Fleet, Program};
-use crate::inventory::Ensemble;
+use crate::hosts::transport::{Command, Program};
 use crate::inventory::jvm_settings::DIRECTED_STORES;
 use crate::planner::releases::{SINCE, is_missing_in_first};
+use crate::runner::job::Job;
 use zkctl_proto::config::Properties;
 use zkctl_security::revoked_names;
 
@@ -31,8 +31,7 @@ const LATER_THAN_FIRST: &str = "settings_sha256";
 
 /// Judges a change of the node's server to `release`. `program` is that release's binary, if the command brings one.
 pub(super) async fn check(
-    fleet: &Fleet,
-    ensemble: &Ensemble,
+    job: &Job<'_>,
     view: &NodeView,
     release: &str,
     program: Option<&Program>,
@@ -46,7 +45,7 @@ pub(super) async fn check(
         let binary = format!("{}/zkctl", paths.release(release));
         let command =
             Command::host_script(include_str!("downgrade.sh"), [&flags_file, &binary, LATER_THAN_FIRST]);
-        let said = fleet.run(ensemble, &view.node, command).await?.into_text()?;
+        let said = job.fleet.run(&job.ensemble, &view.node, command).await?.into_text()?;
         let answer =
             |wanted: &str| keyed_lines(&said).find(|(key, _)| *key == wanted).map(|(_, value)| value);
 
@@ -84,12 +83,6 @@ struct Downgrade<'a> {
     is_to_first: bool,
 }
 
-/// What it costs that the older release ignores a setting.
-enum Loss {
-    AccessControl,
-    Feature,
-}
-
 impl Downgrade<'_> {
     /// Whether the server loses what came with `version`.
     fn loses(&self, version: &str) -> bool {
@@ -113,7 +106,8 @@ impl Downgrade<'_> {
         Ok(findings)
     }
 
-    fn loss_of(&self, key: &str, value: &str) -> Option<Loss> {
+    /// The finding if the older release ignores a setting.
+    fn of_setting(&self, key: &str, value: &str, fix: Advice) -> Option<Finding> {
         let controls_access = if value.is_empty() {
             return None;
         } else if self.is_to_first && !is_first(self.facts) && is_missing_in_first(key) && value != "false" {
@@ -123,16 +117,11 @@ impl Downgrade<'_> {
         } else {
             return None;
         };
-        Some(if controls_access { Loss::AccessControl } else { Loss::Feature })
-    }
-
-    fn of_setting(&self, key: &str, value: &str, fix: Advice) -> Option<Finding> {
         let ignores = format!("release {} ignores `{key}`", self.release);
-        Some(match self.loss_of(key, value)? {
-            Loss::AccessControl => {
-                Finding::error(format!("{ignores}, so the downgrade would change who can connect"), fix)
-            }
-            Loss::Feature => Finding::warning(ignores, ""),
+        Some(if controls_access {
+            Finding::error(format!("{ignores}, so the downgrade would change who can connect"), fix)
+        } else {
+            Finding::warning(ignores, "")
         })
     }
 

@@ -12,7 +12,7 @@ use crate::base::finding::{Finding, Verdict};
 use crate::engine::Installation;
 use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::facts::NodeView;
-use crate::hosts::transport::{Fleet, Program, binaries};
+use crate::hosts::transport::{Program, binaries};
 use crate::inventory::{Engine, Inventory, Node};
 use crate::planner::Plan;
 use crate::planner::control::{Control, Verb, control as plan_for};
@@ -203,14 +203,13 @@ async fn change(
         }
         let wanted =
             Control { nodes: nodes.clone(), releases, ..Control::new(&job.ensemble, Verb::Upgrade, &[]) };
-        Ok(Upgrade { job: &job, fleet: Arc::clone(&job.fleet), wanted, programs, before: BTreeMap::new() })
+        Ok(Upgrade { job: &job, wanted, programs, before: BTreeMap::new() })
     };
     runner::run(&job, "upgrade", dry_run, goal).await
 }
 
 struct Upgrade<'a> {
     job: &'a Job<'a>,
-    fleet: Arc<Fleet>,
     wanted: Control,
     programs: Programs,
     /// Each node's release when the first step began.
@@ -261,7 +260,7 @@ impl Operation for Upgrade<'_> {
                 let named = self.programs.program.as_ref();
                 let program =
                     named.map(|named| &**binaries::server_for(ensemble, named, &view.host).unwrap_or(named));
-                verdict.append(downgrade::check(&self.fleet, ensemble, view, release, program).await);
+                verdict.append(downgrade::check(self.job, view, release, program).await);
             }
         }
         verdict.warn(

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use super::observed::settings_of;
 use super::session_key::KeyRollout;
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::failure::{Failure, exit};
@@ -10,6 +9,7 @@ use crate::base::finding::{Finding, Verdict};
 use crate::base::support::keyed_lines;
 use crate::features::check::other_engine::host_files::HostFiles;
 use crate::features::check::other_engine::named_files::kerberos_logins;
+use crate::features::check::other_engine::settings::settings_of;
 use crate::hosts::facts::named_files::named;
 use crate::hosts::transport::{Command, Target};
 use crate::identity::DeployRequest;

@@ -6,7 +6,7 @@ use super::carry::Carried;
 use crate::features::check::other_engine::host_files::HostFiles;
 use crate::features::check::other_engine::named_files::has_relative_paths;
 use crate::features::check::other_engine::release::{self, Release, is_from_3_10};
-use crate::hosts::agent::configuration;
+use crate::features::check::other_engine::settings::settings_of;
 use crate::hosts::facts::NodeView;
 use crate::hosts::facts::named_files::names_file;
 use crate::hosts::facts::surface::{self, Surface, in_effect};
@@ -16,7 +16,6 @@ use crate::inventory::jvm_settings::{DEFAULT_FROM_3_10, WHITELIST};
 use crate::inventory::kerberos::JAAS;
 use crate::inventory::{Ensemble, Node, normal};
 use crate::runner::job::Job;
-use zkctl_proto::config::{ServerConfig, escaped, names_members};
 
 /// The settings for the `moving` nodes of `ensemble`. One that all nodes need is carried once.
 pub(crate) async fn settings(
@@ -107,13 +106,6 @@ async fn of_jaas(job: &Job<'_>, node: &Node, directory: &str) -> Option<Setting>
     let bytes = HostFiles::new(&job.fleet, Target::of(&job.ensemble, node)).read(&file).await.ok()?.ok()?;
     let config = settings_of(node)?;
     has_relative_paths(&file, &bytes, &config).then(|| ("user.dir".into(), directory.into()))
-}
-
-/// The node's `config`, as a server reads it. It has no members, and placeholders for the directory and the port.
-pub(super) fn settings_of(node: &Node) -> Option<ServerConfig> {
-    let lines = node.config.iter().filter(|(key, _)| !names_members(key));
-    let lines: String = lines.map(|(key, value)| format!("{}={}\n", escaped(key), escaped(value))).collect();
-    configuration(Some(&format!("{lines}dataDir=/\nclientPort=1\nstandaloneEnabled=true\n")))
 }
 
 #[cfg(test)]

@@ -275,7 +275,7 @@ async fn stop_locked(node: &NodeSpec) -> Result<bool, String> {
         return if active { launcher::stop_unit(node, &unit).map(|()| true) } else { Ok(false) };
     };
     // Stop the unit that the server runs in, even if the node is to get another one.
-    let server = Identity { pid: state.pid, start_ticks: state.start_ticks };
+    let server = state.process();
     match (state.unit_of(node), stop_command.filter(|_| state.engine.profile().may_be_foreign)) {
         (Some(unit), _) => {
             launcher::stop_unit(node, &unit)?;

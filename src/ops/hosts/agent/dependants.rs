@@ -30,7 +30,7 @@ fn read(node: &NodeSpec, of_user: bool, stage: &str) -> Vec<String> {
     text.lines().map(str::to_owned).collect()
 }
 
-/// Stops a unit, after recording those that stop with it.
+/// Stops a unit and cancels any pending restart, after recording the units that stop with it.
 pub(super) fn stop_with(node: &NodeSpec, unit: &Unit) -> Done<()> {
     let found = units::ask(unit, "dependants", "");
     // Any other user could not stop the unit either.
@@ -39,7 +39,7 @@ pub(super) fn stop_with(node: &NodeSpec, unit: &Unit) -> Done<()> {
         let text = fs::read_to_string(&path).unwrap_or_default() + &found + "\n";
         at(&path.display().to_string(), "writing", fs::write(&path, text))?;
     }
-    units::stop(unit)
+    units::systemctl(unit.of_user, &["stop", &unit.name])
 }
 
 /// Has systemd start the recorded units. Those of an earlier call stay listed until they are seen active, or have been stopped.

@@ -251,7 +251,7 @@ pub(crate) fn srvr_answer(text: &str) -> Answer {
 
 /// Facts about the server that wrote `state`, given the text of /proc/PID/stat. `None` if it has exited or its pid was reused.
 pub(crate) fn process_facts(state: &State, stat: &str) -> Option<ProcessFacts> {
-    process::is_of(state, process::parse_stat(stat)?).then(|| facts_of(state, 0))
+    state.process().has(process::parse_stat(stat)?).then(|| facts_of(state, 0))
 }
 
 fn facts_of(state: &State, up_ms: u64) -> ProcessFacts {

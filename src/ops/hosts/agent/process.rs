@@ -62,19 +62,15 @@ impl Identity {
         stat(self.pid).is_some_and(|stat| self.has(stat))
     }
 
-    fn has(self, (kind, start_ticks): (char, u64)) -> bool {
+    /// Whether the process with this `stat` is this one, and has not exited.
+    pub(super) fn has(self, (kind, start_ticks): (char, u64)) -> bool {
         start_ticks == self.start_ticks && !matches!(kind, 'Z' | 'X')
     }
 }
 
 /// Whether the process that wrote this state still runs. A zombie does not.
 pub(super) fn is_alive(state: &State) -> bool {
-    state.pid > 1 && stat(state.pid).is_some_and(|stat| is_of(state, stat))
-}
-
-/// Whether the process with this `stat` wrote the state and has not exited.
-pub(super) fn is_of(state: &State, stat: (char, u64)) -> bool {
-    Identity { pid: state.pid, start_ticks: state.start_ticks }.has(stat)
+    state.pid > 1 && state.process().is_alive()
 }
 
 /// Whether a process was started with this state file. After a reboot, another process can have the same pid and start time.

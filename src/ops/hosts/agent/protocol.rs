@@ -10,7 +10,7 @@ use super::{Charset, FullTree, Java, OldUnit, Sibling, Storage, UnreadableFiles,
 use crate::base::finding::Finding;
 use crate::engine::{Installation, Layout};
 use crate::inventory::{
-    Commands, Engine, Ensemble, Manager, Node, Scope, StartMethod, may_clash, one_address,
+    Commands, Engine, Ensemble, Manager, Node, Paths, Scope, StartMethod, may_clash, one_address,
 };
 use zkctl_proto::vitals::Vitals;
 
@@ -124,6 +124,11 @@ impl NodeSpec {
     pub(crate) fn is_blocked_by(&self, port: u16, address: Option<IpAddr>) -> bool {
         let own = [&self.bind, &self.peers, &self.peers].map(|own| one_address(own.as_deref()));
         self.ports.iter().zip(own).any(|(own_port, own)| *own_port == port && may_clash(own, address))
+    }
+
+    pub(crate) fn paths(&self) -> Paths {
+        let NodeSpec { dir, data, txlog, logs, zoo_cfg, .. } = self.clone();
+        Paths { dir, data, txlog, logs, zoo_cfg }
     }
 
     pub(crate) fn zoo_cfg(&self) -> String {

@@ -65,6 +65,11 @@ pub struct Unit {
 }
 
 impl State {
+    /// The process that wrote this state.
+    pub(super) fn process(&self) -> process::Identity {
+        process::Identity { pid: self.pid, start_ticks: self.start_ticks }
+    }
+
     /// The unit that this server runs in. Earlier releases guessed the name, so for them the node's unit is taken.
     pub(super) fn unit_of(&self, node: &NodeSpec) -> Option<Unit> {
         let name = self.unit.clone()?;

@@ -135,28 +135,24 @@ impl Storage {
                 continue;
             }
             let (kind, key, value) = (words.next()?, words.next()?, words.next().unwrap_or_default());
-            let Storage {
-                data,
-                txlog,
-                unreadable,
-                marked_as,
-                left_cluster,
-                left_after_recovery,
-                told_joined,
-                moved,
-            } = storage.get_or_insert_default();
-            let (directory, mark) =
-                if kind == "data" { (data, &mut marks[0]) } else { (txlog, &mut marks[1]) };
+            let found: &mut Storage = storage.get_or_insert_default();
+            let (directory, mark) = if kind == "data" {
+                (&mut found.data, &mut marks[0])
+            } else {
+                (&mut found.txlog, &mut marks[1])
+            };
             match key {
-                "unreadable" => *unreadable = Some(value.to_owned()),
-                "marked_as" => *marked_as = Some(value.to_owned()),
-                "left_cluster" => *left_cluster = Some(value.to_owned()),
-                "left_after" => *left_after_recovery = Some(value.to_owned()).filter(|id| !id.is_empty()),
+                "unreadable" => found.unreadable = Some(value.to_owned()),
+                "marked_as" => found.marked_as = Some(value.to_owned()),
+                "left_cluster" => found.left_cluster = Some(value.to_owned()),
+                "left_after" => {
+                    found.left_after_recovery = Some(value.to_owned()).filter(|id| !id.is_empty())
+                }
                 "joined" => {
                     let (sid, time) = value.split_once(' ')?;
-                    told_joined.extend(sid.parse().ok().zip(time.parse().ok()));
+                    found.told_joined.extend(sid.parse().ok().zip(time.parse().ok()));
                 }
-                "moved" => *moved += &format!("{value}\n"),
+                "moved" => found.moved += &format!("{value}\n"),
                 "owner" => {
                     *mark += &format!("{value}\n");
                     directory.owner = Owner::read(mark);

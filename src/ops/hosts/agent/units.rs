@@ -105,11 +105,6 @@ pub(super) fn start(unit: &Unit) -> Done<()> {
     })
 }
 
-/// Stops a unit and cancels any pending restart.
-pub(super) fn stop(unit: &Unit) -> Done<()> {
-    systemctl(unit.of_user, &["stop", &unit.name])
-}
-
 /// The last `lines` journal lines of a unit after `since`, from systemd and from the server.
 pub(super) fn journal(unit: &Unit, since: SystemTime, lines: usize) -> Vec<String> {
     let since = since.duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -15,33 +15,32 @@ use crate::inventory::Node;
 /// The answers of the nodes that serve, by name.
 pub(crate) struct ClientPorts(BTreeMap<String, Srvr>);
 
+/// The nodes whose client ports say that they serve, with their answers.
+async fn serving(transport: &Arc<dyn Transport>, nodes: &[Node], within: Duration) -> Vec<(Node, Srvr)> {
+    let mut tasks = JoinSet::new();
+    for node in nodes.iter().cloned() {
+        let transport = Arc::clone(transport);
+        tasks.spawn(async move {
+            match transport.ask_server(&node.address, node.client_port, within).await {
+                Answer::Serving(srvr) => Some((node, srvr)),
+                _ => None,
+            }
+        });
+    }
+    tasks.join_all().await.into_iter().flatten().collect()
+}
+
 impl ClientPorts {
     pub(crate) async fn ask(transport: &Arc<dyn Transport>, nodes: Vec<Node>) -> ClientPorts {
-        let mut tasks = JoinSet::new();
-        for node in nodes {
-            let transport = Arc::clone(transport);
-            tasks.spawn(async move {
-                match transport.ask_server(&node.address, node.client_port, ANSWER_TIMEOUT).await {
-                    Answer::Serving(srvr) => Some((node.name, srvr)),
-                    _ => None,
-                }
-            });
-        }
-        ClientPorts(tasks.join_all().await.into_iter().flatten().collect())
+        let serving = serving(transport, &nodes, ANSWER_TIMEOUT).await;
+        ClientPorts(serving.into_iter().map(|(node, srvr)| (node.name, srvr)).collect())
     }
 
     /// The nodes whose client ports say that they lead.
     pub(crate) async fn leaders(fleet: &Fleet, nodes: &[Node], within: Duration) -> Vec<Node> {
-        let mut tasks = JoinSet::new();
-        for node in nodes.iter().cloned() {
-            let transport = Arc::clone(fleet.transport());
-            tasks.spawn(async move {
-                let answer = transport.ask_server(&node.address, node.client_port, within).await;
-                matches!(answer, Answer::Serving(Srvr { mode: Mode::Leader | Mode::Standalone, .. }))
-                    .then_some(node)
-            });
-        }
-        tasks.join_all().await.into_iter().flatten().collect()
+        let serving = serving(fleet.transport(), nodes, within).await.into_iter();
+        let leading = serving.filter(|(_, srvr)| matches!(srvr.mode, Mode::Leader | Mode::Standalone));
+        leading.map(|(node, _)| node).collect()
     }
 
     /// Adds the answers to the facts about the nodes that ssh has not reached.

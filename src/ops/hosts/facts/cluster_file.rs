@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::hosts::agent::protocol::NodeSpec;
-use crate::inventory::{Become, Ensemble, Node, Paths, Service};
+use crate::inventory::{Become, Ensemble, Node, Service};
 use zkctl_proto::ids::Sid;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,13 +98,7 @@ impl Contact {
             client_port,
             quorum_port,
             election_port,
-            paths: Paths {
-                dir: spec.dir.clone(),
-                data: spec.data.clone(),
-                txlog: spec.txlog.clone(),
-                logs: spec.logs.clone(),
-                zoo_cfg: spec.zoo_cfg.clone(),
-            },
+            paths: spec.paths(),
             ssh,
             service: Service { apache, ..like.service },
             ..like

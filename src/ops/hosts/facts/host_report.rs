@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use crate::base::support::keyed_lines;
+use crate::hosts::agent::protocol::TakenPort;
 use crate::hosts::transport::{Command, host_address};
 use crate::inventory::{Ensemble, Manager, Node, Scope};
 use zkctl_proto::config::Role;
@@ -13,14 +14,6 @@ use zkctl_proto::config::Role;
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Number of synced writes in each round of `disks.sh`.
 const WRITES: f64 = 8.0;
-
-/// A listening TCP socket on a host.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Listener {
-    pub port: u16,
-    /// The owning process, if visible.
-    pub by: Option<String>,
-}
 
 /// One of a node's directories, or its nearest existing ancestor.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,7 +64,7 @@ pub struct HostReport {
     pub lingers: bool,
     /// Whether polkit is missing, so that only root can enable lingering.
     pub no_polkit: bool,
-    pub listeners: Vec<Listener>,
+    pub listeners: Vec<TakenPort>,
     pub places: Vec<CheckedDirectory>,
     /// The latency of a synced write in each round, in ms, by device.
     pub sync_ms: BTreeMap<String, Vec<f64>>,
@@ -170,7 +163,7 @@ pub fn read(report: &mut HostReport, text: &str) {
     report.addresses.retain(|ip| known.insert(*ip));
     for (port, inode) in sockets {
         if report.listeners.iter().all(|known| known.port != port) {
-            report.listeners.push(Listener { port, by: holders.get(inode).cloned() });
+            report.listeners.push(TakenPort { port, by: holders.get(inode).cloned() });
         }
     }
 }

@@ -24,13 +24,6 @@ pub(crate) struct FoundNode {
     pub(crate) joined: Option<i64>,
 }
 
-impl FoundNode {
-    pub(crate) fn paths(&self) -> Paths {
-        let NodeSpec { dir, data, txlog, logs, zoo_cfg, .. } = self.spec.clone();
-        Paths { dir, data, txlog, logs, zoo_cfg }
-    }
-}
-
 /// What the search has found out about one of the inventory's nodes. Empty if the node is where the inventory puts it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Whereabouts {

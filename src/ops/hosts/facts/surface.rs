@@ -207,7 +207,7 @@ impl Surface {
     /// A port on which zkctl's server, with the settings of `node`, would admit clients that do not authenticate, although this
     /// one may refuse them. With it, whether that is known.
     pub(crate) fn would_open(&self, node: &Node) -> Option<(u16, bool)> {
-        let is = |key, value| node.config.get(key).is_some_and(|own| own.trim().eq_ignore_ascii_case(value));
+        let is = |key, value| node.has_setting(key, value);
         let enforces = is("enforce.auth.enabled", "true") || is("sessionRequireClientSASLAuth", "true");
         let admits =
             |tls: bool| !enforces && (!tls || is("ssl.clientAuth", "none") || is("ssl.clientAuth", "want"));
@@ -218,23 +218,20 @@ impl Surface {
 
     /// A port on which `later` admits the clients that this server refuses.
     pub(crate) fn opened_by(&self, later: &Surface) -> Option<u16> {
-        let is_opened = |key| later.anonymous.get(key) == Some(&Anonymous::Admitted);
-        self.anonymous
-            .iter()
-            .find(|(key, was)| **was == Anonymous::Refused && is_opened(*key))
-            .map(|(key, _)| key.0)
+        self.refusing_port(|key| later.anonymous.get(key) == Some(&Anonymous::Admitted))
     }
 
     /// A port that refused anonymous clients, and of which `later` does not show that it still does.
     pub(crate) fn unproven_by(&self, later: &Surface) -> Option<u16> {
-        let is_unproven = |key| {
-            later.anonymous.get(key).is_some_and(|now| *now == Anonymous::Unknown)
-                || later.anonymous.is_empty()
-        };
-        self.anonymous
-            .iter()
-            .find(|(key, was)| **was == Anonymous::Refused && is_unproven(*key))
-            .map(|(key, _)| key.0)
+        self.refusing_port(|key| {
+            later.anonymous.get(key) == Some(&Anonymous::Unknown) || later.anonymous.is_empty()
+        })
+    }
+
+    /// The first wanted port among those that refuse anonymous clients.
+    fn refusing_port(&self, is_wanted: impl Fn(&(u16, bool)) -> bool) -> Option<u16> {
+        let found = self.anonymous.iter().find(|(key, was)| **was == Anonymous::Refused && is_wanted(key));
+        found.map(|((port, _), _)| *port)
     }
 
     /// How `later` differs, as far as both are known.

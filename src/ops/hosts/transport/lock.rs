@@ -17,15 +17,13 @@ pub(super) const HELD: &str = "zkctl: locked";
 pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Taking the locks fails if the host has not replied within this time.
-const TAKE_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const TAKE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The locks of one host's nodes, held until this is dropped.
-pub struct HostLock {
-    held: Box<dyn Hold>,
-}
+pub(crate) type HostLock = Box<dyn Hold>;
 
 /// A handle that keeps a lock held on its host.
-pub(crate) trait Hold: Send + Sync {
+pub trait Hold: Send + Sync {
     /// Asks the host whether the lock is still held.
     fn is_held(&self) -> Reply<'_, bool>;
 }
@@ -38,50 +36,31 @@ pub enum LockError {
     Failed(String),
 }
 
-impl HostLock {
-    /// A lock that is released when `held` is dropped.
-    pub(crate) fn held_by(held: impl Hold + 'static) -> HostLock {
-        HostLock { held: Box::new(held) }
-    }
-
-    pub(super) async fn is_held(&self) -> bool {
-        self.held.is_held().await
-    }
-
-    /// Locks all of these directories or none; an error carries the index of the directory that failed. One process
-    /// holds all the locks, because sshd limits the sessions per connection.
-    pub(crate) async fn take(
-        remote: &Remote,
-        dirs: &[&str],
-        who: &str,
-    ) -> Result<HostLock, (usize, LockError)> {
-        HostLock::take_within(remote, dirs, who, TAKE_TIMEOUT).await
-    }
-
-    async fn take_within(
-        remote: &Remote,
-        dirs: &[&str],
-        who: &str,
-        within: Duration,
-    ) -> Result<HostLock, (usize, LockError)> {
-        let words = std::iter::once(who).chain(dirs.iter().copied());
-        let held = remote
-            .hold(&Command::host_script(include_str!("lock.sh"), words).timeout(within))
-            .await
-            .map_err(|why| (0, LockError::Failed(why)))?;
-        let (reply, stderr) = match held {
-            LockStart::Held(heartbeat) => return Ok(HostLock::held_by(heartbeat)),
-            LockStart::Ended { reply, stderr } => (reply, stderr),
-        };
-        let mut words = reply.strip_prefix(ANSWER).unwrap_or_default().splitn(3, ' ');
-        let (first, at, rest) = (words.next(), words.next(), words.next());
-        let at = at.and_then(|at| at.parse().ok()).unwrap_or(0);
-        Err(match (first, rest) {
-            (Some("held"), Some(by)) => (at, LockError::Taken(format!("held {by}"))),
-            (Some("failed"), _) => (at, LockError::Failed(stderr.trim().to_owned())),
-            _ => (at, LockError::Failed(format!("{} {}", reply.trim(), stderr.trim()).trim().to_owned())),
-        })
-    }
+/// Locks all of these directories or none; an error carries the index of the directory that failed. One process
+/// holds all the locks, because sshd limits the sessions per connection.
+pub(super) async fn take(
+    remote: &Remote,
+    dirs: &[&str],
+    who: &str,
+    within: Duration,
+) -> Result<HostLock, (usize, LockError)> {
+    let words = std::iter::once(who).chain(dirs.iter().copied());
+    let held = remote
+        .hold(&Command::host_script(include_str!("lock.sh"), words).timeout(within))
+        .await
+        .map_err(|why| (0, LockError::Failed(why)))?;
+    let (reply, stderr) = match held {
+        LockStart::Held(heartbeat) => return Ok(Box::new(heartbeat)),
+        LockStart::Ended { reply, stderr } => (reply, stderr),
+    };
+    let mut words = reply.strip_prefix(ANSWER).unwrap_or_default().splitn(3, ' ');
+    let (first, at, rest) = (words.next(), words.next(), words.next());
+    let at = at.and_then(|at| at.parse().ok()).unwrap_or(0);
+    Err(match (first, rest) {
+        (Some("held"), Some(by)) => (at, LockError::Taken(format!("held {by}"))),
+        (Some("failed"), _) => (at, LockError::Failed(stderr.trim().to_owned())),
+        _ => (at, LockError::Failed(format!("{} {}", reply.trim(), stderr.trim()).trim().to_owned())),
+    })
 }
 
 #[cfg(test)]
@@ -112,14 +91,15 @@ mod tests {
         let dirs: Vec<String> = (0..12).map(|i| format!("{base}/n{i}")).collect();
         let dirs: Vec<&str> = dirs.iter().map(String::as_str).collect();
         let remote = Remote::local();
-        let lock = HostLock::take(&remote, &dirs, "me since now").await.ok().unwrap();
+        let take = async |dirs: &[&str], who: &str| take(&remote, dirs, who, TAKE_TIMEOUT).await;
+        let lock = take(&dirs, "me since now").await.ok().unwrap();
         let own = rustix::process::getpgrp().as_raw_nonzero().to_string();
         let groups = groups(&base);
         assert!(!groups.is_empty() && !groups.contains(&own), "{groups:?} and {own}");
-        let (at, error) = HostLock::take(&remote, &["/proc/no", dirs[11]], "x").await.err().unwrap();
+        let (at, error) = take(&["/proc/no", dirs[11]], "x").await.err().unwrap();
         assert!(matches!((at, &error), (0, LockError::Failed(why)) if why.contains("/proc/no")));
         let mine = format!("{base}/mine");
-        let (at, error) = HostLock::take(&remote, &[&mine, dirs[11]], "you").await.err().unwrap();
+        let (at, error) = take(&[&mine, dirs[11]], "you").await.err().unwrap();
         assert!(matches!((at, &error), (1, LockError::Taken(who)) if who == "held by me since now"));
         assert!(lock.is_held().await);
         // Simulate the release that follows a minute without heartbeats.
@@ -130,10 +110,10 @@ mod tests {
         while lock.is_held().await {
             assert!(begun.elapsed() < Duration::from_secs(5));
         }
-        let lock = HostLock::take(&remote, &dirs, "me again").await.ok().unwrap();
+        let lock = take(&dirs, "me again").await.ok().unwrap();
         drop(lock);
         let begun = Instant::now();
-        while HostLock::take(&remote, &[&mine, dirs[0], dirs[11]], "you").await.is_err() {
+        while take(&[&mine, dirs[0], dirs[11]], "you").await.is_err() {
             assert!(begun.elapsed() < Duration::from_secs(5));
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -147,7 +127,7 @@ mod tests {
         assert!(std::process::Command::new("mkfifo").arg(&fifo).status().unwrap().success());
         let remote = Remote::local();
         let short = Duration::from_secs(1);
-        let (_, error) = HostLock::take_within(&remote, &[&base], "x", short).await.err().unwrap();
+        let (_, error) = take(&remote, &[&base], "x", short).await.err().unwrap();
         assert!(matches!(&error, LockError::Failed(why) if why.contains("within 1 s")));
         // Unblock the shell that is opening the FIFO for writing, so that it exits.
         drop(fs::File::open(&fifo).unwrap());

@@ -136,7 +136,17 @@ pub(super) async fn log_in(
             }
             gate.failure.check()?;
         }
-        let mut login = Login::new(client, host, ssh, &settings, within);
+        let mut login = Login {
+            client,
+            host,
+            ssh,
+            settings: &settings,
+            within,
+            log: LoginLog::default(),
+            attempt: None,
+            has_asked_for_password: false,
+            was_signalled: false,
+        };
         let why = match login.run(&mut turn).await {
             Ok(master) => return Ok(master),
             Err(why) => why,
@@ -193,28 +203,7 @@ impl Drop for ProcessGroup {
     }
 }
 
-impl<'a> Login<'a> {
-    fn new(
-        client: &'a SshClient,
-        host: &'a str,
-        ssh: &'a Ssh,
-        settings: &'a Settings<'a>,
-        within: Option<Duration>,
-    ) -> Login<'a> {
-        let log = LoginLog::default();
-        Login {
-            client,
-            host,
-            ssh,
-            settings,
-            within,
-            log,
-            attempt: None,
-            has_asked_for_password: false,
-            was_signalled: false,
-        }
-    }
-
+impl Login<'_> {
     async fn run(&mut self, turn: &mut JumpHostTurn<'_>) -> Result<Master, LoginError> {
         let unstarted = |error: std::io::Error| format!("ssh cannot be started: {error}");
         let dir = private_dir()?;

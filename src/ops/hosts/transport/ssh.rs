@@ -10,7 +10,7 @@ use super::client::SshClient;
 use super::command::{Command, Input, Output, PROTECTED_PATHS, without_comments};
 use super::connection::{COMMANDS_AT_ONCE, Connection, Started};
 use super::heartbeat::LockStart;
-use super::lock::{HostLock, LockError};
+use super::lock::{self, HostLock, LockError, TAKE_TIMEOUT};
 use super::shell::{Privilege, Process, line, within};
 use super::ssh_errors::LoginError;
 use super::upload::Program;
@@ -191,7 +191,7 @@ impl Host for Remote {
         dirs: &'a [&'a str],
         who: &'a str,
     ) -> Reply<'a, Result<HostLock, (usize, LockError)>> {
-        Box::pin(HostLock::take(self, dirs, who))
+        Box::pin(lock::take(self, dirs, who, TAKE_TIMEOUT))
     }
 
     fn note<'a>(&'a self, base: &'a str, line: &'a str) -> Reply<'a, Result<(), String>> {

@@ -196,8 +196,7 @@ impl Program {
             Command::host_script(include_str!("upload.sh"), [base, &self.release, &self.sha256, file])
                 .input(Input::File(source.to_owned()))
                 .timeout(Duration::from_secs(600));
-        let output = remote.run(command).await?;
-        if output.is_ok() { Ok(()) } else { Err(output.said()) }
+        remote.run(command).await?.into_text().map(drop)
     }
 }
 

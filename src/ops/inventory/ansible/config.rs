@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::env;
-use std::os::unix::fs::PermissionsExt as _;
+
 use std::path::{Path, PathBuf};
 
 use super::files::text_of;
 use super::groups::Vars;
+use crate::base::planted::is_world_writable;
 use crate::inventory::paths::{in_home, local};
 
 /// The section and key of each setting, and its variable in an inventory. Its environment variable is `ANSIBLE_KEY`.
@@ -98,10 +99,10 @@ fn with_variables(text: &str) -> String {
 /// The path and text of the one `ansible.cfg` that Ansible reads.
 fn first_file(project: &Path) -> Option<(PathBuf, String)> {
     let named = env::var("ANSIBLE_CONFIG").ok().map(|path| local(project, &with_variables(&path)));
-    let is_world_writable = project.metadata().is_ok_and(|it| it.permissions().mode() & 0o002 != 0);
+
     let places = [
         named.map(|path| if path.is_dir() { path.join("ansible.cfg") } else { path }),
-        (!is_world_writable).then(|| project.join("ansible.cfg")),
+        (!is_world_writable(project)).then(|| project.join("ansible.cfg")),
         in_home("~/.ansible.cfg"),
         Some("/etc/ansible/ansible.cfg".into()),
     ];

@@ -8,10 +8,10 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use super::groups::{ALL, Groups, UNGROUPED, Vars};
+use crate::inventory::read_text;
 use crate::inventory::spans::{self, line_and_column};
 use crate::inventory::syntax::{Cause, explain};
 use crate::inventory::yaml::{self, Value};
-use zkctl_proto::text::Kind;
 
 /// How a file begins that ansible-vault has encrypted.
 const VAULT: &str = "$ANSIBLE_VAULT;";
@@ -40,8 +40,7 @@ const SKIPPED: [&str; 16] = [
 const DEPTH_MAX: usize = 16;
 
 pub(super) fn text_of(path: &Path) -> Result<String, String> {
-    let text = fs::File::open(path).and_then(|file| Kind::Inventory.read(file));
-    text.map(|text| text.into_string()).map_err(|error| format!("{}: {error}", path.display()))
+    read_text(path).map(|text| text.into_string()).map_err(|error| format!("{}: {error}", path.display()))
 }
 
 /// The file itself, or the wanted files below a directory in the order of their names.

@@ -7,7 +7,7 @@ use super::release::{Release, is_from_3_10};
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
 use crate::features::backup::fetch::{copy, list};
-use crate::features::backup::source::{Listed, needed};
+use crate::features::backup::source::{Listed, logs, needed};
 use crate::features::backup::store::Stage;
 use crate::features::files::snapshot_file;
 use crate::features::files::txn_log_file::damage;
@@ -16,7 +16,7 @@ use crate::hosts::facts::{NodeView, Service};
 use crate::runner::job::Job;
 use zkctl_proto::config::ServerConfig;
 use zkctl_proto::format::compressed::Expander;
-use zkctl_proto::format::files::{SnapshotName, parse};
+use zkctl_proto::format::files::SnapshotName;
 use zkctl_proto::format::txn_log::{EndKind, HEADER_LEN, Records, find_record, is_zero, read_header};
 use zkctl_proto::jute::Reader;
 use zkctl_proto::wire::quota::is_limit_of_no_path;
@@ -42,7 +42,7 @@ pub(super) async fn finding(
     config: &ServerConfig,
     release: Release,
 ) -> Option<Finding> {
-    if !view.facts.as_ref().is_ok_and(|facts| facts.has_data) {
+    if !view.has_data() {
         return None;
     }
     let mut examined = examine(job, view, config).await;
@@ -76,8 +76,8 @@ pub(super) async fn finding(
 
 /// Reads the files that a starting server reads. Like the server, it passes over corrupt snapshots.
 async fn examine(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> Result<Scan, Defect> {
-    let (fleet, ensemble, node) = (&job.fleet, &job.ensemble, &view.node);
-    let files = list(fleet, ensemble, node).await.map_err(Defect::NotCopied)?;
+    let node = &view.node;
+    let files = list(job, node).await.map_err(Defect::NotCopied)?;
     let mut scan = Scan::default();
     if files.is_empty() {
         return Ok(scan);
@@ -86,7 +86,7 @@ async fn examine(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> Resul
         Stage::new(&std::env::temp_dir()).map_err(|failure| Defect::NotCopied(failure.what.clone()))?;
     let to = stage.0.join("file");
     let read = async |file: &Listed| {
-        copy(fleet, ensemble, node, file, to.clone()).await.map_err(Defect::NotCopied)?;
+        copy(job, node, file, to.clone()).await.map_err(Defect::NotCopied)?;
         fs::read(&to).map_err(|error| Defect::NotCopied(format!("{}: {error}", to.display())))
     };
     let (mut skipped, mut corrupt) = (0, None);
@@ -94,7 +94,7 @@ async fn examine(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> Resul
         let wanted = needed(&files, skipped);
         let Some((snapshot, logs)) = wanted.split_first() else {
             if corrupt.is_none() && config.trust_empty_snapshot {
-                break all_logs(&files);
+                break logs(&files);
             }
             let release = view.srvr().and_then(|srvr| crate::engine::release_numbers(&srvr.version));
             if corrupt.is_none() && view.was_foreign() && release.is_none_or(|release| release < [3, 5, 0]) {
@@ -124,13 +124,6 @@ async fn examine(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> Resul
         }
         None => Ok(scan),
     }
-}
-
-/// All txn logs, the oldest first.
-fn all_logs(files: &[Listed]) -> Vec<&Listed> {
-    let mut logs: Vec<&Listed> = files.iter().filter(|file| parse(file.name(), "log").is_some()).collect();
-    logs.sort_by_key(|file| parse(file.name(), "log"));
-    logs
 }
 
 /// What the files of a database have shown so far.

@@ -92,9 +92,8 @@ async fn of_launcher(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> R
     }
     let mut needed = vec![paths.data.clone(), paths.zoo_cfg(), paths.txlog.clone(), paths.logs.clone()];
     needed.extend(named(node).into_iter().map(|(_, path)| path.to_owned()).chain(dynamic));
-    let target = Target::of(&job.ensemble, node);
     if let Some(file) = config.logins.jaas_file.as_ref().filter(|_| node.principal().is_none())
-        && let Ok(bytes) = HostFiles::new(&job.fleet, target.clone()).read(file).await?
+        && let Ok(bytes) = HostFiles::new(&job.fleet, Target::of(&job.ensemble, node)).read(file).await?
     {
         needed.extend(
             named_files::kerberos_logins(file, &bytes, config)
@@ -112,11 +111,8 @@ async fn of_launcher(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> R
             ));
         }
     }
-    let said = job
-        .fleet
-        .run_on(&target, Command::host_script(include_str!("volatile.sh"), needed))
-        .await?
-        .into_text()?;
+    let command = Command::host_script(include_str!("volatile.sh"), needed);
+    let said = job.fleet.run(&job.ensemble, node, command).await?.into_text()?;
     let lost: Vec<&str> =
         keyed_lines(&said).filter(|(key, _)| *key == "volatile").map(|(_, path)| path).collect();
     if !lost.is_empty() {

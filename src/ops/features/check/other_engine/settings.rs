@@ -4,10 +4,14 @@ use std::collections::BTreeMap;
 
 use super::release::{Release, is_from_3_10};
 use crate::base::finding::Finding;
+use crate::hosts::agent::configuration;
 use crate::hosts::facts::NodeView;
+use crate::inventory::Node;
 use crate::inventory::jvm_settings::{DIRECTED_STORES, is_jvm_only};
 use crate::runner::job::Job;
-use zkctl_proto::config::{Cause, Draft, MyId, ServerConfig, TlsUse, escaped, finish_with_causes};
+use zkctl_proto::config::{
+    Cause, Draft, MyId, ServerConfig, TlsUse, escaped, finish_with_causes, names_members,
+};
 
 /// The newest minor release of Apache ZooKeeper whose settings zkctl knows.
 const NEWEST: [u32; 2] = [3, 10];
@@ -51,6 +55,13 @@ pub(super) fn in_effect(view: &NodeView) -> Settings {
     settings
         .extend(lines.into_iter().filter(|line| !is_jvm_only(&line.key)).map(|line| (line.key, line.value)));
     settings
+}
+
+/// The node's `config`, as a server reads it. It has no members, and placeholders for the directory and the port.
+pub(crate) fn settings_of(node: &Node) -> Option<ServerConfig> {
+    let lines = node.config.iter().filter(|(key, _)| !names_members(key));
+    let lines: String = lines.map(|(key, value)| format!("{}={}\n", escaped(key), escaped(value))).collect();
+    configuration(Some(&format!("{lines}dataDir=/\nclientPort=1\nstandaloneEnabled=true\n")))
 }
 
 /// Whether zkctl's server gives a warning of this kind for the setting.

@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use super::super::env_hook::NOT_FORWARDED;
-use super::super::process::Identity;
 use super::super::protocol::NodeSpec;
 use super::super::{accounts, control, start_watch, state, units};
 use super::{STARTING, STOPPING, ScriptOutput, already_running};
@@ -99,7 +98,7 @@ async fn stop_server(node: &NodeSpec) -> Result<bool, String> {
     match state::look(node)? {
         // A unit does not restart a server that has exited after SIGTERM.
         Some(server) if !is_under_systemd => {
-            control::terminate(Identity { pid: server.pid, start_ticks: server.start_ticks }).await?;
+            control::terminate(server.process()).await?;
             let _ = pinned::remove(node.state_file());
             Ok(true)
         }
