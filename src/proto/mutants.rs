@@ -440,7 +440,7 @@ macro_rules! mutant {
 
 /// Puts a bug back in the current thread, instead of the one chosen before; `None` puts none back.
 #[cfg(feature = "mutants")]
-fn choose(mutant: Option<Mutant>) {
+pub fn choose(mutant: Option<Mutant>) {
     CHOSEN.set(mutant);
 }
 
