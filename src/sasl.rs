@@ -39,7 +39,7 @@ pub(crate) fn initiator(
     let library = Library::load(None)?;
     let credentials = match keytab {
         Some(path) => {
-            library.check_keytab(path, principal.as_deref())?;
+            library.checked_keytab(Some(path), principal.as_deref())?;
             Credentials::Keytab { path: Some(path.to_owned()), principal }
         }
         None => Credentials::TicketCache { name: None, principal },

@@ -1,6 +1,5 @@
 //! The server's side of SASL GSSAPI.
 
-use std::fmt;
 use std::fs::File;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -175,11 +174,5 @@ impl ServerExchange {
         let offer = context.wrap(&LAYERS)?;
         self.0 = State::Offered(context);
         Ok(ServerStep::Challenge(offer))
-    }
-}
-
-impl fmt::Debug for ServerExchange {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("ServerExchange")
     }
 }

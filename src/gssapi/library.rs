@@ -45,12 +45,8 @@ impl Library {
         }
     }
 
-    /// Checks that a keytab can be read and has a key, for `principal` if one is named. Asks no KDC.
-    pub fn check_keytab(self, keytab: &Path, principal: Option<&str>) -> Result<(), Error> {
-        self.checked_keytab(Some(keytab), principal).map(drop)
-    }
-
-    /// Checks a keytab, or the default one. Returns the name by which the library knows it.
+    /// Checks that a keytab, or the default one, can be read and has a key, for `principal` if one is named. Asks no KDC.
+    /// Returns the name by which the library knows it.
     pub fn checked_keytab(self, path: Option<&Path>, principal: Option<&str>) -> Result<Vec<u8>, Error> {
         // This also finds the faults of krb5.conf, which GSSAPI's own errors do not attribute to it.
         let krb5 = Krb5::new(self.0)?;

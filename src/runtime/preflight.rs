@@ -42,7 +42,7 @@ pub fn preflight(parsed: &ServerConfig, options: &ServeOptions) -> Preflight {
 fn start(parsed: &ServerConfig, options: &ServeOptions) -> Preflight {
     // Not a pipe, which could not be read a second time.
     let file = Path::new(&parsed.file);
-    let loaded = if file.is_file() { startup::load(file, options) } else { Ok(parsed.clone()) };
+    let loaded = if file.is_file() { startup::load(file, options, None) } else { Ok(parsed.clone()) };
     let config = loaded.as_ref().unwrap_or(parsed);
     let is_elsewhere = !config.is_standalone() && !Path::new(&config.data_dir).exists();
     let mut failures = read_named_files(config);

@@ -46,18 +46,14 @@ pub fn serve_throwaway(
     record: Arc<dyn Record>,
     announce: fn(SocketAddr),
 ) -> Result<(), ServeFailure> {
-    supervised(options, record, Some(Throwaway { announce }))
+    supervised(options, record, Some(announce))
 }
 
-#[derive(Clone, Copy)]
-struct Throwaway {
-    announce: fn(SocketAddr),
-}
-
+/// Only a throwaway server has `announce`.
 fn supervised(
     options: &ServeOptions,
     record: Arc<dyn Record>,
-    throwaway: Option<Throwaway>,
+    announce: Option<fn(SocketAddr)>,
 ) -> Result<(), ServeFailure> {
     memory::refuse_huge_pages();
     // Dropping the writers flushes the log, so this thread owns them: the server's thread may never return.
@@ -74,7 +70,7 @@ fn supervised(
                 "ZKCTL_LOG_FORMAT has no effect because its value is unknown; set it to text or json",
             );
         }
-        run(&its_options, record, stop, throwaway)
+        run(&its_options, record, stop, announce)
     });
     let _writers = kept.try_recv();
     let outcome = outcome.map_err(fail)?;
@@ -100,11 +96,11 @@ fn run(
     options: &ServeOptions,
     record: Arc<dyn Record>,
     stop: &Stop,
-    throwaway: Option<Throwaway>,
+    announce: Option<fn(SocketAddr)>,
 ) -> Result<(), ServeFailure> {
     let zoo_cfg = startup::find_config(options)?;
     let run_dir = run_dir(options, &zoo_cfg)?;
-    let config = startup::load_expecting(&zoo_cfg, options, throwaway.map(|_| "forceSync"))?;
+    let config = startup::load(&zoo_cfg, options, announce.map(|_| "forceSync"))?;
     // Before other threads start, since it may set the environment variable that names krb5.conf.
     let authentication = accounts::read(&config)?;
     let audit = AuditLog::start(config.audit, user_name(), options.log_dir.as_deref())
@@ -127,7 +123,7 @@ fn run(
     let load_ms = loading.elapsed().as_millis() as u64;
     let peers = Peers::start(&config, &waker).map_err(fail)?;
     let (listeners, ports_left) = ports::listen_all(&config)?;
-    if let Some(Throwaway { announce }) = throwaway {
+    if let Some(announce) = announce {
         listeners.client.iter().filter_map(|(_, socket)| socket.local_addr().ok()).for_each(announce);
     }
     let began = Instant::now();

@@ -5,6 +5,7 @@
 
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use sha1::{Digest, Sha1};
+use zkctl_proto::jute::Reader;
 
 use super::der;
 use super::encrypted_keys::WRONG_PASSWORD;
@@ -25,21 +26,22 @@ pub(super) fn read(bytes: &[u8], password: &str, role: Role) -> Result<Content, 
 }
 
 fn parse(bytes: &[u8], password: &str, role: Role) -> Option<Result<Content, String>> {
-    let mut reader = Fields(bytes);
-    let (version, count) = (reader.int()?, reader.int()?);
+    let mut reader = Reader::new(bytes);
+    let (version, count) = (reader.i32().ok()?, reader.i32().ok()?);
     if !matches!((version, count), (1 | 2, 0..)) {
         return None;
     }
     let mut content = Content::default();
     for _ in 0..count {
-        let kind = reader.int()?;
-        let _alias = reader.short()?;
-        let _created = reader.take(8)?;
+        let kind = reader.i32().ok()?;
+        let _alias = short_field(&mut reader)?;
+        let _created = reader.take(8).ok()?;
         match kind {
             KEY => {
-                let key = reader.long()?;
-                let chain =
-                    (0..reader.int()?).map(|_| reader.certificate(version)).collect::<Option<Vec<_>>>()?;
+                let key = reader.buffer().ok()??;
+                let chain = (0..reader.i32().ok()?)
+                    .map(|_| certificate(&mut reader, version))
+                    .collect::<Option<Vec<_>>>()?;
                 content.trusted.extend(chain.first().cloned());
                 if role == Role::Keys && content.identity.is_none() {
                     match decrypt(key, password) {
@@ -48,7 +50,7 @@ fn parse(bytes: &[u8], password: &str, role: Role) -> Option<Result<Content, Str
                     }
                 }
             }
-            CERTIFICATE => content.trusted.push(reader.certificate(version)?),
+            CERTIFICATE => content.trusted.push(certificate(&mut reader, version)?),
             _ => return None,
         }
     }
@@ -71,36 +73,15 @@ fn decrypt(info: &[u8], password: &str) -> Option<Vec<u8>> {
     (expected.as_slice() == sum).then_some(key)
 }
 
-/// The rest of a file of big-endian fields.
-struct Fields<'a>(&'a [u8]);
+/// A field that follows its length in two bytes.
+fn short_field<'a>(reader: &mut Reader<'a>) -> Option<&'a [u8]> {
+    let len = reader.take(2).ok()?.try_into().ok().map(u16::from_be_bytes)?;
+    reader.take(usize::from(len)).ok()
+}
 
-impl<'a> Fields<'a> {
-    fn take(&mut self, len: usize) -> Option<&'a [u8]> {
-        let (taken, rest) = self.0.split_at_checked(len)?;
-        self.0 = rest;
-        Some(taken)
+fn certificate(reader: &mut Reader<'_>, version: i32) -> Option<CertificateDer<'static>> {
+    if version == 2 {
+        let _kind = short_field(reader)?;
     }
-
-    fn int(&mut self) -> Option<i32> {
-        self.take(4)?.try_into().ok().map(i32::from_be_bytes)
-    }
-
-    /// A field that follows its length in two bytes.
-    fn short(&mut self) -> Option<&'a [u8]> {
-        let len = self.take(2)?.try_into().ok().map(u16::from_be_bytes)?;
-        self.take(usize::from(len))
-    }
-
-    /// A field that follows its length in four bytes.
-    fn long(&mut self) -> Option<&'a [u8]> {
-        let len = usize::try_from(self.int()?).ok()?;
-        self.take(len)
-    }
-
-    fn certificate(&mut self, version: i32) -> Option<CertificateDer<'static>> {
-        if version == 2 {
-            let _kind = self.short()?;
-        }
-        Some(CertificateDer::from(self.long()?.to_vec()))
-    }
+    Some(CertificateDer::from(reader.buffer().ok()??.to_vec()))
 }

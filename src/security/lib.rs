@@ -109,12 +109,8 @@ impl Secrets {
 }
 
 /// Whether a server can use this key with its certificate, and whether others that trust `authority` accept it. All are PEM texts.
-pub fn check_identity(pem: &str, authority: &str) -> Result<(), String> {
-    check_identity_allowing(pem, authority, false)
-}
-
-/// Like [`check_identity`], for servers that may allow SHA-1 and short RSA keys.
-pub fn check_identity_allowing(pem: &str, authority: &str, allows_weak: bool) -> Result<(), String> {
+/// `allows_weak`: the servers allow SHA-1 and short RSA keys.
+pub fn check_identity(pem: &str, authority: &str, allows_weak: bool) -> Result<(), String> {
     let store =
         |location: &str| Store { location: location.into(), kind: Some(StoreKind::Pem), ..Store::default() };
     let (own, trusted) = ("its key and certificate", "the CA certificate");

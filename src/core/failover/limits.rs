@@ -4,7 +4,7 @@ use zkctl_proto::config::ServerConfig;
 use zkctl_proto::mutant;
 
 /// The settings `zkctl.election.holdMs` and `zkctl.leader.silenceMs`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Failover {
     /// How long a server keeps its clients after its leader's connection has ended, in milliseconds; 0: not at all.
     pub hold_ms: u64,
@@ -27,7 +27,7 @@ impl Failover {
 }
 
 /// The ensemble's time limits. They must be equal on all servers.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Limits {
     pub(crate) tick_ms: u64,
     /// `syncLimit` in milliseconds, which is the length of a lease.

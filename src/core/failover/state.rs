@@ -18,16 +18,17 @@ const YIELD_MS: u64 = 1000;
 const YIELD_DOUBLINGS: u8 = 3;
 
 /// What this server does with its clients.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 enum Clients {
     /// They are answered until the lease ends: in broadcast, and during a leadership transfer.
     Served,
     /// They wait for the next leader.
     Held(HoldLimit),
+    #[default]
     Closed,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct FailoverState {
     settings: Failover,
     limits: Limits,
@@ -60,24 +61,7 @@ pub(crate) struct FailoverState {
 impl FailoverState {
     pub(crate) fn new(settings: Failover, limits: Limits) -> FailoverState {
         let silence_ms = settings.silence_ms.filter(|ms| *ms < limits.sync_ms);
-        FailoverState {
-            settings: Failover { silence_ms, ..settings },
-            limits,
-            clients: Clients::Closed,
-            lease: Lease::default(),
-            silence: SilenceDetector::default(),
-            members: BTreeMap::new(),
-            agreed: Features::NONE,
-            epoch: None,
-            previous_epoch: None,
-            unrecorded_moves: None,
-            outsiders_until: Millis(0),
-            last_renewal: Millis(0),
-            earlier_renewal: Millis(0),
-            times_unreachable: 0,
-            follows_silence: false,
-            has_unclaimed_locks: false,
-        }
+        FailoverState { settings: Failover { silence_ms, ..settings }, limits, ..FailoverState::default() }
     }
 
     // --- features ---

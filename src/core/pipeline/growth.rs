@@ -58,8 +58,7 @@ impl TreeLimit {
     }
 
     pub(super) fn committed(&mut self, zxid: Zxid) {
-        while let Some(&(_, bytes)) = self.proposed.front().filter(|(of, _)| *of <= zxid) {
-            self.proposed.pop_front();
+        while let Some((_, bytes)) = self.proposed.pop_front_if(|(of, _)| *of <= zxid) {
             self.proposed_bytes -= bytes;
         }
     }

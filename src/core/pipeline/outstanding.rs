@@ -271,13 +271,11 @@ impl OutstandingChanges {
     /// Replaces the state of a record and updates `by_owner`. Returns the old state.
     fn set_state(&mut self, slot: u32, state: Option<NodeState>) -> Option<NodeState> {
         let extended_types = self.extended_types;
-        let owner = |state: &Option<NodeState>| match state {
-            Some(state) => match OwnerKind::of(state.stat.owner, extended_types) {
+        let owner =
+            |state: &Option<NodeState>| match OwnerKind::of(state.as_ref()?.stat.owner, extended_types) {
                 OwnerKind::Ephemeral(session) => Some(session),
                 _ => None,
-            },
-            None => None,
-        };
+            };
         let record = &mut self.records[slot as usize];
         let after = owner(&state);
         let old = std::mem::replace(&mut record.state, state);
@@ -310,18 +308,13 @@ impl OutstandingChanges {
 
     /// Drops the changes of all proposals up to `zxid`, which have been applied to the tree.
     pub(super) fn committed(&mut self, zxid: Zxid) {
-        while let Some(&(changed, slot)) = self.queue.front()
-            && changed <= zxid
-        {
-            self.queue.pop_front();
+        while let Some((changed, slot)) = self.queue.pop_front_if(|(changed, _)| *changed <= zxid) {
             // If a later proposal has changed the znode again, the record stays until that one is applied.
             if self.records[slot as usize].zxid == changed {
                 self.forget(slot);
             }
         }
-        while self.closes.front().is_some_and(|close| close.zxid <= zxid)
-            && let Some(close) = self.closes.pop_front()
-        {
+        while let Some(close) = self.closes.pop_front_if(|close| close.zxid <= zxid) {
             if self.closing.get(&close.session) == Some(&close.zxid) {
                 self.closing.remove(&close.session);
             }

@@ -9,6 +9,7 @@
 
 use super::growth::{Growth, TreeLimit};
 use super::outstanding::{NodeState, OutstandingChanges};
+use super::read::marshalling_error;
 use crate::auth::{Access, AuthRules, FixedAcl, SharedAcl};
 use crate::session::SessionTracker;
 use crate::tree::{
@@ -102,15 +103,10 @@ impl Prepare {
         }
     }
 
-    /// Sets the largest txn in bytes: `jute.maxbuffer` and its extra size.
+    /// Sets the largest txn in bytes: `jute.maxbuffer` and its extra size, and whether hard quotas are enforced.
     #[must_use]
-    pub(crate) fn with_txn_max(self, txn_max: usize) -> Prepare {
-        Prepare { txn_max, ..self }
-    }
-
-    #[must_use]
-    pub(crate) fn with_quotas(self, is_on: bool) -> Prepare {
-        Prepare { quotas: QuotaCheck { is_on, exceeded: None }, ..self }
+    pub(crate) fn with_limits(self, txn_max: usize, enforces: bool) -> Prepare {
+        Prepare { txn_max, quotas: QuotaCheck { is_on: enforces, exceeded: None }, ..self }
     }
 
     /// The last limit of a quota that a write would have exceeded since the last call.
@@ -274,10 +270,6 @@ fn shared(acl: &FixedAcl) -> Option<SharedAcl> {
     matches!(acl, FixedAcl::Listed(_)).then(|| SharedAcl::new(acl.list()))
 }
 
-fn marshalling_error(_: jute::Error) -> ErrorCode {
-    ErrorCode::MARSHALLINGERROR
-}
-
 /// Checks a znode's `current` version against the `expected` one (-1 stands for any), and returns the next version.
 /// That is never -1, which clients could not ask for (ZOOKEEPER-4743).
 fn next_version(current: i32, expected: i32) -> Result<i32, ErrorCode> {
@@ -366,10 +358,7 @@ impl Job<'_> {
     }
 
     fn check_quota(&mut self, path: &str, znodes: i64, bytes: i64) -> Checked {
-        let exceeded = match self.quotas.is_on {
-            true => self.tree.exceeded_limit(path, znodes, bytes),
-            false => self.tree.exceeded_soft_limit(path, znodes, bytes),
-        };
+        let exceeded = self.tree.exceeded_limit(path, znodes, bytes, self.quotas.is_on);
         let Some(exceeded) = exceeded else { return Ok(()) };
         let is_hard = exceeded.limit.is_hard();
         self.quotas.exceeded = Some(exceeded);

@@ -177,7 +177,7 @@ pub(crate) fn is_plain_read(op: OpCode) -> bool {
 
 pub(crate) type Answered = Result<(), ErrorCode>;
 
-fn marshalling_error(_: jute::Error) -> ErrorCode {
+pub(super) fn marshalling_error(_: jute::Error) -> ErrorCode {
     ErrorCode::MARSHALLINGERROR
 }
 

@@ -131,15 +131,6 @@ pub struct Server {
     exited: bool,
 }
 
-impl std::fmt::Debug for Server {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Server")
-            .field("zab", self.zab())
-            .field("service", &self.service())
-            .finish_non_exhaustive()
-    }
-}
-
 impl Server {
     pub fn new(parts: ServerParts) -> Server {
         let ServerParts { settings, stored: StoredState { database, members }, load_ms, memory } = parts;
@@ -270,7 +261,7 @@ impl Server {
         let deadlines = [
             self.replica.next_deadline(),
             self.db.next_deadline(),
-            self.peers.next_deadline(),
+            self.peers.links.next_deadline(),
             self.sessions.next_deadline(&self.replica),
             self.writes.expiry_deadline(&self.replica, &self.db),
             self.connections.next_idle_check(),
@@ -313,7 +304,7 @@ impl Server {
     fn on_tick(&mut self, now: Now, out: &mut Vec<Action>) {
         self.detect_pause(now);
         self.connections.collect_notes(ctx!(self, now, out));
-        self.peers.on_tick(now, out);
+        self.peers.links.on_tick(now.mono, out);
         if self.db.has_too_much_backlog() {
             self.replica.drive(|zab, _| zab.on_links_unread(now.mono));
         }
@@ -367,7 +358,7 @@ impl Server {
     fn end_turn(&mut self, now: Now, out: &mut Vec<Action>) {
         self.drain(now, out);
         self.replica.disconnect_stuck_learners(now, |zab| self.db.refuses_writes(zab));
-        if self.db.storage().may_have_used_half_of_reserve() {
+        if self.db.storage().gauge.may_have_used_half_of_reserve() {
             self.replica.drive(|zab, actions| zab.on_reserve_shrinking(now.mono, actions));
         }
         self.writes.submit_pending_closes(ctx!(self, now, out));
@@ -391,7 +382,7 @@ impl Server {
             &mut self.metrics,
             out,
         );
-        self.peers.flush(out);
+        self.peers.links.flush(out);
         self.connections.limit_watches(ctx!(self, now, out));
         self.connections.flush(ctx!(self, now, out));
         self.peers.flush_gss(self.settings.me, self.replica.zab().members(), out);

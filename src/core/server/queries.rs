@@ -18,7 +18,7 @@ impl Server {
     /// How often the log was synced since the start or `srst`, and how many microseconds that took.
     pub fn log_syncs(&self) -> (u64, u64) {
         let syncs = &self.stats().syncs.all;
-        (syncs.count, syncs.sum())
+        (syncs.count, syncs.sum)
     }
 
     fn view(&self) -> View<'_> {
@@ -124,7 +124,7 @@ impl Server {
         let (latencies, counts) = (&self.stats().latencies, self.connections.counts());
         Load {
             answered: latencies.count,
-            latency_sum: latencies.sum(),
+            latency_sum: latencies.sum,
             clients: counts.connections,
             outstanding: counts.requests as u64,
         }

@@ -40,13 +40,13 @@ impl Server {
         self.metrics.on_zab_action(now, self.replica.zab(), self.replica.leader_link(), &action);
         let ctx = peer_ctx!(self, now, out);
         match action {
-            Z::Notify { to, notification } => self.peers.notify(to, &notification),
+            Z::Notify { to, notification } => self.peers.links.notify(to, &notification),
             Z::Connect(peer) => self.peers.connect(ctx, peer, false),
             Z::Reconnect(peer) => self.peers.connect(ctx, peer, true),
             Z::Listen(port) => out.push(Action::Listen(port)),
             Z::StopListening => out.push(Action::StopListening),
             Z::Dial { to, port } => self.peers.dial(ctx, to, port),
-            Z::Send { link, message } => self.peers.send(link, &message),
+            Z::Send { link, message } => self.peers.links.send(link, &message),
             Z::SendSnapshot(link) => self.peers.send_snapshot(ctx, link),
             Z::SearchLog { link, after, upto, in_memory } => {
                 self.peers.search_log(ctx, link, after, upto, in_memory)

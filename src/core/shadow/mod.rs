@@ -19,7 +19,6 @@ use digests::{DigestJudge, Judgement};
 use lag::Lag;
 use std::collections::BTreeSet;
 use zkctl_proto::config::MemberList;
-use zkctl_proto::format::snapshot::Writer;
 use zkctl_proto::ids::Sid;
 use zkctl_proto::jute::{Error, Reader};
 use zkctl_proto::limits::RECORD_BYTES_MAX;
@@ -66,7 +65,9 @@ pub enum LinkEnd {
     Final(String),
 }
 
+#[derive(Default)]
 enum Phase {
+    #[default]
     Joining,
     /// The leader is about to choose between DIFF and SNAP.
     Admitted,
@@ -77,6 +78,7 @@ enum Phase {
 }
 
 /// What is known about the present link. Times are milliseconds of the caller's clock.
+#[derive(Default)]
 struct Link {
     phase: Phase,
     admitted: u64,
@@ -92,16 +94,7 @@ struct Link {
 
 impl Link {
     fn new(now: u64) -> Link {
-        Link {
-            phase: Phase::Joining,
-            admitted: now,
-            received_bytes: 0,
-            progressed: now,
-            inbound: Vec::new(),
-            proposal: None,
-            lag: Lag::default(),
-            is_idle: false,
-        }
+        Link { admitted: now, progressed: now, ..Link::default() }
     }
 }
 
@@ -516,18 +509,7 @@ impl Shadow {
     }
 
     /// Hands the copy to `write` as a snapshot file, in pieces.
-    pub fn write_snapshot<E>(&mut self, mut write: impl FnMut(&[u8]) -> Result<(), E>) -> Result<(), E> {
-        let mut bytes = Vec::new();
-        let mut writer = Writer::begin(&mut bytes);
-        let cursor = self.tree.open_cursor(self.sessions.iter());
-        let mut is_done = false;
-        while !is_done {
-            write(&std::mem::take(&mut bytes))?;
-            is_done = self.tree.read_cursor(cursor, CHUNK, &mut bytes);
-            writer.cover(&bytes);
-        }
-        self.tree.close_cursor(cursor);
-        writer.finish(&mut bytes, self.tree.last_zxid(), self.tree.digest());
-        write(&bytes)
+    pub fn write_snapshot<E>(&mut self, write: impl FnMut(&[u8]) -> Result<(), E>) -> Result<(), E> {
+        self.tree.write_snapshot(self.sessions.iter(), write)
     }
 }

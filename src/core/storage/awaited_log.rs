@@ -7,7 +7,7 @@
 //! The file holds the database's id and the reasons of `zkctl.untrusted`. It is written after that file and removed before it, so
 //! a crash in between leaves the database untrusted.
 
-use super::disk::{Dir, Disk, DiskError, FileRef, read_small, replace};
+use super::disk::{Dir, Disk, DiskError, FileRef, read_small, remove_durably, replace};
 use super::epochs;
 use super::identity;
 use super::names::{self, SnapshotName};
@@ -40,9 +40,9 @@ pub(super) fn review(disk: &mut dyn Disk) -> Result<(), DiskError> {
         // An earlier release may have left the file, and marked the database for another reason since.
         let noted = read_small(disk, &file())?;
         let is_only_reason = noted.is_some() && noted == content(disk)?;
-        remove(disk, &file())?;
+        remove_durably(disk, &file())?;
         if is_only_reason {
-            remove(disk, &untrusted)?;
+            remove_durably(disk, &untrusted)?;
         }
     } else if disk.len(&untrusted)?.is_none() && !identity::log_directory_has_one(disk)? {
         let newest = SnapshotName::all(&disk.list(Dir::Data)?).pop();
@@ -57,11 +57,6 @@ pub(super) fn give_up(disk: &mut dyn Disk) -> Result<(), DiskError> {
     if !identity::awaits_log(disk)? {
         return Ok(());
     }
-    remove(disk, &file())?;
+    remove_durably(disk, &file())?;
     identity::raise_generation(disk)
-}
-
-fn remove(disk: &mut dyn Disk, file: &FileRef) -> Result<(), DiskError> {
-    disk.remove(file)?;
-    disk.sync_dir(Dir::Data)
 }

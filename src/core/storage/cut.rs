@@ -4,7 +4,7 @@
 //! leads to the same history), then whole segments from the newest on, then the end of the segment that holds the
 //! zxid (ZOOKEEPER-4837, -1154, -1156).
 
-use super::disk::{Dir, Disk, DiskError, FileRef};
+use super::disk::{Dir, Disk, DiskError, FileRef, remove_durably};
 use super::log_reader::LogReader;
 use super::names::{self, SnapshotName};
 use super::operation::Rest;
@@ -32,8 +32,7 @@ pub(super) fn delete_after(disk: &mut dyn Disk, after: Zxid, rest: Rest) -> Resu
     }
     // The durable mark is deleted first. Otherwise recovery would report the deleted records as lost.
     mutant!(disk.remove(&FileRef::log(names::DURABLE))?, MarkOutlivesCut => ());
-    disk.remove(&FileRef::log(names::BEGUN))?;
-    disk.sync_dir(Dir::Log)?;
+    remove_durably(disk, &FileRef::log(names::BEGUN))?;
     received::lower_to(disk, after, &snapshots)?;
     snapshots.retain(|name| name.zxid > after);
     if mutants::on(Mutant::TruncKeepsNewerSnapshot) {
@@ -44,8 +43,7 @@ pub(super) fn delete_after(disk: &mut dyn Disk, after: Zxid, rest: Rest) -> Resu
     }
     disk.sync_dir(Dir::Data)?;
     for first in logs.iter().rev().filter(|z| **z > after) {
-        disk.remove(&FileRef::log(names::log_name(*first)))?;
-        disk.sync_dir(Dir::Log)?;
+        remove_durably(disk, &FileRef::log(names::log_name(*first)))?;
     }
     if let Some(KeptSegment { file, len, .. }) = kept {
         cut_segment(disk, &file, len)?;

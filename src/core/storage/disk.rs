@@ -202,6 +202,12 @@ pub(super) fn replace(disk: &mut dyn Disk, file: &FileRef, bytes: &[u8]) -> Resu
     mutant!(disk.sync_dir(file.dir), EpochNameNotSynced => Ok(()))
 }
 
+/// Removes a file, and makes that durable.
+pub(super) fn remove_durably(disk: &mut dyn Disk, file: &FileRef) -> Result<(), DiskError> {
+    disk.remove(file)?;
+    disk.sync_dir(file.dir)
+}
+
 /// Buffer size for a read at `offset`: the rest of the file, at least 1 byte (to see its end) and at most 1 MB.
 pub(super) fn read_size(disk: &mut dyn Disk, file: &FileRef, offset: u64) -> Result<usize, DiskError> {
     let left = disk.len(file)?.unwrap_or(0).saturating_sub(offset);

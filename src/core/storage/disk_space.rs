@@ -41,8 +41,8 @@ pub(super) struct FileSizes {
 }
 
 /// The last measurement, and what was written to the log since.
-#[derive(Debug)]
-pub(super) struct DiskSpaceGauge {
+#[derive(Debug, Default)]
+pub(crate) struct DiskSpaceGauge {
     thresholds: DiskSpaceThresholds,
     measuring: bool,
     next_measurement: Millis,
@@ -66,21 +66,7 @@ pub(super) struct DiskSpaceGauge {
 
 impl DiskSpaceGauge {
     pub(super) fn new(thresholds: DiskSpaceThresholds) -> DiskSpaceGauge {
-        DiskSpaceGauge {
-            thresholds,
-            measuring: false,
-            next_measurement: Millis(0),
-            bytes_until_due: 0,
-            data: DiskSpace::Ample,
-            log: DiskSpace::Ample,
-            above_reserve: None,
-            reserve: 0,
-            fits_snapshot: true,
-            is_data_below_reserve: false,
-            has_failed: false,
-            unmeasured: (0, 0),
-            preallocated: (0, 0),
-        }
+        DiskSpaceGauge { thresholds, fits_snapshot: true, ..DiskSpaceGauge::default() }
     }
 
     /// The worse of the two directories at the last measurement.
@@ -108,12 +94,12 @@ impl DiskSpaceGauge {
     }
 
     /// Whether the log may have reached the reserve since the last measurement, which a burst of writes can outrun.
-    pub(super) fn may_have_reached_reserve(&self) -> bool {
+    pub(crate) fn may_have_reached_reserve(&self) -> bool {
         self.thresholds.hard != Some(0) && self.has_outgrown(0)
     }
 
     /// Whether the log may have used up half of the reserve since the last measurement.
-    pub(super) fn may_have_used_half_of_reserve(&self) -> bool {
+    pub(crate) fn may_have_used_half_of_reserve(&self) -> bool {
         self.may_have_reached_reserve() && self.has_outgrown(self.reserve / 2)
     }
 

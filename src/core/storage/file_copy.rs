@@ -8,7 +8,7 @@
 //! and corruption that is found later makes it an ordinary untrusted database. `zab::election::copies` says when a copy votes.
 
 use super::cut::cut_segment;
-use super::disk::{Dir, Disk, DiskError, FileRef, read_small, replace};
+use super::disk::{Dir, Disk, DiskError, FileRef, read_small, remove_durably, replace};
 use super::durable_mark::DurableMark;
 use super::epochs;
 use super::identity;
@@ -41,8 +41,7 @@ pub(crate) fn accept_copy(disk: &mut dyn Disk) -> Result<bool, DiskError> {
     if !is_copy(disk)? {
         return Ok(false);
     }
-    disk.remove(&FileRef::data(names::UNTRUSTED))?;
-    disk.sync_dir(Dir::Data)?;
+    remove_durably(disk, &FileRef::data(names::UNTRUSTED))?;
     Ok(true)
 }
 
@@ -76,7 +75,7 @@ pub(super) fn recognize(disk: &mut dyn Disk) -> Result<(), DiskError> {
     }
     match find_evidence(disk, &known, &logs, newest)? {
         Some(Evidence::MarkedRecord | Evidence::ContinuedByZkctl) => Ok(()),
-        Some(Evidence::ContinuedByApache) => remove_marks(disk, &[names::DURABLE]),
+        Some(Evidence::ContinuedByApache) => remove_durably(disk, &FileRef::log(names::DURABLE)),
         None => match unfinished_end(disk, newest)? {
             Some(end) if is_in_other_files => record(disk, newest, &end),
             _ if newest <= marked => Ok(()),
@@ -188,16 +187,8 @@ fn record(disk: &mut dyn Disk, newest: Zxid, end: &End) -> Result<(), DiskError>
     if received::read(disk)? > newest_snapshot(disk)? {
         received::remove(disk)?;
     }
-    remove_marks(disk, &[names::BEGUN, names::DURABLE])
-}
-
-/// Removes files of the log directory durably, in this order.
-fn remove_marks(disk: &mut dyn Disk, marks: &[&str]) -> Result<(), DiskError> {
-    for &name in marks {
-        disk.remove(&FileRef::log(name))?;
-        disk.sync_dir(Dir::Log)?;
-    }
-    Ok(())
+    remove_durably(disk, &FileRef::log(names::BEGUN))?;
+    remove_durably(disk, &FileRef::log(names::DURABLE))
 }
 
 fn segment(first: Zxid) -> FileRef {

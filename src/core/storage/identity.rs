@@ -9,7 +9,7 @@
 //!
 //! The file in the log directory is always written first.
 
-use super::disk::{Dir, Disk, DiskError, FileRef, read_small, replace};
+use super::disk::{Dir, Disk, DiskError, FileRef, read_small, remove_durably, replace};
 use super::log_reader::LogReader;
 use super::names::{self, SnapshotName};
 use super::operation::RecoveryOptions;
@@ -128,8 +128,7 @@ pub(super) fn end_permission(disk: &mut dyn Disk) -> Result<(), DiskError> {
     if disk.len(&initialize())?.is_none() || mutants::on(Mutant::InitializeKept) {
         return Ok(());
     }
-    disk.remove(&initialize())?;
-    disk.sync_dir(Dir::Base)
+    remove_durably(disk, &initialize())
 }
 
 fn initialize() -> FileRef {

@@ -13,7 +13,7 @@ use crate::zab::{CommonTxn, History, Proposal};
 use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogPosition {
     /// The last txn that the learner has.
     after: Zxid,
@@ -41,20 +41,11 @@ pub struct LogPart {
 
 impl LogPosition {
     pub fn after(zxid: Zxid) -> LogPosition {
-        LogPosition {
-            after: zxid,
-            last: None,
-            segment: None,
-            is_own: false,
-            common: None,
-            last_shared: None,
-            failure: None,
-            listing: None,
-        }
+        LogPosition { after: zxid, ..LogPosition::default() }
     }
 
     pub(super) fn for_listing() -> LogPosition {
-        LogPosition { listing: Some(Box::default()), ..LogPosition::after(Zxid::ZERO) }
+        LogPosition { listing: Some(Box::default()), ..LogPosition::default() }
     }
 
     pub fn has_reached(&self, upto: Zxid) -> bool {

@@ -223,7 +223,7 @@ pub struct Storage {
     /// The bytes that the spare will still take from the disk, beyond those of the queued operations.
     spare_unallocated: u64,
     spare_is_reserved: bool,
-    gauge: DiskSpaceGauge,
+    pub(crate) gauge: DiskSpaceGauge,
     snapshot: Option<SnapshotSink>,
     incoming: Option<SnapshotSink>,
     /// The received snapshot is complete in its temporary file.
@@ -784,14 +784,6 @@ impl Storage {
     }
 
     // --- free disk space ---
-
-    pub(crate) fn may_have_reached_reserve(&self) -> bool {
-        self.gauge.may_have_reached_reserve()
-    }
-
-    pub(crate) fn may_have_used_half_of_reserve(&self) -> bool {
-        self.gauge.may_have_used_half_of_reserve()
-    }
 
     /// Free disk space at the last measurement.
     pub(crate) fn disk_space(&self) -> DiskSpace {

@@ -4,7 +4,7 @@
 //! even if it is corrupt. Zxids alone do not show that txns are missing: each epoch begins with counter 1, whatever the
 //! last counter of the epoch before was.
 
-use super::disk::{Dir, Disk, DiskError, FileRef, read_small, replace};
+use super::disk::{Disk, DiskError, FileRef, read_small, remove_durably, replace};
 use super::names::{self, SnapshotName};
 use zkctl_proto::zxid::Zxid;
 
@@ -56,8 +56,7 @@ pub(super) fn lower_to(
 }
 
 pub(super) fn remove(disk: &mut dyn Disk) -> Result<(), DiskError> {
-    disk.remove(&FileRef::data(names::RECEIVED))?;
-    disk.sync_dir(Dir::Data)
+    remove_durably(disk, &FileRef::data(names::RECEIVED))
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@
 
 use super::aside::{rename_all, segments_from, snapshots_after};
 use super::awaited_log;
-use super::disk::{self, Dir, Disk, DiskError, FileRef};
+use super::disk::{self, Dir, Disk, DiskError, FileRef, remove_durably};
 use super::epochs;
 use super::file_copy;
 use super::identity;
@@ -217,8 +217,7 @@ fn set_aside(
     if quarantine.files.iter().any(|f| f.dir == Dir::Log) {
         // These marks refer to the renamed segments. Until now they were needed to tell corruption from a torn tail.
         disk.remove(&FileRef::log(names::DURABLE))?;
-        disk.remove(&FileRef::log(names::BEGUN))?;
-        disk.sync_dir(Dir::Log)?;
+        remove_durably(disk, &FileRef::log(names::BEGUN))?;
     }
     if let (Some(copy), Some((file, _))) = (kept, &quarantine.kept) {
         disk.rename(Dir::Log, &copy.name, &file.name)?;

@@ -3,7 +3,7 @@
 //! Usually they are a leader's last proposals, which no client saw acknowledged, and only they are copied. But a server that has
 //! run alone may hold the only copy of acknowledged writes. Then its whole database is copied.
 
-use super::disk::{CopiedFile, Dir, Disk, DiskError, FileRef, SafetyCopy, read_small};
+use super::disk::{CopiedFile, Dir, Disk, DiskError, FileRef, SafetyCopy, read_small, remove_durably};
 use super::log_reader::LogReader;
 use super::names::{self, SnapshotName};
 use super::operation::{DiskOp, OldFiles, Rest};
@@ -92,8 +92,7 @@ fn remove_mark(disk: &mut dyn Disk) -> Result<(), DiskError> {
     if disk.len(&file)?.is_none() {
         return Ok(());
     }
-    disk.remove(&file)?;
-    disk.sync_dir(Dir::Data)
+    remove_durably(disk, &file)
 }
 
 /// Finds proof that a client saw one of the deleted txns acknowledged: it has used a session that one of them created. Apache's

@@ -248,7 +248,7 @@ fn accepted_records_always_fit_on_the_disk() {
         for now in 0..100 {
             let burst = if prng.chance(1, 4) { prng.below(200) } else { 0 };
             for _ in 0..burst {
-                if storage.disk_space() != DiskSpace::Full && !storage.may_have_reached_reserve() {
+                if storage.disk_space() != DiskSpace::Full && !storage.gauge.may_have_reached_reserve() {
                     zxid += 1;
                     storage.submit(
                         Ticket(zxid),

@@ -18,7 +18,7 @@ const SHRUNK_BYTES: u64 = 1 << 20;
 /// For each byte that is removed then, so many are moved.
 const MOVED_PER_REMOVED: i64 = 8;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct AclSlot(u32);
 
 impl AclSlot {
@@ -49,6 +49,7 @@ struct Entry {
     acl: SharedAcl,
 }
 
+#[derive(Default)]
 pub(super) struct AclTable {
     slots: Vec<Option<Entry>>,
     free: Vec<u32>,
@@ -77,20 +78,7 @@ impl AclTable {
     }
 
     pub(super) fn new(seed: u64) -> AclTable {
-        AclTable {
-            slots: Vec::new(),
-            free: Vec::new(),
-            by_list: HashTable::new(),
-            by_id: BTreeMap::new(),
-            hasher: FixedState::with_seed(seed),
-            last_id: 0,
-            last_interned: AclSlot::OPEN,
-            unresolved_users: 0,
-            memory_bytes: 0,
-            peak_bytes: 0,
-            moved_id: 0,
-            bytes_to_move: 0,
-        }
+        AclTable { hasher: FixedState::with_seed(seed), last_interned: AclSlot::OPEN, ..AclTable::default() }
     }
 
     fn entry(&self, slot: AclSlot) -> Option<&Entry> {

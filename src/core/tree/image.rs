@@ -6,7 +6,7 @@
 //! a slot that a cursor has not read yet, the slot is marked as empty for this cursor. Several cursors may be open at
 //! once, each with an image of another moment.
 //!
-//! Deliberately absent: header, seals and checksums (`format::snapshot`), and when images are read (`server`).
+//! Deliberately absent: the layout of header, seals and checksums (`format::snapshot`), and when images are read (`server`).
 
 use super::Tree;
 use super::arena::Node;
@@ -18,6 +18,9 @@ use zkctl_proto::ids::SessionId;
 use zkctl_proto::jute;
 use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
+
+/// The size of the pieces in which a whole snapshot is written.
+const PIECE: usize = 1 << 20;
 
 /// Id of a cursor. A tree never reuses one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -164,6 +167,26 @@ impl Tree {
     /// Memory that a cursor's before-images take. If it grows too large, the caller reads faster or closes the cursor.
     pub fn saved_bytes(&self, id: CursorId) -> usize {
         self.cursors.open.get(&id).map_or(0, |c| c.saved_bytes)
+    }
+
+    /// Hands the tree and these sessions to `write` as a snapshot file, in pieces. For a tree that no server runs on.
+    pub fn write_snapshot<E>(
+        &mut self,
+        sessions: impl ExactSizeIterator<Item = (SessionId, i32)>,
+        mut write: impl FnMut(&[u8]) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let mut bytes = Vec::new();
+        let mut writer = snapshot::Writer::begin(&mut bytes);
+        let cursor = self.open_cursor(sessions);
+        let mut is_done = false;
+        while !is_done {
+            write(&std::mem::take(&mut bytes))?;
+            is_done = self.read_cursor(cursor, PIECE, &mut bytes);
+            writer.cover(&bytes);
+        }
+        self.close_cursor(cursor);
+        writer.finish(&mut bytes, self.last_zxid(), self.digest());
+        write(&bytes)
     }
 
     fn put_record(&self, node: Node<'_>, path: &[u8], out: &mut Vec<u8>) {

@@ -149,24 +149,21 @@ impl Tree {
     }
 
     /// The limit that a change at `path` would exceed; a hard one before a soft one. As in Apache ZooKeeper, only the nearest quota
-    /// counts, and changes that are proposed and not yet applied do not.
-    pub(crate) fn exceeded_limit(&self, path: &str, znodes: i64, bytes: i64) -> Option<ExceededLimit> {
-        let all = [Limit::ZnodesHard, Limit::BytesHard, Limit::Znodes, Limit::Bytes];
-        self.first_exceeded(&all, path, znodes, bytes)
-    }
-
-    /// Like `exceeded_limit`, for a server that does not enforce hard limits.
-    pub(crate) fn exceeded_soft_limit(&self, path: &str, znodes: i64, bytes: i64) -> Option<ExceededLimit> {
-        self.first_exceeded(&[Limit::Znodes, Limit::Bytes], path, znodes, bytes)
-    }
-
-    fn first_exceeded(&self, kinds: &[Limit], path: &str, znodes: i64, bytes: i64) -> Option<ExceededLimit> {
+    /// counts, and changes that are proposed and not yet applied do not. Hard limits count only if the server `enforces` them.
+    pub(crate) fn exceeded_limit(
+        &self,
+        path: &str,
+        znodes: i64,
+        bytes: i64,
+        enforces: bool,
+    ) -> Option<ExceededLimit> {
         if self.usages.is_empty() {
             return None;
         }
         let (above, limits) = self.nearest_limits(path)?;
         let usage = self.usages.get(above).filter(|shown| shown.slot.is_some())?.usage;
-        kinds.iter().find_map(|&limit| {
+        let kinds = [Limit::ZnodesHard, Limit::BytesHard, Limit::Znodes, Limit::Bytes];
+        kinds.into_iter().filter(|limit| enforces || !limit.is_hard()).find_map(|limit| {
             let (change, before) =
                 if limit.counts_znodes() { (znodes, usage.znodes) } else { (bytes, usage.bytes) };
             let (max, usage) = (limits.get(limit), before + change);

@@ -114,8 +114,8 @@ impl Zab {
 
     /// Closes the link of a learner that waits for a reply it will never get, so that it joins again.
     pub(crate) fn disconnect_learner(&mut self, now: Millis, link: LinkId, why: &str, out: &mut Vec<Action>) {
-        if let Some(learners) = self.role.learners() {
-            learners.disconnect(&mut Ctx { now, shared: &mut self.shared, out }, link, why);
+        if let Some(learners) = self.role.learners().filter(|learners| learners.has(link)) {
+            learners.drop(&mut Ctx { now, shared: &mut self.shared, out }, link, why);
         }
     }
 

@@ -7,23 +7,20 @@
 use super::quorum::Majority;
 use zkctl_proto::ids::{LinkId, Sid};
 
-/// Free space on a disk, ordered from least to most.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// Free space on a disk, ordered from least to most. The numbers are those on the wire.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DiskSpace {
     /// Only the reserve is left, which is for writes that have begun.
-    Full,
+    Full = 0,
     /// Writes go on, but a server with more space should lead.
-    Low,
-    Ample,
+    Low = 1,
+    #[default]
+    Ample = 2,
 }
 
 impl DiskSpace {
     pub(crate) fn wire(self) -> i32 {
-        match self {
-            DiskSpace::Full => 0,
-            DiskSpace::Low => 1,
-            DiskSpace::Ample => 2,
-        }
+        self as i32
     }
 
     /// `None` for numbers that this release does not know.

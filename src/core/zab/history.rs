@@ -188,10 +188,8 @@ impl History {
         if to < self.delivered || to < self.base {
             return false;
         }
-        while self.window.back().is_some_and(|p| p.zxid > to) {
-            if let Some(dropped) = self.window.pop_back() {
-                self.window_bytes -= dropped.bytes.len();
-            }
+        while let Some(dropped) = self.window.pop_back_if(|p| p.zxid > to) {
+            self.window_bytes -= dropped.bytes.len();
         }
         self.last = self.window.back().map_or(self.base, |p| p.zxid);
         assert!(self.delivered <= self.last);

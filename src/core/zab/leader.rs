@@ -39,9 +39,10 @@ const EPOCH_CLAIM_MAX: u32 = 4;
 
 const NO_QUORUM: &str = "too few followers are connected for a quorum";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
     /// Waiting for a quorum of FOLLOWERINFOs.
+    #[default]
     Discovery,
     /// Writing acceptedEpoch.
     Promising,
@@ -65,7 +66,7 @@ impl Phase {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Leader {
     phase: Phase,
     pub(super) learners: Learners,
@@ -95,17 +96,10 @@ impl Leader {
             phase: Phase::Discovery,
             // This server's whole history becomes committed when it is established.
             learners: Learners::new(ctx, Epoch(0), ctx.shared.history.last()),
-            epoch_entered: false,
             phase_deadline: ctx.now + cfg.init_ms(),
             next_quorum_check: ctx.now + cfg.tick_ms,
-            checks: VecDeque::new(),
             next_check_id: 1,
-            pinged_this_turn: false,
-            refuses_writes: false,
-            is_transferring: false,
-            transfer_from: Millis(0),
-            better_candidate_since: None,
-            successor: None,
+            ..Leader::default()
         };
         let next = leader.discover(ctx);
         (leader, next)
@@ -139,10 +133,6 @@ impl Leader {
 
     pub(super) fn epoch(&self) -> Epoch {
         self.learners.epoch
-    }
-
-    pub(super) fn committed(&self) -> Zxid {
-        self.learners.committed
     }
 
     pub(super) fn is_established(&self) -> bool {

@@ -183,10 +183,6 @@ impl Learner {
         self.source
     }
 
-    pub(super) fn epoch(&self) -> Epoch {
-        self.epoch
-    }
-
     pub(super) fn leader(&self) -> Sid {
         self.leader
     }
@@ -553,8 +549,8 @@ impl Learner {
     fn deliver(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         self.inform_observers(ctx, self.committed);
         ctx.deliver(self.committed);
-        while self.syncs.front().is_some_and(|(after, _)| *after <= ctx.shared.history.delivered()) {
-            let Some((_, message)) = self.syncs.pop_front() else { break };
+        let delivered = ctx.shared.history.delivered();
+        while let Some((_, message)) = self.syncs.pop_front_if(|(after, _)| *after <= delivered) {
             ctx.out.push(Action::ForClients { link, learner: None, message });
         }
     }

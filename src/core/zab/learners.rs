@@ -27,7 +27,7 @@ use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::time::Millis;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Learners {
     pub(super) epoch: Epoch,
     /// The last txn announced to learners as committed.
@@ -65,14 +65,7 @@ fn last_shared(shared: &Shared, learner: &LearnerProgress, chosen: SyncPlan) -> 
 impl Learners {
     pub(super) fn new(ctx: &Ctx<'_>, epoch: Epoch, committed: Zxid) -> Learners {
         let next_ping = ctx.now + ctx.shared.failover.ping_ms();
-        Learners {
-            epoch,
-            committed,
-            is_established: false,
-            takes_keeper_writes: true,
-            by_link: BTreeMap::new(),
-            next_ping,
-        }
+        Learners { epoch, committed, takes_keeper_writes: true, next_ping, ..Learners::default() }
     }
 
     pub(super) fn end(&self, ctx: &mut Ctx<'_>, reason: &str) {
@@ -448,12 +441,6 @@ impl Learners {
         };
         learner.ping_with(ctx, link, touched);
         true
-    }
-
-    pub(super) fn disconnect(&mut self, ctx: &mut Ctx<'_>, link: LinkId, why: &str) {
-        if self.has(link) {
-            self.drop(ctx, link, why);
-        }
     }
 
     /// Announces the commit of everything up to `upto`. `next_leader` names the one to follow after a reconfig.

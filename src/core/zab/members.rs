@@ -9,7 +9,7 @@ use zkctl_proto::config::{Member, MemberList, last_line};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Zxid;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct MemberLists {
     pub decided: MemberList,
     /// During a reconfig the new list. Its version is the zxid of the reconfig.
@@ -71,7 +71,7 @@ pub struct MembersDiffer {
     pub decided: MemberList,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Members {
     lists: MemberLists,
     quorum: Majority,
@@ -94,21 +94,7 @@ pub struct Members {
 impl Members {
     pub(crate) fn new(list: MemberList) -> Members {
         let lists = MemberLists { decided: list.clone(), proposed: None };
-        let quorum = lists.quorum();
-        let (me, heard) = (None, None);
-        let (is_outdated, goes_by_heard) = (false, false);
-        Members {
-            lists,
-            quorum,
-            me,
-            configured: list,
-            last_line: None,
-            replaced: Vec::new(),
-            has_oracle: false,
-            is_outdated,
-            heard,
-            goes_by_heard,
-        }
+        Members { quorum: lists.quorum(), lists, configured: list, ..Members::default() }
     }
 
     /// The members that a server starts with: those of zoo.cfg, unless the ensemble has decided on others since. `stored`

@@ -126,10 +126,7 @@ fn txn_of(
 }
 
 fn info_of(packet: &QuorumPacket<'_>, observer: bool) -> Result<Message, Error> {
-    let info = match packet.data {
-        Some(data) => LearnerInfo::decode(data)?,
-        None => return Err(Error::Length(-1)),
-    };
+    let info = LearnerInfo::decode(packet.data.ok_or(Error::Length(-1))?)?;
     Ok(Message::Info { accepted_epoch: zxid_of(packet)?.epoch(), info, observer })
 }
 

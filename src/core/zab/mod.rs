@@ -854,7 +854,7 @@ impl Zab {
     /// The last committed zxid that this server knows as leader; in every other role the last delivered one.
     pub fn committed(&self) -> Zxid {
         match &self.role {
-            Role::Leading(leader) => leader.committed(),
+            Role::Leading(leader) => leader.learners.committed,
             _ => self.shared.history.delivered(),
         }
     }
@@ -939,11 +939,7 @@ impl Zab {
     }
 
     pub fn observer_sids(&self) -> Vec<Sid> {
-        match &self.role {
-            Role::Leading(leader) => leader.learners.observers(),
-            Role::Learning(learner) => learner.observers.as_ref().map_or_else(Vec::new, Learners::observers),
-            Role::WaitingForDisk | Role::Looking | Role::Standalone => Vec::new(),
-        }
+        self.own_learners().map_or_else(Vec::new, Learners::observers)
     }
 
     pub(crate) fn source(&self) -> Option<Sid> {

@@ -54,7 +54,7 @@ impl Voters {
 }
 
 /// A quorum is any majority of the voters; during a reconfig, a majority of each of the two lists.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Majority {
     lists: Vec<Voters>,
     voters: BTreeSet<Sid>,

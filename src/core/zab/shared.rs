@@ -327,8 +327,8 @@ impl Shared {
     pub(super) fn complete_writes(&mut self, now: Millis, ticket: Ticket) -> Vec<DiskWrite> {
         self.last_completion = now;
         let mut out = Vec::new();
-        while self.pending_writes.front().is_some_and(|p| p.ticket <= ticket) {
-            let Some(PendingWrite { write, .. }) = self.pending_writes.pop_front() else { break };
+        while let Some(PendingWrite { write, .. }) = self.pending_writes.pop_front_if(|p| p.ticket <= ticket)
+        {
             match write {
                 // This may be after the end of `history`, if a pending truncation has dropped the txn from memory.
                 DiskWrite::Append(zxid) => self.durable = zxid,

@@ -1,7 +1,8 @@
 //! Maps the Kerberos principal of a client to its `sasl` identity, as Apache ZooKeeper does. Stored ACLs hold these strings.
 
-use super::java_regex::{Pattern, Substitution};
+use super::java_regex::{Substitution, whole_text_regex};
 use super::kerberos::Principal;
+use regex_lite::Regex;
 
 /// One rule of `security.auth_to_local`.
 #[derive(Clone, Debug)]
@@ -9,7 +10,7 @@ pub(super) enum Rule {
     /// The first component, for principals of the default realm.
     Default,
     /// `RULE:[components:format](filter)s/from/to/g`.
-    Custom { components: usize, format: String, filter: Option<Pattern>, substitution: Option<Substitution> },
+    Custom { components: usize, format: String, filter: Option<Regex>, substitution: Option<Substitution> },
 }
 
 impl Rule {
@@ -40,7 +41,7 @@ impl Rule {
         )?;
         let (mut filter, mut substitution) = (None, None);
         if let Some((regex, after)) = rest.strip_prefix('(').and_then(|rest| rest.split_once(')')) {
-            filter = Some(Pattern::of_whole_text(regex)?);
+            filter = Some(whole_text_regex(regex)?);
             rest = after;
         }
         if let Some((from, after)) = rest.strip_prefix("s/").and_then(|rest| rest.split_once('/'))
@@ -71,7 +72,7 @@ impl Rule {
                 rest,
             ]);
         }
-        if filter.as_ref().is_some_and(|filter| !filter.matches(&text)) {
+        if filter.as_ref().is_some_and(|filter| !filter.is_match(&text)) {
             return Ok(None);
         }
         substitution.as_ref().map_or(Ok(text.clone()), |substitution| substitution.apply(&text)).map(Some)

@@ -87,17 +87,8 @@ fn compile(translated: &str) -> Result<Regex, String> {
 }
 
 /// An expression that must match a whole text, as in Java's `Matcher.matches`.
-#[derive(Clone, Debug)]
-pub(super) struct Pattern(Regex);
-
-impl Pattern {
-    pub(super) fn of_whole_text(java: &str) -> Result<Pattern, String> {
-        compile(&format!(r"\A(?:{})\z", translate(java)?)).map(Pattern)
-    }
-
-    pub(super) fn matches(&self, text: &str) -> bool {
-        self.0.is_match(text)
-    }
+pub(super) fn whole_text_regex(java: &str) -> Result<Regex, String> {
+    compile(&format!(r"\A(?:{})\z", translate(java)?))
 }
 
 /// Java's `Matcher.replaceFirst`, or `replaceAll`.

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use encoding_rs::mem::decode_latin1;
 
 use super::error::Problem;
-use crate::text::{as_meant, encoding, has_private_key, is_utf16};
+use crate::text::{as_meant, encoding, has_private_key, is_utf16, natural_lines};
 
 /// Largest number of entries in a file. A file with more is refused.
 const ENTRIES_MAX: usize = 10_000;
@@ -167,16 +167,6 @@ fn is_blank(c: char) -> bool {
 /// Whether the line continues on the next one: it ends with an odd number of backslashes.
 fn continues(line: &str) -> bool {
     line.chars().rev().take_while(|c| *c == '\\').count() % 2 == 1
-}
-
-/// The lines of `text`, each with its end: LF, CRLF or CR.
-fn natural_lines(mut text: &str) -> impl Iterator<Item = &str> {
-    std::iter::from_fn(move || {
-        let end = text.find(['\r', '\n']).map(|at| at + if text[at..].starts_with("\r\n") { 2 } else { 1 });
-        let line;
-        (line, text) = text.split_at(end.unwrap_or(text.len()));
-        Some(line).filter(|line| !line.is_empty())
-    })
 }
 
 /// A line without its indentation and its end.

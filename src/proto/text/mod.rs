@@ -36,25 +36,16 @@ pub struct Text {
     file: Vec<u8>,
     /// Whether `text` has placeholders for bytes that are not UTF-8.
     is_malformed: bool,
-    /// The original spelling of each `\n` in `text`.
-    line_ends: Vec<LineEnd>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum LineEnd {
-    Lf,
-    CrLf,
-    Cr,
-}
-
-impl LineEnd {
-    fn as_str(self) -> &'static str {
-        match self {
-            LineEnd::Lf => "\n",
-            LineEnd::CrLf => "\r\n",
-            LineEnd::Cr => "\r",
-        }
-    }
+/// The lines of `text`, each with its end: LF, CRLF or CR.
+pub(crate) fn natural_lines(mut text: &str) -> impl Iterator<Item = &str> {
+    std::iter::from_fn(move || {
+        let end = text.find(['\r', '\n']).map(|at| at + if text[at..].starts_with("\r\n") { 2 } else { 1 });
+        let line;
+        (line, text) = text.split_at(end.unwrap_or(text.len()));
+        Some(line).filter(|line| !line.is_empty())
+    })
 }
 
 impl Text {
@@ -68,21 +59,8 @@ impl Text {
             }
             None => (encoding::decode_with_placeholders(bytes), true),
         };
-        let (mut text, mut line_ends) = (String::with_capacity(decoded.len()), Vec::new());
-        let mut rest = decoded.as_str();
-        while let Some(at) = rest.find(['\r', '\n']) {
-            let end = match rest.as_bytes()[at..] {
-                [b'\r', b'\n', ..] => LineEnd::CrLf,
-                [b'\r', ..] => LineEnd::Cr,
-                _ => LineEnd::Lf,
-            };
-            text.push_str(&rest[..at]);
-            text.push('\n');
-            line_ends.push(end);
-            rest = &rest[at + end.as_str().len()..];
-        }
-        text.push_str(rest);
-        Ok(Text { text, file: bytes.to_vec(), is_malformed, line_ends })
+        let text = decoded.replace("\r\n", "\n").replace('\r', "\n");
+        Ok(Text { text, file: bytes.to_vec(), is_malformed })
     }
 
     pub fn as_str(&self) -> &str {
@@ -113,9 +91,12 @@ impl Text {
         for (at, line) in old.iter().enumerate().take(old.len() - tail).skip(head) {
             between.entry(*line).or_default().push_back(at);
         }
-        let count = |end: &LineEnd| self.line_ends.iter().filter(|e| *e == end).count();
-        let usual =
-            [LineEnd::Cr, LineEnd::CrLf, LineEnd::Lf].into_iter().max_by_key(count).unwrap_or(LineEnd::Lf);
+        let original =
+            encoding::decode(&self.file).unwrap_or_else(|| encoding::decode_with_placeholders(&self.file));
+        let line_ends: Vec<&str> =
+            natural_lines(&original).filter_map(|line| Some(&line[line.find(['\r', '\n'])?..])).collect();
+        let count = |end: &&str| line_ends.iter().filter(|e| *e == end).count();
+        let usual = ["\r", "\r\n", "\n"].into_iter().max_by_key(count).unwrap_or("\n");
         let mut out = String::with_capacity(edited.len());
         for (at, line) in new.iter().enumerate() {
             let origin = match new.len() - at {
@@ -123,9 +104,9 @@ impl Text {
                 left if left <= tail => Some(old.len() - left),
                 _ => between.get_mut(line).and_then(VecDeque::pop_front),
             };
-            let end = origin.and_then(|at| self.line_ends.get(at)).unwrap_or(&usual);
+            let end = origin.and_then(|at| line_ends.get(at)).unwrap_or(&usual);
             match line.strip_suffix('\n') {
-                Some(content) => out.extend([content, end.as_str()]),
+                Some(content) => out.extend([content, end]),
                 None => out.push_str(line),
             }
         }

@@ -1,12 +1,12 @@
 //! The snapshot that a server with an inner log (`inner_log`) writes when it has stopped. Another image that gets only the data volume
 //! does not find that log, and serves the newest snapshot.
 
+use std::io::Write;
 use zkctl_core::storage::{self, RecoveryOptions, SnapshotName};
 use zkctl_core::zab::DatabaseState;
 use zkctl_proto::config::ServerConfig;
 
 use super::inner_log::is_inner;
-use crate::disk::database::write_snapshot;
 use crate::disk::fs_disk::{Directories, FsDisk};
 use crate::file_system::{self, Access};
 use crate::logging;
@@ -33,7 +33,7 @@ fn write(config: &ServerConfig, dirs: &Directories, seed: u64) -> Result<(), Str
     }
     let path = dirs.data.join(SnapshotName::plain(database.zab.last).to_string());
     file_system::replace(&path, Access::Mode(file_system::MODE), |file| {
-        write_snapshot(&mut database.tree, database.sessions.iter(), file)
+        database.tree.write_snapshot(database.sessions.iter(), |piece| file.write_all(piece))
     })
     .map_err(|e| format!("{}: {e}", path.display()))?;
     tracing::info!("wrote {}", path.display());

@@ -15,7 +15,7 @@ use zkctl_core::storage::{self, Dir, Disk, FileRef, LogReader, RecoveryOptions, 
 use zkctl_core::tree::charsets::{self, DigestCharset};
 use zkctl_core::tree::{ExtendedTypes, Tree};
 use zkctl_proto::format::contents::{Contents, Digest, ReadError};
-use zkctl_proto::format::{files, snapshot, txn_log};
+use zkctl_proto::format::{files, txn_log};
 use zkctl_proto::ids::SessionId;
 use zkctl_proto::time::rfc3339;
 use zkctl_proto::wire::opcode::OpCode;
@@ -79,8 +79,6 @@ fn latest_change(tree: &Tree) -> Zxid {
     }
     Zxid(latest as u64)
 }
-
-const SLICE: usize = 1 << 20;
 
 impl Database {
     /// Reads the database in `dir/version-2`: one snapshot, and the log after it. Deletes txns after `until` from the log,
@@ -185,7 +183,8 @@ impl Database {
     /// The bytes of a snapshot file with this database.
     pub fn into_snapshot(mut self) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
-        write_snapshot(&mut self.tree, self.sessions.iter(), &mut bytes).map(|()| bytes)
+        self.tree.write_snapshot(self.sessions.iter(), |piece| bytes.write_all(piece))?;
+        Ok(bytes)
     }
 
     /// Writes the snapshot from which an ensemble begins anew in this epoch. Returns its path.
@@ -207,30 +206,12 @@ impl Database {
         // The servers write their own member list there.
         self.tree.set_config(b"", 0, now);
         let path = dir.join(SnapshotName::plain(zxid).to_string());
-        let write = |file: &mut std::fs::File| write_snapshot(&mut self.tree, std::iter::empty(), file);
+        let write = |file: &mut std::fs::File| {
+            self.tree.write_snapshot(std::iter::empty(), |piece| file.write_all(piece))
+        };
         file_system::replace(&path, Access::Mode(file_system::MODE), write)?;
         Ok(path)
     }
-}
-
-pub(crate) fn write_snapshot(
-    tree: &mut Tree,
-    sessions: impl ExactSizeIterator<Item = (SessionId, i32)>,
-    out: &mut impl Write,
-) -> io::Result<()> {
-    let mut bytes = Vec::new();
-    let mut writer = snapshot::Writer::begin(&mut bytes);
-    let cursor = tree.open_cursor(sessions);
-    let mut is_complete = false;
-    while !is_complete {
-        let from = bytes.len();
-        is_complete = tree.read_cursor(cursor, SLICE, &mut bytes);
-        writer.cover(&bytes[from..]);
-        out.write_all(&bytes)?;
-        bytes.clear();
-    }
-    writer.finish(&mut bytes, tree.last_zxid(), tree.digest());
-    out.write_all(&bytes)
 }
 
 /// Cuts the log after the last included txn. The newest segment may have been copied during a write, so it is cut before

@@ -176,9 +176,7 @@ impl Acceptor {
     }
 
     pub(super) fn expire(&mut self, ctx: &mut Ctx, now: Instant) {
-        while self.next_deadline().is_some_and(|at| at <= now)
-            && let Some((_, port)) = self.retries.pop_front()
-        {
+        while let Some((_, port)) = self.retries.pop_front_if(|(at, _)| *at <= now) {
             let is_open = self.listeners.iter().any(|(token, _, _)| *token == port);
             match self.learner_port {
                 Some(learner_port) if port == QUORUM && !is_open => self.open_learner_port(ctx, learner_port),

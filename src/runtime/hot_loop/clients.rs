@@ -42,7 +42,7 @@ pub(super) struct Clients {
     sockets: HashMap<ConnId, Socket, FixedState>,
     /// Clients paused while too many requests are in flight, or peers while the disk lags, and whether each was read in its last turn.
     waiting: Vec<(usize, bool)>,
-    load: Load,
+    pub(super) load: Load,
     /// See `socket_unsent_max`.
     unsent_max: Option<u32>,
     io_threads: IoThreads,
@@ -85,10 +85,6 @@ impl Clients {
             held: HashMap::default(),
             held_turns: VecDeque::new(),
         })
-    }
-
-    pub(super) fn load(&mut self) -> &mut Load {
-        &mut self.load
     }
 
     /// Watches a new connection, and tells the server of it.

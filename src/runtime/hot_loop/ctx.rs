@@ -32,7 +32,7 @@ pub(super) struct Ctx {
     actions: Vec<Action>,
     /// The server was told that a connection's output is sent. It may have more to send in this turn.
     drained: bool,
-    exit: Option<Exit>,
+    pub(super) exit: Option<Exit>,
 }
 
 impl Ctx {
@@ -86,14 +86,6 @@ impl Ctx {
     /// Ends the loop after this turn, with the exit code of the process.
     pub(super) fn exit(&mut self, code: u8, reason: impl Into<String>) {
         self.exit = Some(if code == 0 { Ok(()) } else { Err(ServeFailure::new(code, reason)) });
-    }
-
-    pub(super) fn is_exiting(&self) -> bool {
-        self.exit.is_some()
-    }
-
-    pub(super) fn take_exit(&mut self) -> Option<Exit> {
-        self.exit.take()
     }
 
     /// Watches a new connection, and returns its token. `None` if the system refuses that.

@@ -149,9 +149,9 @@ impl HotLoop {
     /// Waits for something to do and does it. Returns the log batch to execute before the next turn.
     fn turn(&mut self, events: &mut Events) -> io::Result<Option<Batch>> {
         let timeout = self.sleep();
-        self.clients.load().sleeps();
+        self.clients.load.sleeps();
         self.ctx.streams.poll(events, timeout)?;
-        self.clients.load().wakes();
+        self.clients.load.wakes();
         let logs_debug = tracing::enabled!(tracing::Level::DEBUG);
         if std::mem::replace(&mut self.logs_debug, logs_debug) != logs_debug {
             self.ctx.handle(Event::DebugLogging(logs_debug));
@@ -168,7 +168,7 @@ impl HotLoop {
 
     /// Goes on with the turn whose log batch has been executed. Returns the next one.
     fn log_done(&mut self, done: BatchDone) -> Option<Batch> {
-        self.clients.load().wakes();
+        self.clients.load.wakes();
         self.report_unsent();
         self.ctx.handle(Event::Disk(done));
         self.end_turn()
@@ -356,7 +356,7 @@ impl HotLoop {
         for _ in 0..ACCEPTED_PER_TURN {
             let Some((tcp, from)) = self.acceptor.accept(port) else { return };
             if port == ELECTION {
-                self.peers.refresh_names();
+                self.peers.names.refresh();
             }
             if let Some(plain) = self.encryption.begin_accepted(&self.ctx, port, tcp, from) {
                 self.admit(port, plain, from);
@@ -371,7 +371,7 @@ impl HotLoop {
         self.last_id += 1;
         if matches!(port, CLIENTS | SECURE) {
             let conn = ConnId(self.last_id);
-            let is_exempt = self.admin.take_exemption(from);
+            let is_exempt = self.admin.commands.exemptions.take(from);
             self.encryption.watch((StreamOwner::Client(conn), from, Some(port)), &mut ready);
             return self.clients.add(ctx, conn, ready, from, is_exempt);
         }
@@ -429,14 +429,14 @@ impl HotLoop {
         let now = self.ctx.now();
         loop {
             self.ctx.handle_at(now, Event::TurnEnd);
-            self.has_work_left = self.carry_out() && !self.ctx.is_exiting();
+            self.has_work_left = self.carry_out() && self.ctx.exit.is_none();
             if !self.has_work_left || self.ctx.now().micros - now.micros > TURN_END_MICROS_MAX {
                 break;
             }
             self.report_unsent();
         }
         self.clients.flush();
-        self.log_batch.take().inspect(|_| self.clients.load().sleeps())
+        self.log_batch.take().inspect(|_| self.clients.load.sleeps())
     }
 
     /// Executes the server's actions. True if the turn must continue.
@@ -483,13 +483,13 @@ impl HotLoop {
                     }
                 }
                 Action::GatherFacts => self.admin.gather_facts(),
-                Action::Answer { id, outcome } => self.admin.answer(id, outcome),
+                Action::Answer { id, outcome } => self.admin.commands.answer(id, outcome),
                 Action::SaveMembers { list, to_config } => {
                     if let Some(relocation) = &mut self.relocation {
                         relocation.follow(&list);
                     }
                     self.encryption.follow(&list);
-                    self.peers.follow(&list);
+                    self.peers.names.follow(&list);
                     self.member_files.save(list, to_config);
                 }
                 Action::Audit(lines) => audit_log::write(&lines),

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 use zkctl_core::server::Event;
-use zkctl_proto::config::{HostPort, MemberList, ServerConfig};
+use zkctl_proto::config::{HostPort, ServerConfig};
 use zkctl_proto::ids::LinkId;
 
 #[derive(Debug)]
@@ -30,7 +30,7 @@ struct Dial {
 pub(crate) struct Peers {
     /// The token of each link's stream.
     links: HashMap<LinkId, usize>,
-    names: PeerNames,
+    pub(super) names: PeerNames,
     /// Dials that wait until this server can be reached itself.
     postponed: Vec<(LinkId, Vec<HostPort>)>,
     /// Dials whose names another thread has looked up.
@@ -61,14 +61,6 @@ impl Peers {
             deadlines: BTreeSet::new(),
             silent: HashSet::new(),
         })
-    }
-
-    pub(super) fn follow(&self, list: &MemberList) {
-        self.names.follow(list);
-    }
-
-    pub(super) fn refresh_names(&self) {
-        self.names.refresh();
     }
 
     /// Watches the connection of a link. False if the system refuses that.

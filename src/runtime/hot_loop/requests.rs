@@ -6,14 +6,13 @@ use crate::admin::control_socket::ControlSocket;
 use crate::admin::facts::{self, Facts};
 use crate::admin::inspector::Inspection;
 use std::collections::VecDeque;
-use std::net::SocketAddr;
 use std::sync::mpsc::Receiver;
 use std::time::Instant;
-use zkctl_core::server::{CommandId, Event};
-use zkctl_proto::wire::order::{Order, Outcome};
+use zkctl_core::server::Event;
+use zkctl_proto::wire::order::Order;
 
 pub(crate) struct AdminRequests {
-    commands: ControlSocket,
+    pub(super) commands: ControlSocket,
     inspections: Receiver<Inspection>,
     facts: Facts,
     /// When `conf` and `mntr` are answered with older values, the earliest first.
@@ -42,20 +41,11 @@ impl AdminRequests {
             if let Order::Expect(hosts) = order {
                 ctx.handle(Event::HostsExpected(&hosts));
                 encryption.expect(hosts);
-                self.answer(id, Ok("expected".into()));
+                self.commands.answer(id, Ok("expected".into()));
             } else {
                 ctx.handle(Event::Command { id, order: &order });
             }
         }
-    }
-
-    pub(super) fn answer(&mut self, id: CommandId, outcome: Outcome) {
-        self.commands.answer(id, outcome);
-    }
-
-    /// Whether the limits of connections do not apply to this one. True once for each exemption.
-    pub(super) fn take_exemption(&mut self, from: SocketAddr) -> bool {
-        self.commands.exemptions.take(from)
     }
 
     pub(super) fn gather_facts(&mut self) {
@@ -68,8 +58,7 @@ impl AdminRequests {
     }
 
     pub(super) fn expire(&mut self, ctx: &mut Ctx, now: Instant) {
-        while self.next_deadline().is_some_and(|at| at <= now) {
-            self.facts_due.pop_front();
+        while self.facts_due.pop_front_if(|at| *at <= now).is_some() {
             ctx.handle(Event::Facts(self.facts.last()));
         }
     }

@@ -124,7 +124,7 @@ impl Shared {
         loop {
             let mut batch = hot_loop.turn(events)?;
             loop {
-                if let Some(exit) = hot_loop.ctx.take_exit() {
+                if let Some(exit) = hot_loop.ctx.exit.take() {
                     return Ok(Some(exit));
                 }
                 let Some(log_batch) = batch else { break };

@@ -76,17 +76,8 @@ fn is_missing(path: &Path) -> bool {
     fs::metadata(path).is_err_and(|e| matches!(e.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory))
 }
 
-/// Reads zoo.cfg, the dynamic file and myid. Changes nothing.
-pub(super) fn load(path: &Path, options: &ServeOptions) -> Result<ServerConfig> {
-    load_expecting(path, options, None)
-}
-
-/// Like `load`, but does not log warnings about the key `expected`.
-pub(super) fn load_expecting(
-    path: &Path,
-    options: &ServeOptions,
-    expected: Option<&str>,
-) -> Result<ServerConfig> {
+/// Reads zoo.cfg, the dynamic file and myid. Changes nothing. Warnings about the key `expected` are not logged.
+pub(super) fn load(path: &Path, options: &ServeOptions, expected: Option<&str>) -> Result<ServerConfig> {
     tracing::info!("configuration: {}", path.display());
     let bytes = read_bytes(path, Kind::ZooCfg, "the configuration")?;
     let mut draft = Draft::read(&path.display().to_string(), &text_of(bytes.clone()), &options.defines);
@@ -345,10 +336,10 @@ mod tests {
             .unwrap();
         let options = ServeOptions { config: Some(file), ..ServeOptions::default() };
         let path = options.config.clone().unwrap();
-        assert!(load(&path, &options).unwrap_err().message.contains("is missing"));
+        assert!(load(&path, &options, None).unwrap_err().message.contains("is missing"));
         // Permissions do not keep root from reading, but a directory cannot be read as a file.
         fs::create_dir(place.join("myid")).unwrap();
-        let refused = load(&path, &options).unwrap_err().message;
+        let refused = load(&path, &options, None).unwrap_err().message;
         assert!(refused.starts_with("cannot read myid") && !refused.contains("echo"), "{refused}");
         fs::remove_dir_all(&place).unwrap();
     }

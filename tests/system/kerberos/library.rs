@@ -62,7 +62,7 @@ fn tickets_are_fetched_kept_and_accepted() {
 
     let keytab = kdc.keytab("server.keytab", &[SERVICE]);
     let users = kdc.keytab("users.keytab", &["alice", "bob@OTHER.TEST", "gone", "stale"]);
-    let check = |keytab: &Path, principal| library.check_keytab(keytab, principal);
+    let check = |keytab: &Path, principal| library.checked_keytab(Some(keytab), principal).map(drop);
     assert_eq!(check(&keytab, Some(SERVICE)), Ok(()));
     assert_eq!(cause(check(&keytab, Some("alice"))), Cause::NotInKeytab);
     for unreadable in [&file("missing"), &kdc.conf(), kdc.dir()] {

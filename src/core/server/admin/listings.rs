@@ -137,18 +137,15 @@ impl View<'_> {
                     return Some(Listing::Summary { next, clients, paths, watches });
                 }
                 let clients = clients.len();
-                put(
-                    text,
-                    format_args!("{clients} connections watching {paths} paths\nTotal watches:{watches}\n"),
-                );
+                _ = writeln!(text, "{clients} connections watching {paths} paths\nTotal watches:{watches}");
                 None
             }
             Listing::WatchesByPath(next) => {
                 let (some, after) = self.connections.watches().data_watches(next, SLICE);
                 for (path, watchers) in some {
-                    put(text, format_args!("{path}\n"));
+                    _ = writeln!(text, "{path}");
                     for conn in watchers {
-                        put(text, format_args!("\t0x{:x}\n", self.session_of(conn)));
+                        _ = writeln!(text, "\t0x{:x}", self.session_of(conn));
                     }
                 }
                 if after.is_none() {
@@ -164,17 +161,17 @@ impl View<'_> {
                 if !self.put_lines(now, &mut lines, text) {
                     return Some(Listing::Sessions(lines));
                 }
-                put(text, format_args!("ephemeral nodes dump:\n"));
-                put(text, format_args!("Sessions with Ephemerals ({}):\n", self.db.tree().owner_count()));
+                _ = writeln!(text, "ephemeral nodes dump:");
+                _ = writeln!(text, "Sessions with Ephemerals ({}):", self.db.tree().owner_count());
                 Some(Listing::ephemerals())
             }
             Listing::Ephemerals(from, mut last) => {
                 let (some, after) = self.db.tree().list_ephemerals(from, SLICE);
                 for (session, path) in some {
                     if last.replace(session) != Some(session) {
-                        put(text, format_args!("0x{:x}:\n", session.0));
+                        _ = writeln!(text, "0x{:x}:", session.0);
                     }
-                    put(text, format_args!("\t{path}\n"));
+                    _ = writeln!(text, "\t{path}");
                 }
                 let connections = || Listing::Expiries(ConnId(0), BTreeMap::new());
                 Some(after.map_or_else(connections, |next| Listing::Ephemerals(next, last)))
@@ -190,20 +187,17 @@ impl View<'_> {
     fn put_lines(&self, now: Now, lines: &mut vec::IntoIter<DumpLine>, text: &mut String) -> bool {
         for line in lines.by_ref().take(SLICE) {
             match line {
-                DumpLine::Title(title) => put(text, format_args!("{title}\n")),
+                DumpLine::Title(title) => _ = writeln!(text, "{title}"),
                 DumpLine::Set(size, at) => {
-                    put(text, format_args!("{size} expire at {}:\n", date_of(now, at)));
+                    _ = writeln!(text, "{size} expire at {}:", date_of(now, at));
                 }
-                DumpLine::Session(session) => put(text, format_args!("\t0x{:x}\n", session.0)),
+                DumpLine::Session(session) => _ = writeln!(text, "\t0x{:x}", session.0),
                 DumpLine::GlobalSession(session, timeout_ms) => {
-                    put(text, format_args!("0x{:x}\t{timeout_ms}ms\n", session.0));
+                    _ = writeln!(text, "0x{:x}\t{timeout_ms}ms", session.0);
                 }
                 DumpLine::Connection(conn) => {
                     let Some(client) = self.connections.get(conn) else { continue };
-                    put(
-                        text,
-                        format_args!("\tip: /{} sessionId: 0x{:x}\n", client.address(), client.session().0),
-                    );
+                    _ = writeln!(text, "\tip: /{} sessionId: 0x{:x}", client.address(), client.session().0);
                 }
             }
         }
@@ -218,7 +212,7 @@ impl View<'_> {
     fn list_clients(&self, from: Option<ConnId>, text: &mut String) -> Option<ConnId> {
         let report = self.srvr()?;
         if from.is_none() {
-            put(text, format_args!("{}Clients:\n", report.version_part()));
+            _ = writeln!(text, "{}Clients:", report.version_part());
         }
         let next = self.list_connections(from.unwrap_or(ConnId(0)), Client::stat_line, text);
         if next.is_none() {
@@ -236,7 +230,7 @@ impl View<'_> {
     ) -> Option<ConnId> {
         let mut clients = self.connections.range(from..);
         for (_, client) in clients.by_ref().take(SLICE) {
-            put(text, format_args!("{}\n", line(client)));
+            _ = writeln!(text, "{}", line(client));
         }
         let next = clients.next().map(|(conn, _)| *conn);
         if next.is_none() {
@@ -256,7 +250,7 @@ impl View<'_> {
         for _ in 0..SLICE {
             if let Some(slot) = slots.next() {
                 if let Some(path) = self.connections.watches().path_in(conn, slot, or_child) {
-                    put(text, format_args!("\t{path}\n"));
+                    _ = writeln!(text, "\t{path}");
                 }
                 continue;
             }
@@ -268,7 +262,7 @@ impl View<'_> {
             conn = *next;
             slots = self.connections.watches().slots(conn, or_child).into_iter();
             if slots.len() > 0 {
-                put(text, format_args!("0x{:x}\n", client.session().0));
+                _ = writeln!(text, "0x{:x}", client.session().0);
             }
         }
         Some(Listing::WatchesByClient { conn, slots, or_child })
@@ -276,7 +270,7 @@ impl View<'_> {
 
     /// Begins `dump`, and returns the lines of its first part.
     fn sessions_by_expiry(&self, text: &mut String) -> Vec<DumpLine> {
-        put(text, format_args!("SessionTracker dump:\n"));
+        _ = writeln!(text, "SessionTracker dump:");
         let mut lines = Vec::new();
         let has_local = Sessions::are_new_ones_local(self.settings, self.replica);
         if has_local {
@@ -312,7 +306,7 @@ impl View<'_> {
                 let (op, path) = (op.name(), path.or(proposed).unwrap_or("-"));
                 let since = now.wall.0 - (now.micros.saturating_sub(since) / 1000) as i64;
                 let since = rfc3339((since / 1000).max(0) as u64);
-                put(&mut text, format_args!("0x{session:x}\t0x{xid:x}\t{op}\t{path}\t{since}\n"));
+                _ = writeln!(text, "0x{session:x}\t0x{xid:x}\t{op}\t{path}\t{since}");
             }
         }
         text
@@ -333,11 +327,8 @@ impl View<'_> {
         if let Some((next, _)) = clients.next() {
             return Listing::Expiries(*next, sets);
         }
-        put(text, format_args!("Connections dump:\n"));
-        put(
-            text,
-            format_args!("Connections Sets ({})/({}):\n", sets.len(), self.connections.counts().connections),
-        );
+        _ = writeln!(text, "Connections dump:");
+        _ = writeln!(text, "Connections Sets ({})/({}):", sets.len(), self.connections.counts().connections);
         let mut lines = Vec::new();
         for (at, conns) in sets {
             lines.push(DumpLine::Set(conns.len(), at));
@@ -362,9 +353,4 @@ fn put_sets(lines: &mut Vec<DumpLine>, scope: &str, tracker: &SessionTracker) {
 fn date_of(now: Now, at: Millis) -> String {
     let wall = now.wall.0 + at.0 as i64 - now.mono.0 as i64;
     java_date((wall / 1000).max(0) as u64)
-}
-
-fn put(text: &mut String, line: std::fmt::Arguments<'_>) {
-    // Writing to a String cannot fail.
-    let _ = text.write_fmt(line);
 }

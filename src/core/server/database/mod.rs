@@ -254,7 +254,7 @@ impl Database {
 
     /// Whether writes must be refused because disks are full: those of a quorum, or this server's.
     pub(crate) fn refuses_writes(&self, zab: &Zab) -> bool {
-        zab.refuses_writes() || self.storage.may_have_reached_reserve()
+        zab.refuses_writes() || self.storage.gauge.may_have_reached_reserve()
     }
 
     /// Handles a measurement of the free disk space. Returns the new state if it differs from `before`.

@@ -73,7 +73,7 @@ impl Distribution {
         for bucket in (0..BUCKETS).filter(|_| count > 0) {
             seen += count_in(bucket);
             while next < SHARES.len() && seen as f64 >= (count as f64 * SHARES[next]).ceil() {
-                quantiles[next] = end(bucket).min(self.all.max()) as f64 / 1000.0;
+                quantiles[next] = end(bucket).min(self.all.max) as f64 / 1000.0;
                 next += 1;
             }
         }
@@ -83,7 +83,7 @@ impl Distribution {
     pub(crate) fn summary(&self, now: u64, is_detailed: bool) -> Summary {
         Summary {
             count: self.all.count,
-            sum: self.all.sum() as f64 / 1000.0,
+            sum: self.all.sum as f64 / 1000.0,
             avg: self.all.avg_ms(),
             min: self.all.min_ms(),
             max: self.all.max_ms(),

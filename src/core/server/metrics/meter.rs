@@ -184,10 +184,6 @@ impl Sampler {
         }
     }
 
-    pub(crate) fn closed(&self) -> &[(ConnId, ClientName)] {
-        &self.untaken.closed
-    }
-
     #[cold]
     fn keep_events(&mut self, client: Option<ConnId>, path: &str, events: u64, len: usize) {
         let counts = Counts { bytes: events * len as u64, events, ..Counts::default() };
@@ -287,7 +283,7 @@ impl Meter {
 
     /// Closed connections whose samples are not taken yet.
     pub(crate) fn closed(&self) -> &[(ConnId, ClientName)] {
-        self.sampler.as_ref().map_or(&[], Sampler::closed)
+        self.sampler.as_ref().map_or(&[], |sampler| &sampler.untaken.closed)
     }
 
     /// Counts a read. Its answer is in `buffer` from position `from` on, except for its `gaps`.

@@ -168,7 +168,7 @@ impl Namespaces {
         for (name, buckets) in reads.0 {
             let Some(namespace) = self.of(&name) else { continue };
             for sizes in buckets.values() {
-                namespace.reads.add(now, sizes.count, sizes.sum(), sizes.min(), sizes.max());
+                namespace.reads.add(now, sizes.count, sizes.sum, sizes.min, sizes.max);
             }
         }
     }

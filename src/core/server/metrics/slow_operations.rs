@@ -169,11 +169,7 @@ impl Metrics {
             out.push(Action::Log(Level::Warn, text));
         }
         let applied = history.delivered();
-        while slow.accepted.front().is_some_and(|(last, _)| *last <= applied) {
-            slow.accepted.pop_front();
-        }
-        while slow.logged.front().is_some_and(|(last, _, _)| *last <= applied) {
-            slow.logged.pop_front();
-        }
+        while slow.accepted.pop_front_if(|(last, _)| *last <= applied).is_some() {}
+        while slow.logged.pop_front_if(|(last, _, _)| *last <= applied).is_some() {}
     }
 }

@@ -13,9 +13,9 @@ use zkctl_proto::wire::opcode::OpCode;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Latencies {
     pub count: u64,
-    sum: u64,
-    min: u64,
-    max: u64,
+    pub(crate) sum: u64,
+    pub(super) min: u64,
+    pub(super) max: u64,
 }
 
 impl Latencies {
@@ -26,18 +26,6 @@ impl Latencies {
         // A leader's clock may be wrong by any time.
         self.sum = self.sum.saturating_add(sum);
         self.count += count;
-    }
-
-    pub(crate) fn sum(&self) -> u64 {
-        self.sum
-    }
-
-    pub(super) fn min(&self) -> u64 {
-        self.min
-    }
-
-    pub(super) fn max(&self) -> u64 {
-        self.max
     }
 
     /// The shortest latency in milliseconds, rounded down.

@@ -112,8 +112,7 @@ impl Links {
     }
 
     pub(super) fn stop_expecting_logins(&mut self, now: Millis) {
-        while let Some((_, link)) = self.without_login.front().copied().filter(|(until, _)| *until <= now) {
-            self.without_login.pop_front();
+        while let Some((_, link)) = self.without_login.pop_front_if(|(until, _)| *until <= now) {
             if let Some(entry) = self.links.get_mut(&link)
                 && matches!(entry.login, PeerLogin::OfPeer(Login::NotBegun))
             {

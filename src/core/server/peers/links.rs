@@ -95,7 +95,7 @@ impl Link {
     }
 }
 
-pub(super) struct Links {
+pub(crate) struct Links {
     me: Sid,
     pub(super) logins: Option<PeerLogins>,
     pub(super) kerberos: Option<Box<PeerKerberos>>,
@@ -201,7 +201,7 @@ impl Links {
     }
 
     /// Queues a notification for `to` if the election link is established.
-    pub(super) fn notify(&mut self, to: Sid, notification: &Notification) {
+    pub(crate) fn notify(&mut self, to: Sid, notification: &Notification) {
         let Some(link) = self.election.get(&to).and_then(|l| self.links.get_mut(l)) else { return };
         if link.kind == LinkKind::Election(to) {
             notification.encode(&mut link.outbound);
@@ -209,7 +209,7 @@ impl Links {
     }
 
     /// Queues a message on a quorum link. If a SNAP or the log is being sent there, the message follows it.
-    pub(super) fn send(&mut self, link: LinkId, message: &Message) {
+    pub(crate) fn send(&mut self, link: LinkId, message: &Message) {
         let Some(link) = self.links.get_mut(&link) else { return };
         match &mut link.sending {
             Some(sending) => sending.queued.push(message),
@@ -267,10 +267,9 @@ impl Links {
     }
 
     /// Closes election links on which the hello has not arrived in time.
-    pub(super) fn on_tick(&mut self, now: Millis, out: &mut Vec<Action>) {
+    pub(crate) fn on_tick(&mut self, now: Millis, out: &mut Vec<Action>) {
         self.stop_expecting_logins(now);
-        while let Some((_, link)) = self.without_hello.front().copied().filter(|(until, _)| *until <= now) {
-            self.without_hello.pop_front();
+        while let Some((_, link)) = self.without_hello.pop_front_if(|(until, _)| *until <= now) {
             if self.links.get(&link).is_some_and(|l| l.kind == LinkKind::ElectionSilent) {
                 let reason = format!("nothing was received for {} ms", limits::ELECTION_HELLO_MS);
                 self.refuse(now, link, &reason, out);
@@ -278,7 +277,7 @@ impl Links {
         }
     }
 
-    pub(super) fn next_deadline(&self) -> Option<Millis> {
+    pub(crate) fn next_deadline(&self) -> Option<Millis> {
         [&self.without_hello, &self.without_login].iter().filter_map(|all| Some(all.front()?.0)).min()
     }
 
@@ -499,7 +498,7 @@ impl Links {
     }
 
     /// Hands out the queued bytes: one buffer per link.
-    pub(super) fn flush(&mut self, out: &mut Vec<Action>) {
+    pub(crate) fn flush(&mut self, out: &mut Vec<Action>) {
         for (id, link) in &mut self.links {
             let dialling = matches!(link.kind, LinkKind::ElectionDialling(_) | LinkKind::QuorumDialling(_));
             if !link.outbound.is_empty() && !dialling && link.login.is_over() {

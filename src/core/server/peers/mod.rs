@@ -13,7 +13,7 @@ use crate::server::common::{Action, Level, PeerPort, RareWarning, Settings, clos
 use crate::server::database::{Database, SnapshotPiece};
 use crate::server::metrics::Metrics;
 use crate::server::replica::Replica;
-use crate::zab::{Input, LearnerPort, Message, Zab};
+use crate::zab::{Input, LearnerPort, Zab};
 use inbound::Inbound;
 use kerberos::PeerKerberos;
 use links::{LinkKind, Links};
@@ -21,7 +21,7 @@ use std::net::IpAddr;
 use zkctl_proto::ids::{LinkId, Sid};
 use zkctl_proto::jute::Error;
 use zkctl_proto::limits;
-use zkctl_proto::time::{Millis, Now};
+use zkctl_proto::time::Now;
 use zkctl_proto::wire::vote::Notification;
 use zkctl_proto::zxid::Zxid;
 
@@ -44,7 +44,7 @@ impl PeerCtx<'_> {
 }
 
 pub(crate) struct Peers {
-    links: Links,
+    pub(crate) links: Links,
     /// About quorum links closed because of what arrived on them.
     quorum_warning: RareWarning,
     /// About txns that are larger than this server's `jute.maxbuffer` allows.
@@ -62,28 +62,8 @@ impl Peers {
         }
     }
 
-    pub(crate) fn next_deadline(&self) -> Option<Millis> {
-        self.links.next_deadline()
-    }
-
     pub(crate) fn is_quorum_link(&self, link: LinkId) -> bool {
         self.links.get(link).is_some_and(|entry| matches!(entry.kind, LinkKind::Quorum))
-    }
-
-    pub(crate) fn on_tick(&mut self, now: Now, out: &mut Vec<Action>) {
-        self.links.on_tick(now.mono, out);
-    }
-
-    pub(crate) fn flush(&mut self, out: &mut Vec<Action>) {
-        self.links.flush(out);
-    }
-
-    pub(crate) fn send(&mut self, link: LinkId, message: &Message) {
-        self.links.send(link, message);
-    }
-
-    pub(crate) fn notify(&mut self, to: Sid, notification: &Notification) {
-        self.links.notify(to, notification);
     }
 
     /// Dials the election port of `peer`. With `replaces`, an established link on which nothing arrives is closed first.

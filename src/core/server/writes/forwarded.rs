@@ -61,7 +61,7 @@ impl WritePath {
             notices.push((PingKey::EarlierRenewal.id(), capped(ctx.now.mono - failover.earlier_renewal())));
         }
         let touched = Some(encode_session_pairs(notices.into_iter().chain(sessions)));
-        ctx.peers.send(link, &Message::Ping { zxid, touched });
+        ctx.peers.links.send(link, &Message::Ping { zxid, touched });
     }
 
     /// On a learner: handles a message from the leader.
@@ -192,7 +192,7 @@ impl WritePath {
             }
             _ => return,
         };
-        ctx.peers.send(leader, &message);
+        ctx.peers.links.send(leader, &message);
     }
 }
 
@@ -298,6 +298,6 @@ pub(super) fn answer_revalidation(
     let mut answer = Vec::with_capacity(9);
     jute::put_i64(&mut answer, session.0);
     jute::put_bool(&mut answer, valid);
-    ctx.peers.send(link, &Message::Revalidate { body: answer.into(), observer: None });
+    ctx.peers.links.send(link, &Message::Revalidate { body: answer.into(), observer: None });
     None
 }

@@ -98,7 +98,7 @@ impl Ctx<'_> {
         auth: Bytes,
     ) -> AfterFrame {
         let Some(link) = self.replica.leader_link() else { return AfterFrame::Close(NO_LEADER) };
-        self.peers.send(link, &Message::Request { session, cxid, opcode, body, auth, observer: None });
+        self.peers.links.send(link, &Message::Request { session, cxid, opcode, body, auth, observer: None });
         AfterFrame::KeepOpen
     }
 
@@ -188,8 +188,7 @@ impl WritePath {
         assert_eq!(self.waiting(), [0; 3], "no request waits for an earlier leader");
         self.leader = Some(Leader {
             prepare: Prepare::new(settings.rules.clone(), settings.seed, db.tree())
-                .with_txn_max(settings.txn_max)
-                .with_quotas(settings.enforce_quota),
+                .with_limits(settings.txn_max, settings.enforce_quota),
             exceeded: None,
             expiry: Expiry::new(now.mono, &settings.expiry),
             began: now.mono,
@@ -320,7 +319,7 @@ impl WritePath {
             let link = ctx.replica.leader_link().ok_or(AfterFrame::Close(NO_LEADER))?;
             self.revalidations.push_back((session, requester));
             let body = encode_session_pairs([(session, timeout_ms)]);
-            ctx.peers.send(link, &Message::Revalidate { body, observer: None });
+            ctx.peers.links.send(link, &Message::Revalidate { body, observer: None });
             Err(AfterFrame::KeepOpen)
         } else if ctx.replica.service() != Service::Standalone {
             ctx.sessions.expiry_delay().on_own_session(session);

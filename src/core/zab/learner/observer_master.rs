@@ -62,7 +62,7 @@ impl Learner {
         match (port, &self.observers) {
             (Some(port), None) => {
                 ctx.out.push(Action::Listen(LearnerPort::Observers(port)));
-                let mut observers = Learners::new(ctx, self.epoch(), ctx.shared.history.delivered());
+                let mut observers = Learners::new(ctx, self.epoch, ctx.shared.history.delivered());
                 observers.is_established = true;
                 observers.takes_keeper_writes = self.takes_keeper_writes();
                 self.observers = Some(observers);

@@ -5,21 +5,15 @@ use crate::zab::shared::{Ctx, NextRole, Shared};
 use zkctl_proto::mutant;
 use zkctl_proto::time::Millis;
 
-/// How long the leader may take to answer, and the setting that says so.
-struct Timeout {
-    setting: &'static str,
-    ms: u64,
-}
-
 impl Learner {
-    fn timeout(&self, shared: &Shared) -> Timeout {
+    /// The setting that says how long the leader may take to answer, and its milliseconds.
+    fn timeout(&self, shared: &Shared) -> (&'static str, u64) {
         let cfg = &shared.cfg;
-        let (setting, ms) = match self.phase {
+        match self.phase {
             Phase::Dialling => ("connectToLearnerMasterLimit", cfg.connect_ms()),
             Phase::Active => ("syncLimit", cfg.sync_ms()),
             _ => ("initLimit", cfg.init_ms()),
-        };
-        Timeout { setting, ms }
+        }
     }
 
     fn deadline(&self, shared: &Shared) -> Millis {
@@ -33,7 +27,8 @@ impl Learner {
 
     /// The leader has sent a message, or a part of a snapshot. If it sends receipts, only those renew the lease.
     pub(crate) fn extend_deadline(&mut self, ctx: &mut Ctx<'_>) {
-        let deadline = ctx.now + self.timeout(ctx.shared).ms;
+        let (_, timeout_ms) = self.timeout(ctx.shared);
+        let deadline = ctx.now + timeout_ms;
         let lease = &mut ctx.shared.failover.lease;
         if !self.is_active() {
             self.join_deadline = deadline;
@@ -44,11 +39,11 @@ impl Learner {
 
     pub(crate) fn on_tick(&mut self, ctx: &mut Ctx<'_>) -> NextRole {
         if ctx.now >= self.deadline(ctx.shared) {
+            let (setting, _) = self.timeout(ctx.shared);
             return NextRole::looking(format!(
-                "server {} did not answer in time while this server was {} ({})",
+                "server {} did not answer in time while this server was {} ({setting})",
                 self.source,
                 self.phase.text(),
-                self.timeout(ctx.shared).setting,
             ));
         }
         if self.retry_at.is_some_and(|at| ctx.now >= at) {

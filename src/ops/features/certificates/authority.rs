@@ -86,7 +86,7 @@ impl Authority {
         let certificate = certificates_in(text);
         let issuer = Issuer::from_ca_cert_pem(&certificate, key);
         let issuer = issuer.map_err(|_| "it contains no CA certificate in PEM format")?;
-        check_identity(text, &certificate)?;
+        check_identity(text, &certificate, false)?;
         Ok(Authority { cluster: cluster.to_owned(), issuer, certificate })
     }
 

@@ -43,9 +43,7 @@ use zkctl_client::{Tls, takes_only_tls};
 use zkctl_proto::config::{ALLOW_WEAK_CERTIFICATES, Store, TlsSettings};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::text::Kind;
-use zkctl_security::{
-    check_chain, check_identity_allowing, check_names, pem_certificates, plain_pem, revoked_lines,
-};
+use zkctl_security::{check_chain, check_identity, check_names, pem_certificates, plain_pem, revoked_lines};
 
 /// The name in the client certificate of zkctl's own commands.
 const OWN_NAME: &str = "zkctl";
@@ -155,7 +153,7 @@ fn given(ensemble: &Ensemble, node: &Node, files: [&String; 3]) -> Result<Certif
             node.address
         ))
     };
-    check_identity_allowing(&pem, &authority, allows_weak(node)).map_err(refuse)?;
+    check_identity(&pem, &authority, allows_weak(node)).map_err(refuse)?;
     let chain = pem_certificates(pem.as_bytes()).map_err(refuse)?;
     if let Some(shown) = chain.first() {
         check_names(shown, std::slice::from_ref(&node.address)).map_err(refuse)?;

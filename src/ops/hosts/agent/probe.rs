@@ -166,7 +166,9 @@ fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
         my_id: read_config(format!("{}/myid", node.data)).ok(),
         certificate_left_s: certificate.as_deref().and_then(|pem| seconds_left(pem, unix_seconds())),
         certificate,
-        certificate_problem: pem.as_ref().and_then(|pem| check_identity(pem, authority.as_deref()?).err()),
+        certificate_problem: pem
+            .as_ref()
+            .and_then(|pem| check_identity(pem, authority.as_deref()?, false).err()),
         certificate_sha256: pem.map(|pem| sha256(pem.as_bytes())),
         authority,
         enabled: if is_foreign || unit.is_some() { units::is_enabled(node) } else { None },

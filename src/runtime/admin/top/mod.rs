@@ -10,7 +10,7 @@ use crate::threading::{lock, spawn};
 use holders::Holders;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 use tally::Tally;
@@ -60,12 +60,8 @@ impl Top {
         Top { inspector: inspector.clone(), state: Arc::default() }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        lock(&self.state)
-    }
-
     pub(crate) fn answer(&self, command: TopCommand) -> Outcome {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         match command {
             TopCommand::End { viewer } => {
                 state.viewers.remove(&viewer);
@@ -108,7 +104,7 @@ impl Top {
     fn collect_while_viewed(&self) {
         loop {
             thread::sleep(SAMPLE_INTERVAL);
-            let (mut state, now) = (self.state(), Instant::now());
+            let (mut state, now) = (lock(&self.state), Instant::now());
             state.viewers.retain(|_, viewer| viewer.until > now);
             let goes_on = !state.viewers.is_empty();
             // A busy server is asked again.
