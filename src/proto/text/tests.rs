@@ -50,6 +50,16 @@ fn a_stream_keeps_bytes_that_are_not_utf8_and_limits_its_lines() {
 }
 
 #[test]
+fn a_stream_in_utf16_fails_at_a_lone_surrogate_or_half_a_character() {
+    for end in [&b"\x00\xd8b\0\n\0"[..], b"b"] {
+        let file = [b"\xff\xfea\0\n\0b\0", end].concat();
+        let mut lines = LineReader::new(&file[..], 100);
+        assert_eq!(lines.next_line().unwrap().unwrap(), b"a");
+        assert!(lines.next_line().unwrap_err().to_string().contains("not valid UTF-16"));
+    }
+}
+
+#[test]
 fn an_edit_tells_comments_in_gbk_apart() {
     let text = decoded(b"# \xb2\xe2\na\n# \xca\xd4\nb\n");
     assert_eq!(text.rewrite(text.as_str().split_once("a\n").unwrap().1), b"# \xca\xd4\nb\n");

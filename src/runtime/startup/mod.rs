@@ -290,14 +290,22 @@ pub(super) fn passwords(config: &ServerConfig) -> Result<Passwords> {
     Ok(if zkctl.session_key_optional { passwords.or_of_apache() } else { passwords })
 }
 
-/// A key in UTF-8 counts byte for byte, with any byte order mark and line ends: the passwords of open sessions depend on it.
-/// They also depend on the character, from U+10FE80 on, that stands for each byte of a binary key.
+/// The key in a file. The passwords of open sessions depend on these rules, so they must never change:
+/// - UTF-8 counts byte for byte, with any byte order mark and line ends.
+/// - A key with one zero among its first two bytes is UTF-16, if it is valid as that.
+/// - In a binary key, a character from U+10FE80 on stands for each byte outside ASCII.
 fn key_text(bytes: Vec<u8>) -> std::io::Result<String> {
     String::from_utf8(bytes).or_else(|other| {
-        let text = Text::decode(other.as_bytes())?;
+        let after = |mark: &[u8]| Text::decode(&[mark, other.as_bytes()].concat());
+        let as_binary = |_| after("\u{feff}".as_bytes());
+        let text = match other.as_bytes() {
+            [1..=0xff, 0, ..] => after(b"\xff\xfe").or_else(as_binary)?,
+            [0, 1..=0xff, ..] => after(b"\xfe\xff").or_else(as_binary)?,
+            bytes => Text::decode(bytes)?,
+        };
         let in_key =
             |c| raw_byte(c).and_then(|byte| char::from_u32(0x10_fe00 + u32::from(byte))).unwrap_or(c);
-        Ok(text.as_str().chars().map(in_key).collect())
+        Ok(text.as_value().map_or_else(|_| text.as_str().chars().map(in_key).collect(), str::to_owned))
     })
 }
 
@@ -305,6 +313,13 @@ fn key_text(bytes: Vec<u8>) -> std::io::Result<String> {
 mod tests {
     use super::*;
     use crate::fixtures::{config, empty_dir};
+
+    #[test]
+    fn a_binary_session_key_may_begin_with_a_zero() {
+        let key = |bytes: &[u8]| key_text(bytes.into()).unwrap();
+        assert_eq!([key(b"\x9c\0\x80\xf7"), key(b"\0\x9c\xf7\x80")], ["\u{9c}\u{f780}"; 2]);
+        assert_eq!([key(b"\x9c\0a"), key(b"\0\x9ca")], ["\u{10fe9c}\0a", "\0\u{10fe9c}a"]);
+    }
 
     #[test]
     fn damage_can_be_repaired_only_if_the_others_are_a_majority() {

@@ -44,8 +44,9 @@ fn read(input: impl Read, mut take: impl FnMut(Line) -> bool) -> io::Result<()> 
 
 fn decode(bytes: &[u8], number: usize) -> Line {
     let place = format!("standard input, line {number}");
-    let text = String::from_utf8(bytes.into())
-        .map_err(|_| format!("{place}: bytes that are not UTF-8; save the script as UTF-8"));
+    let text = String::from_utf8(bytes.into()).map_err(|_| {
+        format!("{place}: bytes that are not UTF-8, so the line is skipped; save the script as UTF-8")
+    });
     let named =
         |s: Suspect| format!("{place}: column {} has {s}; retype the line if that is not intended", s.column);
     Line { number, warning: text.as_deref().ok().and_then(suspect_in).map(named), text }
