@@ -26,8 +26,8 @@ pub mod client {
     pub mod bench {
         //! A load generator: many sessions in one thread. Requests are encoded once and then copied, to save CPU time.
         pub use zkctl_client::bench::{
-            BenchError, BenchOptions, BenchReport, Latency, Length, Mix, Opening, ServerUsage, run, run_app,
-            run_as, thread_seconds,
+            BenchError, BenchOptions, BenchReport, Latency, Length, Mix, Opening, ServerUsage, run,
+            thread_seconds,
         };
 
         pub mod scaling {

@@ -8,8 +8,8 @@ use zkctl_ops::base::advice::Advice;
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::base::finding::Finding;
 use zkctl_ops::features::Context;
-use zkctl_ops::features::backup::history::time_text;
 use zkctl_ops::features::backup::recent::last_overwrites;
+use zkctl_proto::time::time_text;
 
 /// The state that is brought back.
 #[derive(Clone, Copy, PartialEq, Eq)]

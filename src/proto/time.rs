@@ -65,6 +65,11 @@ pub fn java_date(seconds: u64) -> String {
     utc(seconds, "%a %b %d %H:%M:%S UTC %Y")
 }
 
+/// Like [`rfc3339`], for milliseconds since 1970.
+pub fn time_text(ms: i64) -> String {
+    rfc3339(u64::try_from(ms / 1000).unwrap_or(0))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -14,8 +14,8 @@ names!(client: AclItem Client ClientError CreateMode ErrorCode Event Events Link
     OpResult Options ReconfigRequest Sasl ServerList Stat Tls WatchKind WatchMode WordError four_letter_word
     mismatch takes_only_tls);
 names!(client::sasl: digest_md5 kerberos);
-names!(client::bench: BenchError BenchOptions BenchReport Latency Length Mix Opening ServerUsage run run_app
-    run_as thread_seconds);
+names!(client::bench: BenchError BenchOptions BenchReport Latency Length Mix Opening ServerUsage run
+    thread_seconds);
 names!(client::bench::scaling: HEAD Row Scaling run);
 names!(config: ALLOW_WEAK_CERTIFICATES Autopurge CIPHERS ClientAddress ClientAuth ConfigErrors
     ContainerSettings DEFAULTS Defaults DigestAlgorithm Draft DynamicFile Entry FOUR_LETTER_WORDS Groups
@@ -41,8 +41,8 @@ names!(runtime: Database Record ServeFailure ServeOptions Until serve);
 names!(runtime::exit_code: CLIENT_PORT CONFIG DAMAGED DATA_DIR ERROR IN_USE PEER_PORT);
 names!(time: Millis Now WallMillis build_date java_date rfc3339);
 names!(tools::archive: ArchiveError pack unpack);
-names!(tools::bench: BenchError BenchOptions BenchReport Latency Length Mix Opening ServerUsage run run_app
-    run_as thread_seconds);
+names!(tools::bench: BenchError BenchOptions BenchReport Latency Length Mix Opening ServerUsage run
+    thread_seconds);
 names!(tools::bench::scaling: HEAD Row Scaling run);
 names!(tools::purge: PurgeError find remove);
 names!(tools::snapshot_file: Difference Size Snapshot differences read);

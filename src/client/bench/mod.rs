@@ -17,8 +17,8 @@ mod usage;
 pub use report::{BenchReport, Latency, Opening, ServerUsage};
 pub use usage::thread_seconds;
 
+use crate::Authentication;
 use crate::routes::dial_any;
-use crate::{Authentication, Sasl};
 use app::App;
 use load::Load;
 use null_server::NullServer;
@@ -254,24 +254,11 @@ fn resolve(server: &String) -> Result<SocketAddr, BenchError> {
 /// # Errors
 /// See `BenchError`. Error codes in answers, and lost connections under load, are not errors: the report counts them.
 pub fn run(options: &BenchOptions) -> Result<BenchReport, BenchError> {
-    run_as(options, None)
+    run_authenticated(options, &Authentication::default(), false)
 }
 
-/// Like `run`. With `sasl`, each session authenticates before its first request.
-#[doc(hidden)]
-pub fn run_as(options: &BenchOptions, sasl: Option<&Sasl>) -> Result<BenchReport, BenchError> {
-    run_authenticated(options, &Authentication { sasl: sasl.cloned(), ..Authentication::default() }, false)
-}
-
-/// Like `run_as`, with the requests of an application instead of `options.mix`: multis of small creates and deletes, child
-/// lists, watches, and sessions that come and go.
-#[doc(hidden)]
-pub fn run_app(options: &BenchOptions, sasl: Option<&Sasl>) -> Result<BenchReport, BenchError> {
-    let options = &BenchOptions { mix: Mix::Mixed, ..options.clone() };
-    run_authenticated(options, &Authentication { sasl: sasl.cloned(), ..Authentication::default() }, true)
-}
-
-/// Like `run_as` or `run_app`, with identities for `addauth` too. `is_app` needs `Mix::Mixed`.
+/// Like `run`, for sessions that authenticate. With `is_app`, which needs `Mix::Mixed`, they send the requests of an application:
+/// multis of small creates and deletes, child lists, watches, and sessions that come and go.
 pub fn run_authenticated(
     options: &BenchOptions,
     authentication: &Authentication,

@@ -19,7 +19,7 @@ use super::received;
 use super::recovery_error::RecoveryError;
 use zkctl_proto::format::files::COPY_REASON;
 use zkctl_proto::format::txn_log;
-use zkctl_proto::time::rfc3339;
+use zkctl_proto::time::time_text;
 use zkctl_proto::zxid::Zxid;
 
 /// The checksum and the length with which a record begins, in bytes.
@@ -230,7 +230,7 @@ fn is_unwritten(disk: &mut dyn Disk, file: &FileRef, offset: u64) -> Result<bool
 /// The warning about a copy. `time_ms` is the time of its last txn, unless only a snapshot holds that txn.
 pub(super) fn describe(last: Zxid, time_ms: Option<i64>) -> String {
     let until = match time_ms {
-        Some(ms) => rfc3339(u64::try_from(ms / 1000).unwrap_or(0)),
+        Some(ms) => time_text(ms),
         None => "its newest snapshot".to_owned(),
     };
     format!(

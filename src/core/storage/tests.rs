@@ -117,6 +117,7 @@ fn new_log_files_are_reserved_while_writes_are_large_and_zeroed_while_they_are_s
         let record = Proposal { zxid: Zxid(zxid), bytes: vec![1; bytes].into() };
         // The spares keep their length while snapshots are frequent.
         storage.reset_snapshot_counters();
+        storage.log.needed.on_snapshot_written(Zxid(zxid));
         storage.submit(Ticket(zxid), LogItem::Append(record));
         let mut prepared = Vec::new();
         loop {
@@ -201,10 +202,10 @@ fn the_first_purge_is_at_the_start() {
 fn a_purge_waits_for_a_new_snapshot_after_a_start_from_an_older_one() {
     let begun = begin(StorageOptions { purge: (3, 1000), ..storage(None).options });
     let mut storage = Storage { purge_waits: true, ..begun };
-    storage.flush(Millis(5000), &mut Vec::new());
+    storage.flush(Millis(0), &mut Vec::new());
     assert!(storage.bulk_in_flight.iter().all(|(_, work)| *work != BulkWork::Purge));
     storage.on_bulk_done(BulkWork::SnapshotEnd(Zxid(1)), None, &mut Vec::new());
-    storage.flush(Millis(5000), &mut Vec::new());
+    storage.flush(Millis(0), &mut Vec::new());
     assert!(storage.bulk_in_flight.iter().any(|(_, work)| *work == BulkWork::Purge));
 }
 

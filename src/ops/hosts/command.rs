@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 /// The part of the prelude that finds a protected program. It is all that a script needs to run the agent.
-pub(super) const PROTECTED_PATHS: &str = include_str!("protected.sh");
+pub(super) const PROTECTED_PATHS: &str = include_str!("transport/protected.sh");
 
 /// What a command reads on its standard input.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -56,7 +56,11 @@ impl Command {
         values: impl IntoIterator<Item = S>,
     ) -> Command {
         static PRELUDE: LazyLock<String> = LazyLock::new(|| {
-            without_comments(&[include_str!("prelude.sh"), PROTECTED_PATHS, include_str!("trust.sh")])
+            without_comments(&[
+                include_str!("transport/prelude.sh"),
+                PROTECTED_PATHS,
+                include_str!("transport/trust.sh"),
+            ])
         });
         Command::script(&[PRELUDE.as_str(), &parts.concat()].concat(), values)
     }

@@ -44,7 +44,12 @@ impl DeployRequest {
     /// The command, for advice that repeats it with `--gone` or other flags. A `move` stays one, because a `deploy` with either
     /// inventory would not see all databases.
     pub(crate) fn command(&self) -> Advice {
-        let command = self.move_arguments().map_or_else(|| zkctl!("deploy"), |it| zkctl!("move").args(it));
+        let command = match &self.move_inventories {
+            Some([new, old]) => {
+                zkctl!("move", new, "--from", old).args(self.keep_old.then_some("--keep-old"))
+            }
+            None => zkctl!("deploy"),
+        };
         command
             .args(self.set_aside.iter().flatten().flat_map(|node| ["--set-aside", node]))
             .args(self.adopt.then_some("--adopt"))

@@ -17,7 +17,7 @@ use zkctl_core::tree::{ExtendedTypes, Tree};
 use zkctl_proto::format::contents::{Contents, Digest, ReadError};
 use zkctl_proto::format::{files, txn_log};
 use zkctl_proto::ids::SessionId;
-use zkctl_proto::time::rfc3339;
+use zkctl_proto::time::time_text;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::txn::{DIGEST_VERSION, Txn, TxnHeader, TxnRecord};
 use zkctl_proto::zxid::{Epoch, Zxid};
@@ -152,11 +152,10 @@ impl Database {
                  at zxid {last}; choose a later point, or use an earlier backup"
             )));
         }
-        let time = |(_, ms): (Zxid, i64)| rfc3339(u64::try_from(ms / 1000).unwrap_or(0));
         let contents = Contents {
             first_zxid: first,
             last_zxid: last,
-            last_time: logged.last.filter(|_| reaches).map(time),
+            last_time: logged.last.filter(|_| reaches).map(|(_, ms)| time_text(ms)),
             znodes: tree.node_count() as u64,
             bytes: tree.data_size(),
             ephemerals: tree.ephemeral_count() as u64,

@@ -24,7 +24,7 @@ use crate::runner::event::Event;
 use crate::runner::job::{Context, Job};
 use zkctl_proto::format::contents::Contents;
 use zkctl_proto::format::files::{INNER_LOG, SnapshotName, parse};
-use zkctl_proto::time::rfc3339;
+use zkctl_proto::time::time_text;
 use zkctl_proto::wire::txn::TxnHeader;
 use zkctl_proto::zxid::Zxid;
 
@@ -141,10 +141,6 @@ pub fn only_one_moment(name: &str) -> Failure {
 
 fn stage() -> Result<Stage, String> {
     Stage::new(&std::env::temp_dir()).map_err(|failure| failure.what.clone())
-}
-
-pub fn time_text(ms: i64) -> String {
-    rfc3339(u64::try_from(ms / 1000).unwrap_or(0))
 }
 
 impl<'a> History<'a> {

@@ -2,9 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::history::{
-    History, first_zxid, longest_first, no_log, of_any_node, time_text, with_current_nodes,
-};
+use super::history::{History, first_zxid, longest_first, no_log, of_any_node, with_current_nodes};
 use super::scan::Scan;
 use super::source::{Listed, last_txn};
 use crate::base::advice::Advice;
@@ -14,6 +12,7 @@ use crate::features::files::deletions::{Deletion, Deletions};
 use crate::features::files::subtree_changes::{before, changes_of};
 use crate::runner::job::Context;
 use serde::Serialize;
+use zkctl_proto::time::time_text;
 use zkctl_proto::wire::txn::Txn;
 use zkctl_proto::zxid::Zxid;
 

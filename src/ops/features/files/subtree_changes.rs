@@ -5,11 +5,10 @@ use std::fmt;
 
 use zkctl_client::subtree::path::relative;
 use zkctl_proto::ids::SessionId;
+use zkctl_proto::time::time_text;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::txn::{CreateKind, Txn, TxnHeader};
 use zkctl_proto::zxid::Zxid;
-
-use crate::features::backup::history::time_text;
 
 /// A session's deletes count as one deletion while none comes later than this after the one before.
 pub(super) const PAUSE_MS: i64 = 60_000;

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::hosts::transport::Command;
+use crate::hosts::command::Command;
 
 /// A Java installation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

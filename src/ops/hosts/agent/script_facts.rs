@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::protocol::{HostFacts, NodeFacts, NodeSpec, ProbeRequest};
 use super::{Java, Sibling, Storage, UntrustedUser, java, units, unreadable_files};
 use crate::base::support::keyed_lines;
-use crate::hosts::transport::Command;
+use crate::hosts::command::Command;
 
 /// The files that define `print_script_facts`, which takes `values`.
 pub(crate) const FUNCTIONS: [&str; 5] = [

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::support::keyed_lines;
-use crate::hosts::transport::decoded;
+use crate::hosts::prelude::decoded;
 use crate::inventory::{Node, Paths};
 use zkctl_proto::format::files::COPY_REASON;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::command::Command;
 use super::ssh::Remote;
+use crate::hosts::command::Command;
 
 /// Timeout for reading or appending to the log.
 const LOG_TIMEOUT: Duration = Duration::from_secs(5);

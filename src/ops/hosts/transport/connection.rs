@@ -9,13 +9,13 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::client::SshClient;
-use super::command::{Command, Output};
 use super::login::{LOGIN_NOTICE_DELAY, limit, log_in};
 use super::login_log::Phase;
 use super::shell::{Mark, Privilege, Process, line, within};
 use super::ssh_errors::LoginError;
 use super::sudo::Sudo;
 use crate::base::support::locked;
+use crate::hosts::command::{Command, Output};
 use crate::inventory::{Become, Ssh};
 
 /// Maximum concurrent commands per host; further ones wait. By default sshd allows ten sessions on a connection.

@@ -9,9 +9,9 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use super::Reply;
-use super::command::Input;
 use super::lock::{ANSWER, HEARTBEAT_INTERVAL, HELD, Hold};
 use super::shell::{Child, Process, Reader, Writer};
+use crate::hosts::command::Input;
 
 /// Timeout of a heartbeat reply.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);

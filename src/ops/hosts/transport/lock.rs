@@ -5,9 +5,9 @@
 use std::time::Duration;
 
 use super::Reply;
-use super::command::Command;
 use super::heartbeat::LockStart;
 use super::ssh::Remote;
+use crate::hosts::command::Command;
 
 /// Prefix of the script's reply line.
 pub(super) const ANSWER: &str = "zkctl: ";

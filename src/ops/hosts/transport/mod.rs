@@ -7,7 +7,6 @@ mod askpass;
 mod audit_log;
 pub(crate) mod binaries;
 mod client;
-mod command;
 mod connection;
 mod fleet;
 mod heartbeat;
@@ -16,7 +15,6 @@ mod lock;
 mod login;
 mod login_log;
 mod plain_facts;
-mod prelude;
 mod release_archive;
 mod shell;
 mod ssh;
@@ -32,18 +30,18 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use super::command::Output;
+#[cfg(test)]
+pub(crate) use super::command::run_here;
+pub(crate) use super::command::{Command, Input};
+pub(crate) use super::prelude::{decoded, host_address};
 pub use askpass::run_as_helper;
 pub use client::{SshClient, Terminal};
-pub use command::Output;
-#[cfg(test)]
-pub(crate) use command::run_here;
-pub(crate) use command::{Command, Input};
 pub(crate) use fleet::{FactsTimeout, NoFacts, by_host};
 pub use fleet::{Fleet, Found};
 #[cfg(test)]
 pub(crate) use lock::Hold;
 pub(crate) use lock::{HostLock, LockError};
-pub(crate) use prelude::{decoded, host_address};
 pub(crate) use ssh::Target;
 pub(crate) use sudo::fix as sudo_fix;
 pub(crate) use tunnel::Tunnel;

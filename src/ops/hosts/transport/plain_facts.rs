@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::prelude::decoded;
 use crate::base::support::keyed_lines;
 use crate::hosts::agent::earlier_wording::missing_user;
 use crate::hosts::agent::protocol::{
@@ -13,6 +12,7 @@ use crate::hosts::agent::protocol::{
 use crate::hosts::agent::{
     State, apache_process_facts, client_of_member, members_in, process_facts, socket_address, srvr_answer,
 };
+use crate::hosts::prelude::decoded;
 use crate::inventory::jvm_settings;
 
 pub(super) fn read(text: &str, nodes: &[NodeSpec]) -> HostFacts {

@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, Bu
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use super::command::{Command, Input, Output};
+use crate::hosts::command::{Command, Input, Output};
 
 /// `read` takes one byte at a time from a pipe, so the rest of stdin is left for the command.
 const BOOTSTRAP: &str = r#"read -r zkctl_line && eval "$zkctl_line""#;

@@ -7,7 +7,6 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::client::SshClient;
-use super::command::{Command, Input, Output, PROTECTED_PATHS, without_comments};
 use super::connection::{COMMANDS_AT_ONCE, Connection, Started};
 use super::heartbeat::LockStart;
 use super::lock::{self, HostLock, LockError, TAKE_TIMEOUT};
@@ -16,6 +15,7 @@ use super::ssh_errors::LoginError;
 use super::upload::Program;
 use super::{Host, Reply, audit_log, survey};
 use crate::hosts::agent::protocol::{HostFacts, ProbeRequest, Request, Response};
+use crate::hosts::command::{Command, Input, Output, PROTECTED_PATHS, without_comments};
 use crate::inventory::{self, Ensemble, Node, Ssh};
 
 /// The host enforces a command's timeout. This much later, the host counts as unresponsive.

@@ -7,9 +7,9 @@ use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard, OnceCell};
 
 use super::client::SshClient;
-use super::command::Output;
 use super::keyring::Topic;
 use super::shell::{Mark, Privilege, Process, within};
+use crate::hosts::command::Output;
 use crate::inventory::{Ssh, secrets};
 
 /// Where the password comes from.

@@ -4,13 +4,13 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::command::{Command, Input, PROTECTED_PATHS, TIMED_OUT, without_comments};
 use super::plain_facts;
-use super::prelude::decoded;
 use super::ssh::Remote;
 use super::upload::Program;
 use crate::hosts::agent::protocol::{HostFacts, NodeSpec, ProbeRequest, Request, Response, SCHEMA};
 use crate::hosts::agent::{read_probe, script_facts};
+use crate::hosts::command::{Command, Input, PROTECTED_PATHS, TIMED_OUT, without_comments};
+use crate::hosts::prelude::decoded;
 use crate::inventory::jvm_settings;
 
 /// Time for the script itself, beside its queries. It starts dozens of processes, which takes seconds on a busy host.

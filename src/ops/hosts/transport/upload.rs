@@ -14,10 +14,10 @@ use aws_lc_rs::digest::{Context, SHA256};
 use memchr::memmem;
 use thiserror::Error;
 
-use super::command::{Command, Input};
 use super::release_archive;
 use super::ssh::Remote;
 use crate::base::support::locked;
+use crate::hosts::command::{Command, Input};
 use crate::inventory::Engine;
 
 /// A zkctl binary or an Apache ZooKeeper archive to deploy.
