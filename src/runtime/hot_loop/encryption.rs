@@ -82,13 +82,11 @@ impl Encryption {
             |name, count: usize, nice| Handshakes::start(name, count.max(1), nice, waker).map_err(failure);
         let client_handshakes = for_clients.then(|| start("tls-clients", cores / 2, NICE)).transpose()?;
         let server_handshakes = for_servers.then(|| start("tls-servers", cores / 4, 0)).transpose()?;
-        let watch = |keys: &Option<Arc<Keys>>, is_on: bool| {
-            let keys = keys.clone().filter(|_| is_on);
-            keys.map(|keys| RevocationWatch::start(keys, waker)).transpose().map_err(failure)
+        // Any trust store may come to revoke a certificate by name, also without CRLs.
+        let watch = |keys: &Option<Arc<Keys>>| {
+            keys.clone().map(|keys| RevocationWatch::start(keys, waker)).transpose().map_err(failure)
         };
-        // Any trust store may come to revoke a client by name.
-        let client_revocations = watch(&clients, true)?;
-        let server_revocations = watch(&servers, tls.servers.checks_crls)?;
+        let (client_revocations, server_revocations) = (watch(&clients)?, watch(&servers)?);
         Ok(Encryption {
             tls: tls.clone(),
             clients,

@@ -211,12 +211,24 @@ fn a_revoked_client_is_disconnected_and_others_stay() {
 
 #[test]
 fn a_revoked_leader_is_left_by_the_others() {
-    let script = "ca ca ca; for n in 0 1 2; do issue $n ca subjectAltName=IP:127.0.0.1; done; crl ca";
-    let pki = Pki::make("revoked-server", script);
     let lines =
-        format!("sslQuorum=true\nssl.quorum.crl=true\nzkctl.ssl.quorum.crlFiles={}\n", pki.path("ca.crl"));
-    let ensemble = Ensemble::start("revoked-server", |dir| {
-        let servers = three_servers(dir, &lines);
+        |pki: &Pki| format!("ssl.quorum.crl=true\nzkctl.ssl.quorum.crlFiles={}\n", pki.path("ca.crl"));
+    leader_is_left("revoked-server", lines, |leader| format!("crl ca {leader}"));
+}
+
+/// `tls revoke` writes this line, and needs no CRL.
+#[test]
+fn a_leader_that_is_revoked_by_name_is_left_by_the_others() {
+    let revoke = |leader| format!("echo '# zkctl: revoked {} CN={leader}' >>ca.crt", u64::MAX);
+    leader_is_left("named-server", |_| String::new(), revoke);
+}
+
+/// `revoke` gives the script that revokes the certificate of the server with this index.
+fn leader_is_left(name: &str, lines: impl Fn(&Pki) -> String, revoke: impl Fn(usize) -> String) {
+    let script = "ca ca ca; for n in 0 1 2; do issue $n ca subjectAltName=IP:127.0.0.1; done; crl ca";
+    let pki = Pki::make(name, script);
+    let ensemble = Ensemble::start(name, |dir| {
+        let servers = three_servers(dir, &format!("sslQuorum=true\n{}", lines(&pki)));
         for (at, server) in servers.iter().enumerate() {
             server.configure(
                 &(server.configuration() + &pki.lines("ssl.quorum.", &format!("{at}.pem"), "ca.crt")),
@@ -225,11 +237,11 @@ fn a_revoked_leader_is_left_by_the_others() {
         servers
     });
     let revoked = ensemble.leader();
-    pki.run(&format!("crl ca {revoked}"));
+    pki.run(&revoke(revoked));
     let mut others: Vec<&Server> = ensemble.servers.iter().collect();
     let old_leader = others.remove(revoked);
     for server in &others {
-        server.wait_for_log(&format!("its certificate, CN={revoked}, is refused: it is revoked"));
+        server.log().wait_for_line(&[&format!("its certificate, CN={revoked}, is refused: "), "revoked"]);
     }
     until("the others serve without it", || {
         (old_leader.mode().is_none() && others.iter().all(|server| server.mode().is_some())).then_some(())
