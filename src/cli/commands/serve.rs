@@ -95,7 +95,9 @@ impl Run for Serve {
                 for (name, _) in of_script.iter().filter(|_| run_dir.is_some()) {
                     err(&format!("zkctl serve: {name} keeps its value from the last `zkServer.sh start`\n"));
                 }
-                [of_script, self.defines].concat()
+                // `add` and `move` join servers before they are listed. A line in zoo.cfg overrides this.
+                let admits = run_dir.is_some().then(|| ("zkctl.admitUnlistedServers".into(), "true".into()));
+                admits.into_iter().chain(of_script).chain(self.defines).collect()
             }
             Err(why) => return refuse(zkctl_runtime::exit_code::CONFIG, &why),
         };

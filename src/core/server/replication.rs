@@ -98,7 +98,7 @@ impl Server {
                 let text = self.replica.no_leader_text(&missing, is_new, &self.settings.conf.data_dir);
                 out.push(Action::Log(Level::Warn, text));
             }
-            Z::KeptOut(sid) => self.replica.warn_kept_out(now, sid, out),
+            Z::KeptOut(sid, why) => self.replica.warn_kept_out(now, sid, why, out),
             Z::StaysLeader(why) => self.on_transfer_failed(now, why, out),
             Z::Note(text) => out.push(Action::Log(Level::Info, text)),
         }

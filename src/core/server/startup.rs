@@ -10,7 +10,7 @@ use crate::storage::{
     self, Disk, DiskError, DiskSpaceThresholds, Recovered, RecoveryOptions, StorageOptions,
 };
 use crate::zab::{self, DatabaseState, Failover, Members, MembersDiffer};
-use zkctl_proto::config::{ClientAddress, ServerConfig};
+use zkctl_proto::config::{ClientAddress, ClientAuth, ServerConfig};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::limits;
 use zkctl_proto::time::Millis;
@@ -145,12 +145,22 @@ fn storage_options(config: &ServerConfig, seed: u64) -> StorageOptions {
     }
 }
 
+/// Whether a peer must have a password, a ticket or a certificate.
+fn authenticates_peers(config: &ServerConfig) -> bool {
+    let tls = &config.tls;
+    let demands_tls = tls.with_servers && !tls.servers_may_choose;
+    config.logins.peers.demanded || (demands_tls && tls.servers.client_auth == ClientAuth::Need)
+}
+
 fn zab_config(config: &ServerConfig) -> zab::Config {
     zab::Config {
         me: config.my_sid.unwrap_or(Sid(0)),
         standalone: config.is_standalone(),
         joined: config.zkctl.joined.clone(),
         reconfig: config.reconfig_enabled,
+        admits_unlisted: config.zkctl.admit_unlisted_servers
+            || config.reconfig_enabled
+            || authenticates_peers(config),
         observer_master_port: config.observer_master_port,
         tick_ms: config.tick_ms.into(),
         init_limit: config.init_limit.into(),

@@ -210,8 +210,17 @@ pub enum Action {
     },
     /// The leadership transfer has failed, for this reason. This server stays leader.
     StaysLeader(String),
-    /// Warn that a server wanted to join with an id which another server has taken over.
-    KeptOut(Sid),
+    /// Warn that a server with this id was not allowed to join.
+    KeptOut(Sid, Exclusion),
     /// Write a line to the log.
     Note(String),
+}
+
+/// Why a server is kept out of the ensemble.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Exclusion {
+    /// Another server has taken over its id.
+    Replaced,
+    /// Its id is not in the member list.
+    Unlisted,
 }

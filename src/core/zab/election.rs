@@ -9,7 +9,7 @@
 
 mod copies;
 
-use super::members::Members;
+use super::members::{MemberLists, Members};
 use super::quorum::Majority;
 use super::votes::{
     Appointment, NO_VOTE, ReceivedVote, Vote, observes_by_its_own_list, votes_by_unnamed_list,
@@ -65,6 +65,8 @@ pub(super) struct Setup {
     pub(super) finalize_wait_ms: u64,
     /// Shortest and longest interval for repeating notifications, in milliseconds.
     pub(super) resend_ms: (u64, u64),
+    /// As in `Config`. The leader is taken to have the same setting.
+    pub(super) admits_unlisted: bool,
 }
 
 pub(super) struct ElectionCtx<'a> {
@@ -684,7 +686,8 @@ impl Election {
         }
         self.established.insert(from, received);
         let followers = Election::servers_agreeing(&self.established, &received);
-        if self.is_led(ctx.members, received.vote.leader, &followers)
+        if (self.is_led(ctx.members, received.vote.leader, &followers)
+            || self.keeps_voters_out(ctx.members, n))
             && self.is_confirmed(&self.established, &received)
         {
             self.round = n.round;
@@ -706,6 +709,15 @@ impl Election {
         members.believes_leader()
             || members.quorum().is_majority_of_any(followers)
             || heard.is_some_and(|h| h.is_majority_of_any(followers))
+    }
+
+    /// Whether the sender leads, and admits only some of our voters: the ensemble is growing by edits of zoo.cfg. That leader
+    /// may never have a majority by our list, and a server that waited for one would be missing in the rolling restart.
+    fn keeps_voters_out(&self, members: &Members, n: &Notification) -> bool {
+        let lacks_voter = |lists: MemberLists| members.quorum().voters().iter().any(|sid| !lists.names(*sid));
+        !self.setup.admits_unlisted
+            && n.state == PeerState::Leading
+            && MemberLists::from_text(&n.config).is_some_and(lacks_voter)
     }
 
     /// Whether these servers elect a leader. By lists that we have only heard of, they never elect us.

@@ -31,7 +31,7 @@ mod sync_plan;
 mod votes;
 
 pub use crate::failover::Failover;
-pub use action::{Action, Input, LearnerPort, Reloaded, Service, Ticket};
+pub use action::{Action, Exclusion, Input, LearnerPort, Reloaded, Service, Ticket};
 pub(crate) use buffers::{Inserts, SHARED_BYTES_MIN, TurnCapacity, TxnBlocks, shared_part};
 pub use disk_space::DiskSpace;
 pub(crate) use divergence::CommonTxn;
@@ -182,8 +182,12 @@ impl Zab {
 
     /// Nothing happens before `start`.
     pub fn new(config: Config, members: Members, recovered: Recovered) -> Zab {
-        let setup =
-            Setup { me: config.me, finalize_wait_ms: config.finalize_wait_ms, resend_ms: config.resend_ms };
+        let setup = Setup {
+            me: config.me,
+            finalize_wait_ms: config.finalize_wait_ms,
+            resend_ms: config.resend_ms,
+            admits_unlisted: config.admits_unlisted,
+        };
         Zab {
             shared: Shared::new(config, members, recovered),
             election: Election::new(setup),

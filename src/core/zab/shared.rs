@@ -26,6 +26,8 @@ pub struct Config {
     pub joined: BTreeMap<Sid, i64>,
     /// `reconfigEnabled`: a leader gives a version to a member list without one, and learners adopt it.
     pub reconfig: bool,
+    /// Whether a leader or an observer master admits a learner that is not in its member list.
+    pub admits_unlisted: bool,
     /// `observerMasterPort`: where followers let observers in, and where observers look for them.
     pub observer_master_port: Option<u16>,
     pub tick_ms: u64,

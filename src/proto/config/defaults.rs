@@ -242,6 +242,7 @@ pub(super) const KNOWN: &[&str] = &[
     "tickTime",
     "txnLogSizeLimitInKb",
     "zkctl.admin.webUi",
+    "zkctl.admitUnlistedServers",
     "zkctl.clientOutputMb",
     "zkctl.disk.hardMb",
     "zkctl.disk.softMb",

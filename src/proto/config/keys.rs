@@ -150,6 +150,7 @@ fn zkctl_key(z: &mut ZkctlSettings, s: &mut Setting<'_>) -> bool {
             let expected = "milliseconds, or 0 to disconnect clients as soon as an election starts";
             z.election_hold_ms = s.number(FROM_0, expected);
         }
+        "zkctl.admitUnlistedServers" => s.bool(&mut z.admit_unlisted_servers),
         "zkctl.keeperExtensions" => s.bool(&mut z.keeper_extensions),
         "zkctl.treeLimitMb" => z.tree_limit_mb = s.number(FROM_0, "megabytes, or 0 for no limit"),
         "zkctl.clientOutputMb" => z.client_output_mb = s.number(1..=MB_MAX, "megabytes, at least 1"),

@@ -65,6 +65,8 @@ pub enum KeyedSessions {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ZkctlSettings {
+    /// `zkctl.admitUnlistedServers`: whether a server that is not in the member list gets the database without authenticating.
+    pub admit_unlisted_servers: bool,
     /// `zkctl.disk.softMb`: free disk space below which a leader transfers leadership to a voter that has more. 0 turns
     /// this off; `None` leaves the threshold to the server.
     pub disk_soft_mb: Option<u64>,

@@ -2,6 +2,7 @@
 //!
 //! Deliberately absent: commands that change something. The admin server does not authenticate its clients.
 
+use super::anonymous::Anonymous;
 use super::answer::Answer;
 use super::connection::Https;
 use super::json::{Field, Json, fields};
@@ -21,7 +22,7 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
 use zkctl_core::server::{Listing, ProcessFacts};
-use zkctl_proto::config::{Observation, is_loopback, is_secret, text_of, without};
+use zkctl_proto::config::{ServerConfig, is_loopback, is_secret, text_of, without};
 use zkctl_proto::container::advice;
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::wire::measure::{self, Measure};
@@ -35,6 +36,7 @@ pub(crate) struct AdminServer {
     /// The path of its commands.
     url: String,
     inspector: Inspector,
+    anonymous: Anonymous,
     dirs: Directories,
     /// The text of zoo.cfg at the start, without secrets.
     zoo_cfg: String,
@@ -108,17 +110,19 @@ const REFUSED: &[&str] = &[
 impl AdminServer {
     /// Opens the port, if the configuration asks for it.
     pub(crate) fn start(
-        observation: &Observation,
+        config: &ServerConfig,
         inspector: &Inspector,
         dirs: &Directories,
         zoo_cfg: &Path,
         https: Option<Https>,
         page: WebUi,
     ) -> io::Result<()> {
+        let observation = &config.observation;
         let Some(place) = observation.admin() else { return Ok(()) };
         let server = AdminServer {
             url: observation.command_url().to_owned(),
             inspector: inspector.clone(),
+            anonymous: Anonymous::of(config),
             dirs: dirs.clone(),
             zoo_cfg: without(&text_of(fs::read(zoo_cfg)?), is_secret),
             page: observation.has_web_ui.then_some(page),
@@ -206,13 +210,16 @@ impl AdminServer {
         ])
     }
 
-    /// A listing as an object of lists.
+    /// A listing as an object of lists, without the paths that an anonymous client could not find.
     fn groups(&self, first: Listing) -> Json {
-        let inspector = self.inspector.clone();
+        let (inspector, anonymous) = (self.inspector.clone(), self.anonymous.clone());
         groups(sliced(first, move |listing| {
-            let (text, next) = inspector.look(move |server, now| server.list(now, listing))?;
-            let lines = text.lines().filter(|line| !line.is_empty()).map(str::to_owned);
-            Ok((lines.collect(), next.filter(Listing::is_grouped)))
+            let anonymous = anonymous.clone();
+            inspector.look(move |server, now| {
+                let (text, next) = server.list(now, listing);
+                let lines = known_lines(&text, |path| anonymous.may_know(server, path));
+                (lines, next.filter(Listing::is_grouped))
+            })
         }))
     }
 
@@ -333,6 +340,20 @@ where
         Some(items.into_iter().map(Some).collect())
     })
     .flatten()
+}
+
+/// The lines of a slice, except those with an unknown path. If that path is a key, its list goes with it.
+fn known_lines(slice: &str, is_known: impl Fn(&str) -> bool) -> Vec<String> {
+    let is_shown = |text: &str| !text.starts_with('/') || is_known(text);
+    let mut shows_group = true;
+    let lines = slice.lines().filter(|line| match line.strip_prefix('\t') {
+        Some(member) => shows_group && is_shown(member),
+        None => {
+            shows_group = is_shown(line);
+            shows_group && !line.is_empty()
+        }
+    });
+    lines.map(str::to_owned).collect()
 }
 
 /// Each line without a tab is a key, and the lines with a tab that follow are its list. Session ids become decimal.

@@ -1,5 +1,6 @@
 //! The admin port and the metrics port.
 
+mod anonymous;
 mod answer;
 mod commands;
 mod connection;
@@ -36,5 +37,5 @@ pub(super) fn start_all(
 ) -> io::Result<()> {
     MetricsPage::start(&config.observation, inspector, dirs)?;
     let page = WebUi::new(config, inspector, history, dirs.log.clone(), keys);
-    AdminServer::start(&config.observation, inspector, dirs, zoo_cfg, https, page)
+    AdminServer::start(config, inspector, dirs, zoo_cfg, https, page)
 }

@@ -3,6 +3,7 @@
 //! The admin port has no authentication, so the web UI shows only what an unauthenticated client may read, and changes
 //! nothing. What only the other hosts know is left out.
 
+use super::anonymous::Anonymous;
 use super::answer::Answer;
 use super::members::{self, EnsembleView};
 use crate::admin::history::History;
@@ -24,7 +25,7 @@ use std::time::{Duration, Instant};
 use zkctl_core::auth::{AuthRules, masked};
 use zkctl_core::server::{Listing, Server};
 use zkctl_core::tree::{Znode, path};
-use zkctl_proto::config::{ClientAuth, ServerConfig};
+use zkctl_proto::config::ServerConfig;
 use zkctl_proto::wire::acl::perms;
 use zkctl_proto::wire::words::Word;
 use zkctl_reports::changes::{CHANGES, last};
@@ -83,20 +84,12 @@ impl<T> Cached<T> {
 pub(crate) struct WebUi {
     inspector: Inspector,
     history: History,
-    rules: AuthRules,
-    /// Whether clients need no certificate.
-    is_open: bool,
+    anonymous: Anonymous,
     /// With which the other servers are asked, where clients must use TLS.
     keys: Option<Arc<Keys>>,
     log: PathBuf,
     status: Cached<Status>,
     sessions: Cached<Sessions>,
-}
-
-/// Whether anyone may list the znode that a path is in.
-fn may_know(server: &Server, rules: &AuthRules, of: &str) -> bool {
-    let parent = path::split(of).and_then(|(parent, _)| server.tree().find(parent));
-    parent.is_some_and(|parent| rules.allows(parent.acl(), perms::READ, &[]))
 }
 
 fn wanted<T: DeserializeOwned>(query: &str) -> Reply<T> {
@@ -116,14 +109,12 @@ impl WebUi {
         log: PathBuf,
         keys: Option<Arc<Keys>>,
     ) -> WebUi {
-        let is_plain = config.client.is_some();
         WebUi {
             inspector: inspector.clone(),
             history: history.clone(),
-            rules: AuthRules::of(config),
-            is_open: is_plain || config.tls.clients.client_auth != ClientAuth::Need,
+            anonymous: Anonymous::of(config),
             log,
-            keys: keys.filter(|_| !is_plain),
+            keys: keys.filter(|_| config.client.is_none()),
             status: Cached(Mutex::default()),
             sessions: Cached(Mutex::default()),
         }
@@ -199,11 +190,11 @@ impl WebUi {
         let paths: Vec<String> = paths.into_iter().collect();
         let mut known = BTreeSet::new();
         for some in paths.chunks(PATHS) {
-            let (rules, some) = (self.rules.clone(), some.to_vec());
+            let (anonymous, some) = (self.anonymous.clone(), some.to_vec());
             known.extend(self.inspector.look(move |server, _| {
                 let is_serving = server.srvr().is_some();
                 some.into_iter()
-                    .filter(|path| is_serving && may_know(server, &rules, path))
+                    .filter(|path| is_serving && anonymous.may_know(server, path))
                     .collect::<Vec<_>>()
             })?);
         }
@@ -231,7 +222,7 @@ impl WebUi {
             let mut sessions = Sessions::default();
             sessions.add(&name, &list(Word::Cons)?, &list(Word::Wchc)?, &list(Word::Dump)?);
             sessions.sort();
-            let known = if self.admit().is_ok() { self.known(sessions.paths())? } else { BTreeSet::new() };
+            let known = self.known(sessions.paths())?;
             sessions.keep_paths(&known);
             Ok(sessions)
         };
@@ -240,7 +231,7 @@ impl WebUi {
 
     /// Refuses to read znodes if clients must authenticate.
     fn admit(&self) -> Reply<()> {
-        if self.is_open && self.rules.admits(&[]) {
+        if self.anonymous.is_admitted {
             return Ok(());
         }
         let why = "These servers show znodes only to clients that have authenticated or have a certificate. \
@@ -255,7 +246,7 @@ impl WebUi {
         look: impl FnOnce(&Server, &AuthRules, Znode<'_>) -> T + Send + 'static,
     ) -> Reply<T> {
         self.admit()?;
-        let (rules, wanted) = (self.rules.clone(), path.to_owned());
+        let (rules, wanted) = (self.anonymous.rules.clone(), path.to_owned());
         let found = self.inspector.look(move |server, _| {
             server.srvr()?;
             let node = server.tree().find(&wanted);
@@ -295,7 +286,7 @@ impl WebUi {
         names.dedup();
         let chosen = wanted.choose(&names);
         let paths: Vec<String> = chosen.names.iter().map(|name| format!("{parent}/{name}")).collect();
-        let rules = self.rules.clone();
+        let rules = self.anonymous.rules.clone();
         let stats = self.inspector.look(move |server, _| {
             let stat = |path: &String| {
                 let node = server.tree().find(path)?;
@@ -315,7 +306,7 @@ impl WebUi {
         let mut search = Search::new(wanted);
         let mut is_over = false;
         while !is_over && Instant::now() < until {
-            let rules = self.rules.clone();
+            let rules = self.anonymous.rules.clone();
             (search, is_over) = self.inspector.look(move |server, _| {
                 let mut left = if server.srvr().is_some() { SEARCHED } else { 0 };
                 while left > 0 {

@@ -40,6 +40,7 @@ snapCount=1000
 snapSizeLimitInKb=-1
 preAllocSize=0
 zkctl.slowOperationMs=500
+zkctl.admitUnlistedServers=true
 ";
 
 /// The configuration of one of these members, which is standalone if it is the only one. A test changes what it needs.

@@ -11,7 +11,7 @@ use zkctl::wire::opcode::OpCode;
 use zkctl::wire::words::Mode;
 
 fn joins(name: &str, role: &str, mode: Mode) {
-    let mut ensemble = Ensemble::three(name, "");
+    let mut ensemble = Ensemble::three(name, "zkctl.admitUnlistedServers=true\n");
     let mut client = Client::connect(&ensemble.addresses(), 0);
     client.create("/before", b"");
     let new = ensemble.join_unlisted(role);
@@ -31,6 +31,44 @@ fn a_new_voter_learns_before_it_is_listed() {
 #[test]
 fn a_new_observer_learns_before_it_is_listed() {
     joins("new-observer", "observer", Mode::Observer);
+}
+
+/// As docs/operating/membership.md says: each zoo.cfg is edited just before its server restarts, the leader's last.
+#[test]
+fn three_servers_become_five_by_edits_and_a_rolling_restart() {
+    let mut ensemble = Ensemble::three("three-become-five", "");
+    let leader = ensemble.leader();
+    let mut client = Client::of(ensemble.servers[leader].address());
+    client.create("/data", b"");
+    let mut lines = String::new();
+    for _ in 0..2 {
+        let new = ensemble.join_unlisted("participant");
+        ensemble.servers[new].stop();
+        lines += &format!("{}\n", ensemble.servers[new].configuration().lines().last().unwrap());
+    }
+    let restart_with_lines = |server: &mut Server| {
+        let old = server.configuration();
+        let missing = lines.lines().filter(|line| !old.contains(line));
+        server.configure(&missing.fold(old.clone(), |text, line| text + line + "\n"));
+        server.start();
+    };
+    ensemble.servers[3..].iter_mut().for_each(restart_with_lines);
+    ensemble.servers[leader].wait_for_log("is not in this server's member list");
+    for follower in (0..3).filter(|index| *index != leader) {
+        ensemble.servers[follower].stop();
+        client.set("/data", b"the other two decide");
+        restart_with_lines(&mut ensemble.servers[follower]);
+        assert_eq!(ensemble.servers[follower].wait_serving(), Mode::Follower);
+    }
+    client.set("/data", b"last");
+    ensemble.servers[leader].stop();
+    restart_with_lines(&mut ensemble.servers[leader]);
+    ensemble.wait_serving();
+    for server in &ensemble.servers {
+        let mut client = Client::of(server.address());
+        client.sync();
+        assert_eq!(client.get("/data").0, b"last");
+    }
 }
 
 /// Three voters, not started: the first was a standalone server and has data, the others are new.

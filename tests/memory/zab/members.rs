@@ -20,6 +20,7 @@ pub(crate) struct Members {
     /// The voter whose vote has no weight.
     idle: Option<Sid>,
     syncs_max: SyncsMax,
+    admits_unlisted: bool,
 }
 
 impl Members {
@@ -32,6 +33,7 @@ impl Members {
             leader_silence_ms: None,
             idle: None,
             syncs_max: DEFAULTS.syncs_max,
+            admits_unlisted: true,
         }
     }
 
@@ -48,6 +50,11 @@ impl Members {
     /// A leader may wait for its disk for this long. The scripts have no pre-vote, which `sim/hiccups.rs` tests.
     pub(crate) fn with_leader_silence(self, ms: u64) -> Members {
         Members { leader_silence_ms: Some(ms), ..self }
+    }
+
+    /// Servers that are not in this list may not join.
+    pub(crate) fn closed(self) -> Members {
+        Members { admits_unlisted: false, ..self }
     }
 
     /// Observers learn from followers.
@@ -112,6 +119,7 @@ impl Members {
             standalone: false,
             joined: self.joined.clone(),
             reconfig: false,
+            admits_unlisted: self.admits_unlisted,
             observer_master_port: self.observer_master_port,
             tick_ms: INIT_MS / 10,
             init_limit: 10,

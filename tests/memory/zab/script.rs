@@ -688,7 +688,7 @@ impl Script {
                     eprintln!("{:>6} {sid}: waits for {missing:?}", self.now.0);
                     self.missed.push((sid, self.now, missing));
                 }
-                Action::KeptOut(_) | Action::StaysLeader(_) => {}
+                Action::KeptOut(..) | Action::StaysLeader(_) => {}
                 Action::Note(text) => eprintln!("{:>6} {sid}: {text}", self.now.0),
                 write => self.submit(sid, write),
             }

@@ -1,7 +1,7 @@
-//! A new server that the others' lists do not name yet: it is answered, it learns, it never counts.
+//! A new server that the others' lists do not name yet: it is answered, it learns if it is admitted, it never counts.
 
 use crate::members::Members;
-use crate::script::{INIT_MS, Script, ZK1, ZK2, ZK3, ZK4};
+use crate::script::{INIT_MS, Script, ZK1, ZK2, ZK3, ZK4, ZK5};
 
 fn three() -> Members {
     Members::voters(&[ZK1, ZK2, ZK3])
@@ -74,4 +74,52 @@ fn a_new_voters_vote_elects_nobody() {
     z.start(ZK2);
     z.live(INIT_MS);
     z.leads(ZK2, 2);
+}
+
+#[test]
+fn neither_a_leader_nor_an_observer_master_admits_it_by_default() {
+    for old in [three().closed(), three().closed().with_observer_masters()] {
+        let mut z = Script::established(&old, ZK3);
+        z.proposes(ZK3, "1:1");
+        z.run();
+        z.add(ZK4, &old.clone().observers(&[ZK4]));
+        z.start(ZK4);
+        z.live(2 * INIT_MS);
+        z.keeps(ZK4, "");
+        z.leads(ZK3, 1);
+
+        z.lists(ZK1, &old.clone().observers(&[ZK4]));
+        z.lists(ZK2, &old.clone().observers(&[ZK4]));
+        z.crash(ZK1);
+        z.crash(ZK2);
+        z.crash(ZK3);
+        z.start(ZK1);
+        z.start(ZK2);
+        z.live(2 * INIT_MS);
+        z.shows(ZK4, "1:1");
+    }
+}
+
+/// The new voters are kept out until the leader has restarted, so a restarted follower sees no majority of its longer list.
+#[test]
+fn an_ensemble_that_admits_nobody_grows_by_a_rolling_restart() {
+    for voters in [&[ZK1, ZK2, ZK3, ZK4][..], &[ZK1, ZK2, ZK3, ZK4, ZK5]] {
+        let grown = Members::voters(voters).closed();
+        let mut z = Script::established(&three().closed(), ZK3);
+        z.proposes(ZK3, "1:1");
+        z.run();
+        for new in &voters[3..] {
+            z.add(*new, &grown);
+            z.start(*new);
+        }
+        for old in [ZK1, ZK2, ZK3] {
+            z.leads(ZK3, 1);
+            z.crash(old);
+            z.lists(old, &grown);
+            z.live(2 * INIT_MS);
+            z.start(old);
+            z.live(2 * INIT_MS);
+        }
+        voters.iter().for_each(|sid| z.shows(*sid, "1:1"));
+    }
 }

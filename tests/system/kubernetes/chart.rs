@@ -73,6 +73,7 @@ fn the_server_reads_the_zoo_cfg_without_a_warning() {
                 objects.contains("mountPath: /etc/zkctl/kerberos") && objects.contains("secretName: \"k\"")
             );
         }
+        assert!(config.zkctl.admit_unlisted_servers, "a new pod joins before it is listed");
         assert!(!config.skip_acl && !config.reconfig_enabled && !config.standalone_enabled);
         assert_eq!((config.jute_max_buffer, config.client.is_some()), (4_000_000, values != EVERYTHING));
     }

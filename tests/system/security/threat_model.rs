@@ -48,9 +48,9 @@ fn create_protected(client: &mut Client, path: &str, flags: i32) {
 }
 
 /// The observer has a super user that the voters do not know. The leader believes the identities that an observer reports.
-fn join_as_observer(engine: Engine) {
+fn join_as_observer(engine: Engine, lines: &str) {
     let mut ensemble = Ensemble::start("threat-observer", |dir| {
-        let mut servers = three_servers(dir, "");
+        let mut servers = three_servers(dir, lines);
         servers.iter_mut().for_each(|server| server.engine = engine);
         servers
     });
@@ -76,14 +76,23 @@ fn join_as_observer(engine: Engine) {
 }
 
 #[test]
-fn an_unlisted_observer_reads_and_writes_protected_znodes() {
-    join_as_observer(Engine::Zkctl);
+fn an_unlisted_observer_is_kept_out() {
+    let mut ensemble = Ensemble::three("threat-unlisted", "");
+    let observer = ensemble.join_unlisted("observer");
+    let warning = ensemble.servers[ensemble.leader()].log().wait_for_line(&["id 4 is not allowed to join"]);
+    assert!(warning.contains("WARN") && warning.contains("zkctl.admitUnlistedServers=true"), "{warning}");
+    assert_eq!(ensemble.servers[observer].mode(), None);
+}
+
+#[test]
+fn an_admitted_observer_reads_and_writes_protected_znodes() {
+    join_as_observer(Engine::Zkctl, "zkctl.admitUnlistedServers=true\n");
 }
 
 #[test]
 #[ignore = "starts an ensemble with JVMs: make gate-slow"]
-fn an_unlisted_observer_does_the_same_in_an_apache_ensemble() {
-    join_as_observer(Engine::Apache39);
+fn apache_admits_every_observer() {
+    join_as_observer(Engine::Apache39, "");
 }
 
 fn with_http_ports(engine: Engine) -> Ensemble {
@@ -92,27 +101,31 @@ fn with_http_ports(engine: Engine) -> Ensemble {
     })
 }
 
-fn assert_admin_port_names_protected_znodes(server: &Server) {
-    const PATH: &str = "/protected/lock";
+/// Whether the admin port's lists name ephemeral and watched znodes that an anonymous client cannot find.
+fn admin_port_names_protected_znodes(server: &Server) -> bool {
+    const HIDDEN: [&str; 2] = ["/protected/lock", "/protected/open/lock"];
+    const VISIBLE: &str = "/lock";
     let mut bob = authenticated(server, BOB);
     create_protected(&mut bob, "/protected", PERSISTENT);
-    create_protected(&mut bob, PATH, EPHEMERAL);
-    let mut watch = Vec::new();
-    WatchedRequest { path: PATH, watch: true }.encode(&mut watch);
-    assert_eq!(bob.insist(OpCode::GetData, &watch).err, ErrorCode::OK);
-    let session = bob.get(PATH).1.ephemeral_owner.to_string();
+    bob.create("/protected/open", b"");
+    for path in [VISIBLE, HIDDEN[0], HIDDEN[1]] {
+        create_protected(&mut bob, path, EPHEMERAL);
+        let mut watch = Vec::new();
+        WatchedRequest { path, watch: true }.encode(&mut watch);
+        assert_eq!(bob.insist(OpCode::GetData, &watch).err, ErrorCode::OK);
+    }
+    let session = bob.get(VISIBLE).1.ephemeral_owner.to_string();
     let listing = Client::of(server.address()).insist(OpCode::GetChildren, &get_body("/protected"));
     assert_eq!(listing.err, ErrorCode::NOAUTH);
-
-    for command in ["dump", "wchc", "wchp"] {
-        let answer = ask(server, command).to_string();
-        assert!(
-            answer.contains(PATH) && answer.contains(&session) && !answer.contains(VALUE),
-            "{command}: {answer}"
-        );
-    }
     let page = metrics(server);
-    assert!(!page.contains(PATH) && !page.contains(VALUE), "{page}");
+    assert!(!page.contains(HIDDEN[0]) && !page.contains(VALUE), "{page}");
+
+    let answers = ["dump", "wchc", "wchp"].map(|command| ask(server, command).to_string());
+    for answer in &answers {
+        let names_visible = answer.contains(&format!("\"{VISIBLE}\""));
+        assert!(names_visible && answer.contains(&session) && !answer.contains(VALUE), "{answer}");
+    }
+    answers.iter().any(|answer| answer.contains("protected"))
 }
 
 /// Whether the admin port accepts a connection to an address of this machine other than 127.0.0.1.
@@ -135,10 +148,10 @@ fn assert_root_is_open_until_its_acl_is_set(server: &Server) {
 }
 
 #[test]
-fn the_admin_port_names_protected_znodes_and_listens_on_loopback() {
+fn the_admin_port_hides_protected_znodes_and_listens_on_loopback() {
     let ensemble = with_http_ports(Engine::Zkctl);
     let server = &ensemble.servers[0];
-    assert_admin_port_names_protected_znodes(server);
+    assert!(!admin_port_names_protected_znodes(server));
     assert!(!admin_port_listens_on_all(server));
     let status =
         |path: &str| get(port_of(server, "admin.serverPort"), &format!("/api/znode?path={path}")).unwrap().0;
@@ -155,7 +168,7 @@ fn the_root_is_open_until_its_acl_is_set() {
 fn apache_has_the_same_open_root_and_names_protected_znodes_on_all_addresses() {
     let ensemble = with_http_ports(Engine::Apache39);
     let server = &ensemble.servers[0];
-    assert_admin_port_names_protected_znodes(server);
+    assert!(admin_port_names_protected_znodes(server));
     assert!(admin_port_listens_on_all(server));
     assert_root_is_open_until_its_acl_is_set(server);
 }

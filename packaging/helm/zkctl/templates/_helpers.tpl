@@ -209,7 +209,7 @@ spec:
 
 {{/* zoo.cfg without members and directories, which the pod adds. */}}
 {{- define "zkctl.zooCfg" -}}
-{{- $own := dict "standaloneEnabled" false "reconfigEnabled" false "quorumListenOnAllIPs" false "electionPortBindRetry" 0 -}}
+{{- $own := dict "standaloneEnabled" false "reconfigEnabled" false "quorumListenOnAllIPs" false "electionPortBindRetry" 0 "zkctl.admitUnlistedServers" true -}}
 {{- if include "zkctl.hasPlaintext" . }}{{ $_ := set $own "clientPort" 2181 }}{{ end -}}
 {{- with .Values.tls }}{{ if .secretName -}}
   {{- $_ := set $own "secureClientPort" 2281 -}}

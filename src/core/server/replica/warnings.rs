@@ -2,19 +2,25 @@
 
 use super::Replica;
 use crate::server::common::{Action, Level, not_logged};
+use crate::zab::Exclusion;
 use zkctl_proto::config::Member;
 use zkctl_proto::format::files::UNTRUSTED;
 use zkctl_proto::ids::Sid;
 use zkctl_proto::time::Now;
 
 impl Replica {
-    pub(crate) fn warn_kept_out(&mut self, now: Now, sid: Sid, out: &mut Vec<Action>) {
+    pub(crate) fn warn_kept_out(&mut self, now: Now, sid: Sid, why: Exclusion, out: &mut Vec<Action>) {
         if let Some(more) = self.kept_out_warning.admit(now.mono) {
-            let text = format!(
-                "a server with id {sid} is not allowed to join: another server has taken over its id; \
-                 stop the old server on its host, and keep it from starting again{}",
-                not_logged(more)
-            );
+            let why = match why {
+                Exclusion::Replaced => {
+                    "another server has taken over its id; stop the old server on its host, and keep it from starting again"
+                }
+                Exclusion::Unlisted => {
+                    "it is not in this server's member list, and has not authenticated; add it to zoo.cfg and restart the \
+                     servers one by one, or set zkctl.admitUnlistedServers=true to give the database to any server that asks"
+                }
+            };
+            let text = format!("a server with id {sid} is not allowed to join: {why}{}", not_logged(more));
             out.push(Action::Log(Level::Warn, text));
         }
     }

@@ -191,7 +191,8 @@ fn election(me: i64) -> Among {
 fn election_of(voters: i64, me: i64) -> Among {
     let lines: String = (1..=voters).map(|n| format!("server.{n}=zk{n}:2182:2183\n")).collect();
     let members = Members::new(MemberList::from_dynamic_text("", &lines).unwrap());
-    let setup = Setup { me: Sid(me), finalize_wait_ms: 200, resend_ms: (200, 60_000) };
+    let setup =
+        Setup { me: Sid(me), finalize_wait_ms: 200, resend_ms: (200, 60_000), admits_unlisted: false };
     let mut election = Among { election: Election::new(setup), members };
     let own_state = OwnState { epoch: 1, zxid: 10 * me, is_new: false, copy: None, yields_ms: 0 };
     election.at(Millis(0), |election, ctx| election.begin(ctx, own_state));

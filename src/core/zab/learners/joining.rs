@@ -1,12 +1,12 @@
 //! How learners join a leader, and how far the leader trusts what they claim.
 //!
-//! Peers do not authenticate themselves: any host that reaches the quorum port can send a FOLLOWERINFO with the id of a
-//! voter. Such a claim alone never closes the link of a learner that answers, never ends the leader's epoch, and raises
-//! the next epoch by at most `EPOCH_CLAIM_MAX`. An attacker that speaks the whole protocol is not held back here.
+//! Unless peers authenticate, any host that reaches the quorum port can send a FOLLOWERINFO with the id of a member. Such a
+//! claim alone never closes the link of a learner that answers, never ends the leader's epoch, and raises the next epoch by
+//! at most `EPOCH_CLAIM_MAX`. An attacker that speaks the whole protocol in the name of an absent member is not held back here.
 
 use super::Learners;
 use crate::failover::Features;
-use crate::zab::action::Action;
+use crate::zab::action::{Action, Exclusion};
 use crate::zab::progress::{Kind, LearnerProgress, SidConflict, Stage};
 use crate::zab::shared::Ctx;
 use zkctl_proto::config::MemberList;
@@ -56,7 +56,12 @@ impl Learners {
         let known = ctx.shared.cfg.joined.get(&info.sid);
         if known.zip(info.joined).is_some_and(|(known, theirs)| theirs < *known) {
             self.drop(ctx, link, format!("another server has taken over id {}", info.sid));
-            ctx.out.push(Action::KeptOut(info.sid));
+            ctx.out.push(Action::KeptOut(info.sid, Exclusion::Replaced));
+            return false;
+        }
+        if !ctx.shared.cfg.admits_unlisted && !ctx.shared.members.lists().names(info.sid) {
+            self.drop(ctx, link, format!("server {} is not in the member list", info.sid));
+            ctx.out.push(Action::KeptOut(info.sid, Exclusion::Unlisted));
             return false;
         }
         let limit = ctx.shared.cfg.init_ms() + ctx.shared.cfg.sync_ms();
