@@ -30,7 +30,8 @@ fn an_earlier_release_does_not_vote_with_a_recorded_copy() {
         server.kill();
         server.engine = Before;
         server.start();
-        server.wait_for_log("a copy that may lack the server's last writes");
+        // 0.6.0 recognizes the copy itself. Earlier releases print the reason that is recorded beside it.
+        server.log().wait_for_line(&["this database", "a copy"]);
     }
     // Two voters elect a leader in a fraction of this time.
     let serves = || ensemble.servers[1..].iter().find_map(|server| server.mode());
