@@ -82,6 +82,17 @@ pub(crate) fn committed(file: &Path) -> Option<String> {
     repository.text(&["cat-file", "blob", &format!("HEAD:./{name}")], "").ok()
 }
 
+/// Whether git tracks the file as it is. A filter such as git-crypt or transcrypt stores it encrypted.
+pub(crate) fn tracks_in_plaintext(file: &Path) -> bool {
+    let Ok((repository, name)) = Repository::of(file) else { return false };
+    let ask = |arguments: &[&str]| repository.text(arguments, "").unwrap_or_default();
+    let is_encrypted = || {
+        let answer = ask(&["check-attr", "filter", "--", &name]);
+        answer.rsplit_once(": ").is_some_and(|(_, filter)| filter.contains("crypt"))
+    };
+    !ask(&["ls-files", "--", &format!(":(literal){name}")]).is_empty() && !is_encrypted()
+}
+
 /// The branch of the file's checkout, or the commit if HEAD is detached.
 pub(crate) fn branch(file: &Path) -> Option<String> {
     #[cfg(test)]

@@ -35,4 +35,9 @@ fn a_secret_that_git_would_add_gets_a_warning() {
     assert!(warns("render --to files") && !warns("render --to ignored"));
     git(&["add", "--force", "ignored/zk1/zoo.cfg"]);
     assert!(warns("render --to ignored"), "git commits the changes of a tracked file");
+
+    inventory(", ssl.keyStore.password: 'file:password'");
+    project.write("inventories/password", "tulip\n");
+    git(&["add", "inventories/password"]);
+    assert!(project.expect("check", 0).contains("git tracks "));
 }

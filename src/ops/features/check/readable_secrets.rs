@@ -1,4 +1,4 @@
-//! Warnings about keys and passwords that every user can read, on the hosts and on the operator's machine.
+//! Warnings about keys and passwords that every user can read, on the hosts and on the operator's machine, or that git tracks.
 //!
 //! A file's group may read it: a server reads its key through its group, and a team may share a checkout. A directory that others
 //! cannot enter protects the files below it.
@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 
 use crate::base::finding::Finding;
 use crate::base::support::keyed_lines;
+use crate::base::{durable, git};
 use crate::hosts::facts::NodeView;
 use crate::hosts::facts::named_files::named;
 use crate::hosts::transport::{Command, by_host};
@@ -113,12 +114,28 @@ const REPLACE: &str = "replace the secret if an untrusted user may have read it"
 
 /// The warnings about the files on this machine that an inventory names. Its references to secrets must not be resolved yet.
 pub(super) fn on_this_machine(ensemble: &Ensemble) -> Vec<Finding> {
-    let warning = |(path, holds): (PathBuf, String)| {
+    let files = local_files(ensemble);
+    let readable = |(path, holds): (&PathBuf, &String)| {
         let path = path.display().to_string();
         let what = format!("every user of this machine can read {path}, which holds {holds}");
         Finding::warning(what, format!("run `chmod o-rwx {}`; {REPLACE}", shell_words::quote(&path)))
     };
-    local_files(ensemble).into_iter().filter(|(path, _)| is_readable_by_all(path)).map(warning).collect()
+    let readable = files.iter().filter(|(path, _)| is_readable_by_all(path)).map(readable);
+    readable.chain(files.iter().filter_map(|(path, holds)| tracked(path, holds))).collect()
+}
+
+/// The warning if git tracks a file with a secret. The file may lie in another repository than the inventory.
+fn tracked(path: &Path, holds: &str) -> Option<Finding> {
+    let file = Some(durable::followed(path)).filter(|file| git::tracks_in_plaintext(file))?;
+    let (dir, name) = (file.parent()?.to_string_lossy(), file.file_name()?.to_string_lossy());
+    let command = shell_words::join(["git", "-C", &dir, "rm", "--cached", "--", &name]);
+    Some(Finding::warning(
+        format!("git tracks {}, which holds {holds}", file.display()),
+        format!(
+            "run `{command}`, and list the file in .gitignore; other checkouts then lose their copy. Earlier commits keep \
+             the secret, so {REPLACE}"
+        ),
+    ))
 }
 
 /// The files with secrets that an inventory names, with what each file holds.
@@ -236,6 +253,29 @@ mod tests {
         assert_eq!(contents(&found), ["Kerberos keys"]);
         let advice = found[0].fix.to_string();
         assert!(advice.starts_with("run `chgrp no") && advice.contains(" && chmod g+r,o-rwx /"), "{advice}");
+    }
+
+    #[test]
+    fn a_secret_that_git_tracks_is_reported_until_the_advice_is_followed() {
+        use crate::base::git::tests::git;
+        let attributes = (".gitattributes", "encrypted filter=git-crypt\n");
+        let dir =
+            open_directory(&[("my key", "a"), ("new", "b"), ("encrypted", "c"), ("target", "d"), attributes]);
+        set_mode(dir.path(), 0o700);
+        std::os::unix::fs::symlink("target", dir.path().join("link")).unwrap();
+        let text = "cluster: c\nconfig: { a: 'file:my key', b: 'file:new', c: 'file:encrypted', d: 'file:link' }\n\
+                    nodes: [{ name: a, id: 1, host: h }]\n";
+        let mut ensemble = parse("f", text, dir.path()).unwrap().0;
+        ensemble.file = dir.path().join("c.yaml");
+        assert_eq!(on_this_machine(&ensemble), [], "there is no repository");
+
+        for line in ["init -q", "add my* encrypted target", "commit -q -m secrets"] {
+            git(dir.path(), line);
+        }
+        let found = on_this_machine(&ensemble);
+        assert_eq!(contents(&found), ["the secret `d`", "the secret `a`"]);
+        follow(&found);
+        assert_eq!(on_this_machine(&ensemble), []);
     }
 
     #[test]
