@@ -265,7 +265,7 @@ impl Run for Bench {
             options.servers.push(server);
         } else if lacks_servers {
             let ask = |cluster: &str| Some(Question::plain(format!("Put cluster {cluster} under load?")));
-            match cli.servers(given, ask) {
+            match cli.servers(given, !identities.is_empty(), ask) {
                 Ok(_) if options.stop.load(Ordering::Relaxed) => {
                     return fail(&BenchError::Interrupted.to_string(), 130);
                 }

@@ -31,7 +31,7 @@ impl Target {
         let mut target = match named.or_else(|| own_server(cli, tls.is_some())?.parse().ok()) {
             Some(list) => Target { name: list.to_string(), list, tls, authentication, ports: None },
             None => {
-                let (ports, tls) = cli.servers(tls, |_| None)?;
+                let (ports, tls) = cli.servers(tls, !authentication.identities.is_empty(), |_| None)?;
                 authentication.sasl = flags.sasl.at(&ports, authentication.sasl)?.map(|(_, sasl)| sasl);
                 authentication.ensemble = Some(ensemble_check(&ports));
                 let list = ServerList { servers: ports.servers(), chroot: String::new() };

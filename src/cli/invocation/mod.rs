@@ -181,10 +181,11 @@ impl Invocation {
     }
 
     /// The client ports of the inventory's nodes and their TLS settings, unless the operator has `given` these.
-    /// `question` is asked about the cluster first.
+    /// `has_auth` says whether `--auth` would be sent there. `question` is asked about the cluster first.
     pub(crate) fn servers(
         &self,
         given: Option<Tls>,
+        has_auth: bool,
         question: impl Fn(&str) -> Option<Question>,
     ) -> Result<(ClientPorts, Option<Tls>), Failure> {
         let context = self.context(false)?;
@@ -199,7 +200,7 @@ impl Invocation {
         let reached = block_on(async {
             features::refuse_renamed_copy(&context, &inventory.ensemble).await?;
             let ports = ClientPorts::reach(&context, &inventory.ensemble).await;
-            let tls = if given.is_some() { given } else { ports.tls(&context).await? };
+            let tls = if given.is_some() { given } else { ports.tls(&context, has_auth).await? };
             Ok((ports, tls))
         });
         reached.unwrap_or_else(|error| Err(Failure::new(exit::FAILED, error.to_string())))

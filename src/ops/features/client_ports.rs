@@ -8,8 +8,9 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::own_servers::check_for;
-use crate::base::failure::Failure;
-use crate::features::certificates::{client_tls, own_tls};
+use crate::base::advice::{advice, zkctl};
+use crate::base::failure::{Failure, exit};
+use crate::features::certificates::{anonymous_tls, client_tls, own_tls};
 use crate::hosts::transport::Tunnel;
 use crate::inventory::kerberos::CLIENTS;
 use crate::inventory::{Connection, Ensemble, Node, is_wildcard};
@@ -123,27 +124,54 @@ impl ClientPorts {
         out
     }
 
-    /// The TLS settings for a client, whenever the inventory has `tls` or the servers require it. Where they only accept TLS and
-    /// it cannot be used, there is a warning.
-    pub async fn tls(&self, context: &Context) -> Result<Option<Tls>, Failure> {
-        let required = client_tls(&self.seen)?;
-        if required.is_some() || self.seen.tls.is_none() {
-            return Ok(required);
+    /// The TLS settings for a client, whenever the inventory has `tls` or the servers require it. Under `tls`, only a client
+    /// without `--auth` falls back to plaintext, while a server lacks TLS: anybody on the network can make a server look so.
+    pub async fn tls(&self, context: &Context, has_auth: bool) -> Result<Option<Tls>, Failure> {
+        let required = client_tls(&self.seen);
+        if self.seen.tls.is_none() || matches!(required, Ok(Some(_))) {
+            return required;
         }
+        if required.is_ok() && self.any_lacks_tls().await {
+            const WHY: &str = "the inventory has `tls`, but not all servers offer TLS";
+            if has_auth {
+                let next = advice!(
+                    "`{}` enables TLS; to send the credentials in plaintext, name the servers with --server",
+                    zkctl!("deploy")
+                );
+                return Err(Failure::new(exit::FAILED, format!("{WHY}, so --auth is not sent")).advise(next));
+            }
+            context.warning(format!("connecting without TLS: {WHY}; `zkctl deploy` enables it"));
+            return Ok(None);
+        }
+        let is_demanded = required.is_err() && self.seen.nodes.iter().any(Node::demands_certificates);
+        let lack = match required.and_then(|_| own_tls(&self.seen)) {
+            Ok(tls) => return Ok(tls),
+            Err(failure) => failure,
+        };
+        let why = match is_demanded {
+            true => "the servers require a client certificate".to_owned(),
+            false => match anonymous_tls(context, &self.seen).await {
+                Ok(tls) => return Ok(Some(tls)),
+                Err(why) => why,
+            },
+        };
+        let next = "pass the CA's certificate with --ca, and your own with --cert";
+        let next = match self.seen.makes_certificates() {
+            true => advice!(
+                "{next}. Once the cluster is deployed, an operator who has the CA's key makes both files with `{}`",
+                zkctl!("tls", "client", "NAME")
+            ),
+            false => next.to_owned().into(),
+        };
+        Err(Failure::new(lack.exit, format!("{}, and {why}", lack.what)).advise(next))
+    }
+
+    async fn any_lacks_tls(&self) -> bool {
         let mut tasks = JoinSet::new();
         for server in self.servers() {
             tasks.spawn(async move { mismatch(&server, true).await.is_some() });
         }
-        let why = if tasks.join_all().await.contains(&true) {
-            "not all servers offer TLS; `zkctl deploy` enables it".to_owned()
-        } else {
-            match own_tls(&self.seen) {
-                Ok(tls) => return Ok(tls),
-                Err(failure) => format!("{}; name a certificate with --ca and --cert", failure.what),
-            }
-        };
-        context.warning(format!("connecting without TLS, although the inventory has `tls`: {why}"));
-        Ok(None)
+        tasks.join_all().await.contains(&true)
     }
 }
 

@@ -37,6 +37,12 @@ impl Node {
         self.config.get("secureClientPort").is_some_and(|port| *port == self.client_port.to_string())
     }
 
+    /// Whether each client must present a certificate at its client port.
+    pub(crate) fn demands_certificates(&self) -> bool {
+        let is_needed = |value: &String| value.is_empty() || value.eq_ignore_ascii_case("need");
+        self.takes_only_tls() && self.config.get("ssl.clientAuth").is_none_or(is_needed)
+    }
+
     /// The TLS client port, if it is a separate one.
     pub(super) fn secure_client_port(&self) -> Option<u16> {
         let port = self.config.get("secureClientPort")?.parse().ok()?;

@@ -83,17 +83,21 @@ impl Servers {
         let (file, inventory) = context.inventory()?;
         let ports = ClientPorts::reach(context, &inventory.ensemble).await;
         login.sasl = user(&ports)?.map(|(name, sasl)| (Some(name), sasl));
+        let mut servers = ports.servers();
         if login.tls.is_none() {
-            // Without a certificate there is still much to see.
-            login.tls = ports.tls(context).await.unwrap_or_else(|failure| {
-                context.reporter.report(&Event::Warning(format!("znodes cannot be read: {failure}")));
-                None
-            });
+            match ports.tls(context, !login.identities.is_empty()).await {
+                Ok(tls) => login.tls = tls,
+                // There is still much to see without a session, which would send passwords in plaintext.
+                Err(failure) => {
+                    context.reporter.report(&Event::Warning(format!("znodes cannot be read: {failure}")));
+                    (servers, login) = (Vec::new(), Login::default());
+                }
+            }
         }
         let context = Context { argument: Some(file), ..context.reporting_only(|_| false) };
         Ok(Servers {
             name: inventory.ensemble.name.clone(),
-            tree: Tree::new(ports.servers(), Arc::new(login), Some(ensemble_check(&ports))),
+            tree: Tree::new(servers, Arc::new(login), Some(ensemble_check(&ports))),
             channel: Channel::Hosts(context, Arc::new(inventory.ensemble), ports.servers()),
             _ports: Some(ports),
         })

@@ -3,6 +3,7 @@
 pub(crate) mod direct;
 mod large_tree;
 mod load;
+mod missing_authority;
 mod realistic_tree;
 mod sasl_user;
 mod subtrees;

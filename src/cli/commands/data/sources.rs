@@ -209,7 +209,8 @@ impl Sides {
                     if inventory.is_none() {
                         let tls =
                             given.tls.clone().filter(|_| !locations.iter().any(Location::names_servers));
-                        inventory = Some(cli.servers(tls, |_| None)?);
+                        let has_auth = !first.credentials.is_empty() || !second_auth.is_empty();
+                        inventory = Some(cli.servers(tls, has_auth, |_| None)?);
                     }
                     let access = inventory.as_ref().map(|(ports, tls)| {
                         let user =

@@ -2,6 +2,7 @@
 //! clients; CA rotation and revocation.
 
 mod addresses;
+mod anonymous;
 pub(crate) mod authority;
 mod keyring;
 mod retired;
@@ -13,6 +14,7 @@ mod tests;
 mod trust;
 
 pub(crate) use addresses::{Addresses, check_upgrade, early_renewal};
+pub(crate) use anonymous::anonymous_tls;
 pub(crate) use retired::RetiredKeys;
 pub use revoke::revoke;
 pub use rotate::{RotateOptions, rotate};

@@ -17,7 +17,6 @@ use crate::base::clock::unix_seconds;
 use crate::base::failure::{Failure, exit};
 use crate::hosts::facts::NodeView;
 use crate::identity::Intent;
-use crate::inventory::Node;
 use crate::planner::releases::too_old;
 use crate::planner::step::CertificatePurpose;
 use crate::planner::{Plan, Step};
@@ -112,7 +111,7 @@ fn revocation<'a>(job: &'a Job<'a>, name: &str, survey: &Survey) -> Result<Revoc
              so check its spelling, since zkctl keeps no list of clients"
         ));
     }
-    if !survey.servers.iter().all(|server| demands_certificates(&server.node)) {
+    if !survey.servers.iter().all(|server| server.node.demands_certificates()) {
         let note = "the servers also accept clients without a certificate, so the revoked client loses only its x509 \
                     identity; to refuse its connections, set `tls: { clients: required }`";
         notes.push(note.into());
@@ -224,11 +223,6 @@ fn connections<'a>(server: &'a TlsNode, revoked: &'a RevokedNames) -> impl Itera
     shown
         .filter(|shown| revoked.get(&shown.subject).is_some_and(|until| shown.expires <= *until))
         .map(|shown| shown.subject.as_str())
-}
-
-fn demands_certificates(node: &Node) -> bool {
-    let is_needed = |value: &String| value.is_empty() || value.eq_ignore_ascii_case("need");
-    node.takes_only_tls() && node.config.get("ssl.clientAuth").is_none_or(is_needed)
 }
 
 /// The nodes that are not known to refuse the client, each with the reason.

@@ -47,9 +47,9 @@ fn the_readme_s_sequence_passes_with_a_sudo_password_behind_a_bastion() {
     assert!(!load.says("the figures include ssh").stderr.contains("without TLS"));
     the_web_ui_reads_znodes_and_outlasts_its_connections(&world);
 
-    // A colleague who lacks the CA's key is told.
+    // A colleague who lacks the CA's key gets its certificate from a host, also without sudo.
     let without_key = world.shell("rm inventories/prod-authority.pem && zkctl shell get /far").expect(0);
-    without_key.says("warning: connecting without TLS").says("here");
+    without_key.says("the CA's certificate is from zk1").says("here");
 }
 
 fn the_web_ui_reads_znodes_and_outlasts_its_connections(world: &SshHosts) {
