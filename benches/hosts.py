@@ -72,7 +72,7 @@ class Project:
             | {f"{kind}_port": next(ports) for kind in ("client", "quorum", "election")}
             for sid, address in enumerate(ADDRESSES, 1)
         ]
-        ssh = {"user": getpass.getuser(), "port": ssh_port, "key": str(keys / "key"), "known_hosts": str(keys / "known_hosts"), "connect_timeout": 30}
+        ssh = {"user": getpass.getuser(), "port": ssh_port, "key": str(keys / "key"), "known_hosts": str(keys / "known_hosts"), "host_keys": "accept-new", "connect_timeout": 30}
         inventory = {"cluster": "bench", "ssh": ssh, "service": {"manager": "process"}, "nodes": nodes}
         (directory / "inventories").mkdir(parents=True)
         (directory / "inventories/bench.yaml").write_text(json.dumps(inventory, indent=1))

@@ -148,7 +148,7 @@ pub struct Ssh {
     pub known_hosts: Option<PathBuf>,
     /// What to do about unknown host keys.
     pub host_keys: HostKeys,
-    /// Whether the inventory sets `host_keys`. If not, the default gives way to a stricter ssh configuration.
+    /// Whether the inventory sets `host_keys`. If not, a user's ssh that refuses an unknown host, or asks about it, does so for zkctl too.
     pub host_keys_set: bool,
     /// Jump hosts, in order.
     pub jump: Vec<String>,

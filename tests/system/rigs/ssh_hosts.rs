@@ -111,6 +111,9 @@ impl SshHosts {
         raise_priority();
         let dir = fresh_dir("hosts");
         fs::create_dir(dir.join("ssh")).unwrap();
+        // zkctl then records the hosts' keys unasked, and still refuses a changed one. OpenSSH 7.4 has no `accept-new`.
+        let system = fs::read_to_string("/etc/ssh/ssh_config").unwrap();
+        fs::write(dir.join("system_ssh_config"), format!("StrictHostKeyChecking no\n{system}")).unwrap();
         fs::create_dir(dir.join("bin")).unwrap();
         std::os::unix::fs::symlink(program(), dir.join("bin/zkctl")).unwrap();
         let prefix = format!("{PREFIX}-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
@@ -490,7 +493,8 @@ impl Operator for SshHosts {
     }
 
     fn operator_command(&self, words: &[&str]) -> Command {
-        let script = "mount --make-rprivate / && mount --bind \"$1\" /root/.ssh && cd \"$2\" && shift 2 && exec \"$@\"";
+        let script = "mount --make-rprivate / && mount --bind \"$1\" /root/.ssh && cd \"$2\" && shift 2 &&
+            mount --bind system_ssh_config /etc/ssh/ssh_config && exec \"$@\"";
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &self.operator(), "unshare", "-m", "--", "sh", "-c", script, "sh"]);
         command.args([&self.path("ssh"), &self.path("")]);

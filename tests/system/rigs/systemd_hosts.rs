@@ -21,13 +21,14 @@ const PREFIX: &str = "zkctl-booted-";
 const CGROUPS: [&str; 3] = ["/sys/fs/cgroup", "/sys/fs/cgroup/systemd", "/sys/fs/cgroup/unified"];
 static WORLDS: AtomicU32 = AtomicU32::new(0);
 
-/// The operator's home directory is a fresh one, with the key that all hosts accept.
+/// The operator's home directory is a fresh one, with the key that all hosts accept. zkctl records the hosts' keys unasked.
 const OPERATOR: &str = r#"
 mount -t tmpfs operator /mnt && mkdir /mnt/up /mnt/work
 mount -t overlay overlay -o lowerdir=/root,upperdir=/mnt/up,workdir=/mnt/work /root
 rm -rf /root/.ssh && mkdir -m 700 /root/.ssh
 ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
 cp /root/.ssh/id_ed25519.pub "$1/key"
+echo 'StrictHostKeyChecking no' >/root/.ssh/config
 ip link add br0 type bridge && ip addr add 192.168.10.1/24 dev br0 && ip link set br0 up
 "#;
 

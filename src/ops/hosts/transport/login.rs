@@ -145,13 +145,15 @@ pub(super) async fn log_in(
             log: LoginLog::default(),
             attempt: None,
             has_asked_for_password: false,
+            has_asked_about_key: false,
             was_signalled: false,
         };
         let why = match login.run(&mut turn).await {
             Ok(master) => return Ok(master),
             Err(why) => why,
         };
-        let Login { log, has_asked_for_password, was_signalled, .. } = login;
+        let Login { log, has_asked_for_password, has_asked_about_key, was_signalled, .. } = login;
+        let has_declined_key = has_asked_about_key && log.has("Host key verification failed");
         if log.unknown_host().is_some() && settings.admit_new(&log.host) {
             continue;
         }
@@ -162,7 +164,8 @@ pub(super) async fn log_in(
             continue;
         }
         let at_gate = turn.as_ref().filter(|_| log.has_dialed).map(|(gate, _)| &gate.failure);
-        if has_asked_for_password && !log.host.is_empty() {
+        // The operator is asked neither for a password nor about a host key again.
+        if (has_asked_for_password && !log.host.is_empty()) || has_declined_key {
             at_gate.unwrap_or(&refusal).set(&why, None);
         } else if log.is_denied() {
             at_gate.unwrap_or(&refusal).set(&why, Some(DENIAL_RETRY_DELAY));
@@ -188,6 +191,8 @@ struct Login<'a> {
     attempt: Option<Attempt>,
     /// Whether the host that is being logged in to has asked.
     has_asked_for_password: bool,
+    /// Whether ssh has asked about the key of the host that is being logged in to.
+    has_asked_about_key: bool,
     /// Whether ssh was terminated before it began, as by a Ctrl-C that reached it in zkctl's process group.
     was_signalled: bool,
 }
@@ -300,7 +305,7 @@ impl Login<'_> {
         let has_advanced = self.log.read(&String::from_utf8_lossy(line));
         if self.log.passed > passed {
             self.attempt.take().into_iter().for_each(Attempt::accepted);
-            self.has_asked_for_password = false;
+            (self.has_asked_for_password, self.has_asked_about_key) = (false, false);
         }
         if self.log.passed > 0 || self.log.shares_master {
             turn.take().into_iter().for_each(|(gate, _)| gate.open());
@@ -316,7 +321,12 @@ impl Login<'_> {
             return Ok(());
         }
         let (user, host) = (self.log.user.clone(), self.log.host.clone());
-        let topic = topic(&prompt.text, &self.log, &self.settings.host.host);
+        // After an answer such as `y`, ssh asks about the same host key in other words.
+        let is_repeated = !self.log.server_prompts && prompt.text.starts_with("Please type 'yes'");
+        let topic = match &self.attempt {
+            Some(attempt) if is_repeated => Some(attempt.topic.clone()),
+            _ => topic(&prompt.text, &self.log, &self.settings.host.host),
+        };
         // ssh repeats a prompt after a wrong answer, so another prompt confirms the last one.
         if let Some(attempt) = self.attempt.take_if(|attempt| Some(&attempt.topic) != topic.as_ref())
             && !attempt.is_last_try()
@@ -331,11 +341,13 @@ impl Login<'_> {
             None if prompt.text.starts_with('(') => prompt.text.clone(),
             None => format!("({user}@{host}) {}", prompt.text),
         };
+        let is_about_key = is_local && text.contains("(yes/no");
+        self.has_asked_about_key |= is_about_key;
         let answer = match topic {
             Some(topic) => {
                 let attempt =
                     self.attempt.get_or_insert_with(|| self.client.memory.keyring.attempt(topic, &host));
-                attempt.next(terminal, &text, is_local && text.contains("(yes/no")).await
+                attempt.next(terminal, &text, is_about_key).await
             }
             None => terminal.ask(&text, false).await,
         };
@@ -345,7 +357,7 @@ impl Login<'_> {
                 return Err(format!("the login was refused: no valid password was given for {user}@{host}"));
             }
         }
-        // Without a passphrase, ssh goes on to the next key.
+        // Without a passphrase, ssh goes on to the next key. Without a `yes`, it refuses an unknown host.
         prompt.answer(&answer.unwrap_or_default()).await;
         Ok(())
     }
@@ -371,7 +383,7 @@ fn topic(prompt: &str, log: &LoginLog, target: &str) -> Option<Topic> {
         let jump = Some(log.host.clone()).filter(|host| host != target);
         return Some(Topic::Login { user: log.user.clone(), jump });
     }
-    let local = ["Enter passphrase for ", "Enter PIN for ", "The authenticity of host "];
+    let local = ["Enter passphrase for ", "Enter PIN for ", "The authenticity of host ", "Warning: the "];
     (!log.server_prompts && local.iter().any(|start| prompt.starts_with(start)))
         .then(|| Topic::Local(prompt.to_owned()))
 }

@@ -34,7 +34,8 @@ pub(super) struct Hop {
     pub(super) user: String,
     /// Its ProxyJump or ProxyCommand.
     pub(super) proxy: Option<Proxy>,
-    policy: HostKeys,
+    /// `None` if ssh asks about an unknown key. Without a terminal, `BatchMode` makes it refuse the host.
+    policy: Option<HostKeys>,
     /// Whether an ssh without `accept-new` has found it unknown, so that the next attempt may record its key.
     is_new: bool,
 }
@@ -83,13 +84,14 @@ impl<'a> Settings<'a> {
     /// only for a host that it has found unknown. Returns whether `host` is such a one, and worth another attempt.
     pub(super) fn admit_new(&mut self, host: &str) -> bool {
         let mut hops = self.jumps.iter_mut().chain([&mut self.host]);
-        let hop = hops.find(|hop| hop.host == host && hop.policy == HostKeys::AcceptNew && !hop.is_new);
+        let hop = hops.find(|hop| hop.host == host && hop.policy == Some(HostKeys::AcceptNew) && !hop.is_new);
         !self.has_accept_new && hop.map(|hop| hop.is_new = true).is_some()
     }
 
     /// The value for `StrictHostKeyChecking`.
     fn checking(&self, hop: &Hop) -> &'static str {
-        match hop.policy {
+        let Some(policy) = hop.policy else { return "ask" };
+        match policy {
             HostKeys::AcceptNew if self.has_accept_new => "accept-new",
             HostKeys::AcceptNew if hop.is_new => "no",
             HostKeys::AcceptNew | HostKeys::Strict => "yes",
@@ -168,21 +170,21 @@ impl Hop {
 }
 
 /// The policy for a host whose `StrictHostKeyChecking` is `own` in the user's configuration, and a warning if it is weaker.
-fn policy(ssh: &Ssh, own: &str) -> (HostKeys, Option<String>) {
+fn policy(ssh: &Ssh, own: &str) -> (Option<HostKeys>, Option<String>) {
     let (own, word) = match own {
         "true" | "yes" => (HostKeys::Strict, "yes"),
         "false" | "no" | "off" => (HostKeys::Off, "no"),
         word => (HostKeys::AcceptNew, word),
     };
     if !ssh.host_keys_set && ssh.host_keys == HostKeys::AcceptNew {
-        return (own.min(HostKeys::AcceptNew), None);
+        return ((word != "ask").then_some(own.min(HostKeys::AcceptNew)), None);
     }
     let given = if ssh.host_keys == HostKeys::Off { "off" } else { "accept-new" };
     let warning = format!(
         "`ssh.host_keys: {given}` in the inventory is weaker than `StrictHostKeyChecking {word}` in your ssh configuration, \
          and overrides it; remove ssh.host_keys to keep the stricter check"
     );
-    (ssh.host_keys, (ssh.host_keys > own).then_some(warning))
+    (Some(ssh.host_keys), (ssh.host_keys > own).then_some(warning))
 }
 
 /// Runs `ssh -G`, which prints the settings for a destination and does not connect.
@@ -313,15 +315,16 @@ mod tests {
     fn only_the_inventory_weakens_host_key_checking_and_then_with_a_warning() {
         use HostKeys::{AcceptNew, Off, Strict};
         for (given, own, expected, warns) in [
-            (None, "true", Strict, false),
-            (None, "yes", Strict, false),
-            (None, "ask", AcceptNew, false),
-            (None, "false", AcceptNew, false),
-            (Some(Strict), "false", Strict, false),
-            (Some(AcceptNew), "true", AcceptNew, true),
-            (Some(AcceptNew), "ask", AcceptNew, false),
-            (Some(Off), "accept-new", Off, true),
-            (Some(Off), "false", Off, false),
+            (None, "true", Some(Strict), false),
+            (None, "yes", Some(Strict), false),
+            (None, "ask", None, false),
+            (None, "accept-new", Some(AcceptNew), false),
+            (None, "false", Some(AcceptNew), false),
+            (Some(Strict), "false", Some(Strict), false),
+            (Some(AcceptNew), "true", Some(AcceptNew), true),
+            (Some(AcceptNew), "ask", Some(AcceptNew), false),
+            (Some(Off), "accept-new", Some(Off), true),
+            (Some(Off), "false", Some(Off), false),
         ] {
             let ssh = Ssh {
                 host_keys: given.unwrap_or_default(),

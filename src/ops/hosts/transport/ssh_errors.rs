@@ -112,8 +112,16 @@ impl FailedLogin<'_> {
         if log.has("REVOKED HOST KEY") {
             return format!("{whose} is marked as revoked in known_hosts. Nothing was sent");
         }
-        let or_setting = if is_users_own { "" } else { ", or set ssh.host_keys: accept-new" };
-        format!("{whose} is not known; verify it and add it to known_hosts{or_setting}")
+        // With strict checking ssh names the unknown host, and does not ask at a terminal either.
+        let would_ask = !self.can_ask && log.unknown_host().is_none();
+        let asks = if would_ask { ", and zkctl asks about it only at a terminal" } else { "" };
+        let settings = if is_users_own {
+            ""
+        } else {
+            ", or to a file that `ssh.known_hosts` names. With `ssh.host_keys: accept-new`, zkctl trusts the first key \
+             that it is shown"
+        };
+        format!("{whose} is not known{asks}; verify the key and add it to known_hosts{settings}")
     }
 }
 

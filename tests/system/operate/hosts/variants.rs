@@ -86,6 +86,9 @@ const RESTORES: Step = Run(
 );
 
 const STRICT: Step = Client("Host *\n  StrictHostKeyChecking yes\n");
+/// ssh's own default.
+const ASKS: Step = Client("StrictHostKeyChecking ask\n");
+const KEY_PROMPT: &str = "continue connecting (yes/no";
 const UNKNOWN: Step = Run("zkctl exec -- true", 4, &["its host key is not known"]);
 const CHANGED: Step = Run("zkctl exec -- echo reached", 4, &["its host key has CHANGED", "!reached"]);
 const LOCK_KEY: Step = Run("ssh-keygen -q -p -a 1 -N 'open sesame' -f ssh/id_ed25519", 0, &[]);
@@ -355,6 +358,46 @@ const VARIANTS: &[Variant] = &[
         ..SUDOER
     },
     Variant {
+        name: "host keys: where ssh would ask, zkctl asks at a terminal and refuses without one",
+        steps: &[
+            ASKS,
+            Run(
+                "zkctl deploy --yes",
+                4,
+                &["only at a terminal", "`ssh.known_hosts`", "`ssh.host_keys: accept-new`"],
+            ),
+            Typed("zkctl deploy --yes", &[(KEY_PROMPT, "no")], 4, &["SHA256:", "its host key is not known;"]),
+            Typed("zkctl status", &[(KEY_PROMPT, "")], 4, &["its host key is not known;"]),
+            Run("test ! -s ssh/known_hosts", 0, &[]),
+            Host("test ! -e /data/server"),
+            Typed("zkctl exec -- id -un", &[(KEY_PROMPT, "y"), (KEY_PROMPT, "yes")], 0, &["zk1: deploy"]),
+            WORKS,
+            // Both remedies of the refusal work.
+            Run("mv ssh/known_hosts inventories", 0, &[]),
+            Ssh("known_hosts: known_hosts"),
+            WORKS,
+            Ssh("host_keys: accept-new"),
+            WORKS,
+            Ssh(""),
+            NewHostKey,
+            Typed("zkctl exec -- true", &[], 4, &["its host key has CHANGED"]),
+        ],
+        ..PLAIN
+    },
+    Variant {
+        name: "host keys: a jump host is asked about once, and so is each host behind it",
+        hosts: 2,
+        ssh: "jump: deploy@192.168.10.127",
+        inventory: SECOND,
+        steps: &[
+            ASKS,
+            Run("zkctl exec -- true", 4, &["is not known, and zkctl asks"]),
+            Typed("zkctl exec -- true", &[(KEY_PROMPT, "no")], 4, &["is not known;"]),
+            Typed("zkctl exec -- id -un", &[(KEY_PROMPT, "yes"); 2], 0, &["zk1: deploy", "zk2: deploy"]),
+        ],
+        ..PLAIN
+    },
+    Variant {
         name: "host keys: the user's strict checking stands, unless the inventory overrides it",
         steps: &[
             STRICT,
@@ -471,7 +514,7 @@ const VARIANTS: &[Variant] = &[
         steps: &[
             Client("IgnoreUnknown ForkAfterAuthentication\nForkAfterAuthentication yes\n"),
             WORKS,
-            Client("Host 192.168.10.126\n  ProxyJump deploy@192.168.10.127\n"),
+            Client("StrictHostKeyChecking ask\nHost 192.168.10.126\n  ProxyJump deploy@192.168.10.127\n"),
             Run("zkctl exec -- true", 4, &["the host key of 192.168.10.127 is not known", "!ssh.host_keys"]),
             Run("echo 192.168.10.127 $(cat zk2.key.pub) >>ssh/known_hosts", 0, &[]),
             WORKS,
