@@ -3,14 +3,16 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use rustix::io::Errno;
 
 use super::durable;
-use super::trust::{is_administrator, name_of};
+use super::trust::{ACL_ATTRIBUTES, is_administrator, name_of};
 use super::walk::{Entry, Walk};
+
+const DIRECTORY_MODE: u32 = 0o755;
 
 fn safe_walk(path: &Path) -> io::Result<Walk> {
     let walk = Walk::along(path)?;
@@ -41,15 +43,31 @@ pub(crate) fn create_dir(path: impl AsRef<Path>) -> io::Result<Entry> {
         return Err(Errno::EXIST.into());
     }
     for name in missing.iter().rev() {
-        match fs::create_dir(last.path().join(name)) {
+        let is_new = match fs::DirBuilder::new().mode(DIRECTORY_MODE).create(last.path().join(name)) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
-            _ => last = last.child(name)?,
-        }
-        if last.meta.is_symlink() {
+            created => created.is_ok(),
+        };
+        last = last.child(name)?;
+        if !last.meta.is_dir() {
             break;
+        }
+        if is_new {
+            drop_inherited_acl(&last)?;
         }
     }
     if last.meta.is_dir() { Ok(last) } else { Err(Errno::EXIST.into()) }
+}
+
+/// A default ACL replaces the umask, so it would let other users write to whatever is created below the directory.
+fn drop_inherited_acl(directory: &Entry) -> io::Result<()> {
+    let [default, access] = ACL_ATTRIBUTES;
+    if rustix::fs::getxattr(directory.path(), default, &mut [0u8; 0]).is_err() {
+        return Ok(());
+    }
+    rustix::fs::removexattr(directory.path(), default)?;
+    // A default ACL that names nobody gives only a mode.
+    let _ = rustix::fs::removexattr(directory.path(), access);
+    fs::set_permissions(directory.path(), fs::Permissions::from_mode(DIRECTORY_MODE))
 }
 
 /// A name in an open directory. What has that name may be a link, so it is only fit for calls that follow none.

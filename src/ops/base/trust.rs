@@ -7,9 +7,17 @@ use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::OFlags;
+use rustix::io::Errno;
 use uzers::os::unix::GroupExt as _;
 
 use super::walk::Walk;
+
+/// The extended attributes with a directory's default ACL, and with an entry's own.
+pub(super) const ACL_ATTRIBUTES: [&str; 2] = ["system.posix_acl_default", "system.posix_acl_access"];
+#[cfg(target_os = "macos")]
+const NO_ATTRIBUTE: Errno = Errno::NOATTR;
+#[cfg(not(target_os = "macos"))]
+const NO_ATTRIBUTE: Errno = Errno::NODATA;
 
 /// Whether a user is root, or the one who has logged in. In a user namespace, root's files have the uid of the owner of `/`.
 pub(crate) fn is_administrator(uid: u32) -> bool {
@@ -42,15 +50,18 @@ pub(crate) fn is_protected(path: impl AsRef<Path>) -> bool {
 }
 
 fn is_open_to_others(path: &Path, meta: &Metadata) -> bool {
-    let has = |attribute| rustix::fs::getxattr(path, attribute, &mut [0u8; 0]).is_ok();
-    let has_acl = || has("system.posix_acl_access") || has("system.posix_acl_default");
+    let may_have = |attribute| {
+        let found = rustix::fs::getxattr(path, attribute, &mut [0u8; 0]);
+        !matches!(found, Err(NO_ATTRIBUTE | Errno::NOTSUP))
+    };
+    let has_acl = || ACL_ATTRIBUTES.into_iter().any(may_have);
     meta.mode() & 0o002 != 0 || (meta.mode() & 0o020 != 0 && (has_acl() || !is_private_group(meta.gid())))
 }
 
 /// Whether a group has only administrators as members. With umask 002, a user's private group may write to all that user's files.
 fn is_private_group(gid: u32) -> bool {
     let Some(group) = uzers::get_group_by_gid(gid) else { return false };
-    let accounts = fs::read_to_string("/etc/passwd").unwrap_or_default();
+    let Ok(accounts) = fs::read_to_string("/etc/passwd") else { return false };
     let by_primary_group = accounts.lines().filter_map(|line| {
         let fields: Vec<&str> = line.split(':').collect();
         (fields.get(3)?.parse() == Ok(gid)).then(|| fields[0].as_ref())

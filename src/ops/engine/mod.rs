@@ -4,6 +4,7 @@
 //! compare engines, except where the engine itself is the subject: detecting it, and `migrate`.
 
 mod apache;
+mod command_line;
 mod launch_files;
 mod zkctl;
 
@@ -18,7 +19,8 @@ pub(crate) use apache::{
     APACHE_RELEASE, ARCHIVE, INCOMPLETE, JVM_OPTIONS, base_of, is_side_log, release_in_name, release_numbers,
     script_of,
 };
-pub(crate) use launch_files::{files_of_command, files_of_program};
+pub(crate) use command_line::{Program, programs_of_command};
+pub(crate) use launch_files::files_of_program;
 
 /// The comment above the JVM properties in a java.env that `deploy` writes.
 pub(crate) const JAVA_ENV_HEADING: &str = "# Settings that Apache ZooKeeper does not read from zoo.cfg.";

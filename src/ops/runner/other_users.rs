@@ -120,6 +120,7 @@ fn judge(view: &NodeView, work: &Work, found: &OtherUsers, extent: Extent) -> Ve
         report(link(found, &found.links_of_installation), work.installs || work.changes_files);
     }
     report(needs_root(found, paths), work.starts);
+    report(unknown_program(found), false);
     if found.untrusted_files.is_empty() && found.needs_root.is_empty() {
         report(weak_spots(found, paths), false);
     }
@@ -161,6 +162,18 @@ fn needs_root(found: &OtherUsers, paths: &Paths) -> Option<Finding> {
             "other users can change {path}, so zkctl runs it as {account} and not as root, but it uses su, runuser or systemctl"
         ),
         format!("run `{}` on the host, or let `service` name a script of root's", protection(found, paths)),
+    ))
+}
+
+fn unknown_program(found: &OtherUsers) -> Option<Finding> {
+    let word = found.unknown_programs.first()?;
+    let effect = match found.runs_as.as_str() {
+        "root" => "root runs that command only to start the server".to_owned(),
+        account => format!("that command runs as {account} and not as root"),
+    };
+    Some(Finding::warning(
+        format!("zkctl cannot tell which file `{word}` in a `service` command is, so {effect}"),
+        "name the program by its absolute path in the inventory",
     ))
 }
 

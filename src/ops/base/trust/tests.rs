@@ -19,6 +19,7 @@ const FILES: &str = r#"
     [ "$(id -u)" = 0 ] || exit 0
     directory 755 as-root && cd as-root
     directory 775 own-group; directory 775 other-group; chgrp 4002 other-group
+    directory 775 acl; directory 755 default-acl
     directory 755 account; directory 755 untrusted
     ln -s file account/inward; ln -s ../../closed/file account/outward; ln -s ../../closed/file untrusted/outward
     ln -s untrusted/file to-untrusted
@@ -48,6 +49,8 @@ const CASES: &[(&str, &str)] = &[
     ("to-line-break/missing", ""),
     ("as-root/own-group/file", "protected record writes"),
     ("as-root/other-group/file", "record writes"),
+    ("as-root/acl/file", "record writes"),
+    ("as-root/default-acl/file", "protected record writes"),
     ("as-root/account/file", "record writes"),
     ("as-root/account/inward", "record writes"),
     ("as-root/account/outward", "record"),
@@ -55,6 +58,24 @@ const CASES: &[(&str, &str)] = &[
     ("as-root/untrusted/outward", ""),
     ("as-root/to-untrusted", "writes"),
 ];
+
+/// Gives the uid 4002 all permissions, as `setfacl -m u:4002:rwx` does.
+fn open_by_acl(path: &Path, attribute: &str) {
+    // Tag and permissions of the owner, a user, the group, the mask and others.
+    let entries = [(1u16, 7u16), (2, 7), (4, 5), (0x10, 7), (0x20, 5)];
+    let entry = |(tag, perms): (u16, u16)| [&tag.to_le_bytes()[..], &perms.to_le_bytes(), &4002u32.to_le_bytes()].concat();
+    let value = [2u32.to_le_bytes().to_vec(), entries.map(entry).concat()].concat();
+    rustix::fs::setxattr(path, attribute, &value, rustix::fs::XattrFlags::empty()).unwrap();
+}
+
+/// The command on a host that has only BusyBox. `None` if that is not installed.
+fn under_busybox(mut command: Command, place: &Path) -> Option<Command> {
+    const INSTALL: &str = r#"[ -d "$1" ] || { b=$(command -v busybox) && mkdir "$1" && "$b" --install -s "$1"; }"#;
+    let bin = place.join("busybox").display().to_string();
+    run_here(&Command::script(INSTALL, [&bin])).into_text().ok()?;
+    command.words.splice(..0, ["env".to_owned(), format!("PATH={bin}")]);
+    Some(command)
+}
 
 #[test]
 fn scripts_and_the_agent_have_the_same_rule() {
@@ -67,10 +88,20 @@ fn scripts_and_the_agent_have_the_same_rule() {
     let place = crate::base::scratch::dir("trust");
     run_here(&Command::script(FILES, [place.display().to_string()])).into_text().unwrap();
     let is_root = rustix::process::geteuid().is_root();
+    if is_root {
+        open_by_acl(&place.join("as-root/default-acl"), ACL_ATTRIBUTES[0]);
+        open_by_acl(&place.join("as-root/acl"), ACL_ATTRIBUTES[1]);
+    }
     for (name, expected) in CASES.iter().filter(|(name, _)| is_root || !name.starts_with("as-root")) {
         let path = place.join(name);
-        let by_script = run_here(&Command::host_script(VERDICTS, [path.display().to_string()])).into_text();
-        assert_eq!(by_script.unwrap().trim().replace('\n', " "), *expected, "the script, for {name:?}");
+        let script = || Command::host_script(VERDICTS, [path.display().to_string()]);
+        let verdicts = |script: Command| run_here(&script).into_text().unwrap().trim().replace('\n', " ");
+        assert_eq!(verdicts(script()), *expected, "the script, for {name:?}");
+        if let Some(script) = under_busybox(script(), &place) {
+            // BusyBox cannot show that a group's permissions are not the mask of an ACL.
+            let expected = if name.contains("own-group") { "record writes" } else { expected };
+            assert_eq!(verdicts(script), expected, "BusyBox, for {name:?}");
+        }
         let by_agent = [
             is_protected(&path).then_some("protected"),
             read_record(&path, |uid| uid == 4001).is_ok().then_some("record"),
@@ -81,5 +112,25 @@ fn scripts_and_the_agent_have_the_same_rule() {
             *expected,
             "the agent, for {name:?}"
         );
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_default_acl_opens_nothing_that_zkctl_creates() {
+    const EMPTY: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
+    let place = crate::base::scratch::dir("default-acl");
+    open_by_acl(&place, ACL_ATTRIBUTES[0]);
+    let base = place.join("srv/base").display().to_string();
+    let upload = include_str!("../../hosts/transport/upload.sh");
+    run_here(&Command::host_script(upload, [&base, "release", EMPTY, "archive"])).into_text().unwrap();
+    let uploaded = place.join("srv/base/.zkctl/programs/release/archive");
+    assert!(uploaded.is_file() && is_protected(uploaded));
+
+    let release = pinned::create_dir(place.join("srv/base/zk1/releases/release")).unwrap();
+    fs::write(release.path().join("zkctl"), "").unwrap();
+    for entry in [release.location.clone(), release.location.join("zkctl")] {
+        assert!(is_protected(&entry), "{}", entry.display());
+        assert!(rustix::fs::getxattr(entry, ACL_ATTRIBUTES[1], &mut [0u8; 0]).is_err());
     }
 }

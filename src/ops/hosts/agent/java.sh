@@ -5,7 +5,8 @@
 
 # Runs the Java $1. If another user can change it, root lets the server's account or `nobody` do that.
 java_version() {
-  if is_protected "$1"; then "$1" -version; else run_as "$(id -u "${server_users:-nobody}" 2>/dev/null || echo 65534)" "$1" -version; fi
+  java_uid=$(id -u "${server_users:-nobody}" 2>/dev/null) && [ "$java_uid" != 0 ] || java_uid=65534
+  if is_protected "$1"; then "$1" -version; else run_as "$java_uid" "$1" -version; fi
 }
 # Whether $1 holds a Java that is new enough.
 has_java() {

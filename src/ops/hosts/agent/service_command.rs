@@ -1,19 +1,22 @@
 //! Runs the commands of the inventory's `service`. The inventory is trusted, but the programs that it names may be another user's.
 
+use std::ffi::OsStr;
 use std::process::{Child, Command, Stdio};
+
+use rustix::fs::Access;
 
 use super::apply::Done;
 use super::owner;
 use super::protocol::NodeSpec;
-use crate::base::trust::is_protected;
-use crate::engine::files_of_command;
+use crate::base::trust::{is_named, is_protected};
+use crate::engine::{Program, files_of_program, programs_of_command};
 
 pub(super) struct ServiceCommand<'a> {
     node: &'a NodeSpec,
     /// Its key below `service`.
     key: &'a str,
     pub(super) command: Command,
-    /// A file that it runs, and that root must not run.
+    /// Why root must not run it.
     exposed: Option<String>,
 }
 
@@ -22,14 +25,14 @@ impl<'a> ServiceCommand<'a> {
         let mut command = Command::new("sh");
         command.args(["-c", line]).stdin(Stdio::null());
         let is_root = rustix::process::geteuid().is_root();
-        let exposed =
-            files_of_command(line, &node.zoo_cfg()).into_iter().find(|file| is_root && !is_protected(file));
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        let exposed = is_root.then(|| exposure(line, &node.zoo_cfg(), &path)).flatten();
         ServiceCommand { node, key, command, exposed }
     }
 
     /// Whether root would run a file that another user can change, because the server has no other account.
     pub(super) fn endangers_root(&self) -> bool {
-        self.exposed.is_some() && self.node.user.as_deref().is_none_or(|user| user == "root")
+        self.exposed.is_some() && self.node.user.as_deref().is_none_or(|user| is_named(0, user))
     }
 
     /// Starts the command, as the server's account if another user can change its program.
@@ -44,11 +47,8 @@ impl<'a> ServiceCommand<'a> {
     /// Runs a command that does not start the server.
     pub(super) fn run(mut self) -> Done<()> {
         let key = self.key;
-        if let Some(file) = self.exposed.as_ref().filter(|_| self.endangers_root()) {
-            return Err(format!(
-                "service.{key} would run {file} as root, but other users can change that file; `zkctl check` says how to \
-                 protect it"
-            ));
+        if let Some(why) = self.exposed.as_ref().filter(|_| self.endangers_root()) {
+            return Err(format!("service.{key} would run as root, but {why}; `zkctl check` gives the remedy"));
         }
         self.command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let output = self.spawn()?.wait_with_output().map_err(|error| format!("service.{key}: {error}"))?;
@@ -58,7 +58,59 @@ impl<'a> ServiceCommand<'a> {
         }
         let demoted = self
             .exposed
-            .map(|file| format!("; it ran as service.user, because other users can change {file}"));
+            .map(|why| format!("; it ran as service.user, because {why}"));
         Err(format!("service.{key} failed ({}): {said}{}", output.status, demoted.unwrap_or_default()))
+    }
+}
+
+/// Why root must not run a line whose shell has this `PATH`.
+fn exposure(line: &str, zoo_cfg: &str, path: &OsStr) -> Option<String> {
+    programs_of_command(line).into_iter().find_map(|program| {
+        let (file, word) = match program {
+            Program::At(file) => (Some(file.clone()), file),
+            Program::InPath(name) => (search(&name, path), name),
+            Program::Unknown(word) => (None, word),
+        };
+        let Some(file) = file else { return Some(format!("zkctl cannot tell which file `{word}` is")) };
+        let open = files_of_program(&file, zoo_cfg).into_iter().find(|file| !is_protected(file))?;
+        Some(format!("other users can change {open}"))
+    })
+}
+
+/// The file that sh finds for a name. What a relative directory holds depends on where the command runs.
+fn search(name: &str, path: &OsStr) -> Option<String> {
+    let mut files = std::env::split_paths(path).take_while(|dir| dir.is_absolute()).map(|dir| dir.join(name));
+    let file = files.find(|file| file.is_file() && rustix::fs::access(file, Access::EXEC_OK).is_ok())?;
+    file.into_os_string().into_string().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::hosts::transport::{self, run_here};
+
+    #[test]
+    fn root_runs_a_line_only_if_each_of_its_programs_is_known_to_be_protected() {
+        const FILES: &str = r#"
+            set -e; cd "$1"; chmod 755 .; mkdir -m 755 closed sourcing; mkdir -m 777 open
+            for file in closed/run open/run open/timeout sourcing/zkServer.sh; do install -m 755 /dev/null $file; done
+            install -m 666 /dev/null sourcing/zkEnv.sh
+        "#;
+        let place = crate::base::scratch::dir("service-command");
+        let here = place.display().to_string();
+        run_here(&transport::Command::script(FILES, [&here])).into_text().unwrap();
+        for (line, path, expected) in [
+            ("run stop || true", "@/closed:@/open", ""),
+            ("run stop", "@/open:@/closed", "other users can change @/open/run"),
+            ("timeout 5 @/closed/run", "@/open", "other users can change @/open/timeout"),
+            ("zkServer.sh stop", "@/sourcing", "other users can change @/sourcing/zkEnv.sh"),
+            ("run stop", ".:@/closed", "zkctl cannot tell which file `run` is"),
+            (". @/closed/run; other stop", "@/closed", "zkctl cannot tell which file `other` is"),
+            ("$ZK/run stop", "@/closed", "zkctl cannot tell which file `$ZK/run` is"),
+        ] {
+            let [line, path, expected] = [line, path, expected].map(|text| text.replace('@', &here));
+            let found = exposure(&line, &format!("{here}/closed/zoo.cfg"), path.as_ref());
+            assert_eq!(found.unwrap_or_default(), expected, "{line}");
+        }
     }
 }

@@ -9,7 +9,7 @@ for dir in "$2" "$1"; do
   if [ -e "$dir/$3" ]; then continue; fi
   if ! [ -d "$dir/version-2" ]; then
     # The agent gives both to the server's user.
-    (umask 022 && mkdir -p "${dir%/*}/")
+    make_directories "${dir%/*}"
     [ -d "$dir" ] || (enter_new "$dir" 750)
     (enter_new "$dir/version-2" 750)
   elif is_elsewhere "$dir/version-2"; then

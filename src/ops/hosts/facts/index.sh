@@ -9,7 +9,7 @@ for dir in "$@"; do
   if [ "$verb" = remove ]; then
     rm -f "$entry"
   elif ! [ -s "$entry" ]; then
-    mkdir -p "$index" && echo "$dir" >"$entry" || exit
+    make_directories "$index" && make_file "$entry" 644 && echo "$dir" >"$entry" || exit
   fi
 done
 rmdir "$index" 2>/dev/null

@@ -3,7 +3,7 @@
 
 use super::NodeView;
 use crate::base::support::keyed_lines;
-use crate::engine::{JVM_OPTIONS, files_of_command, files_of_program};
+use crate::engine::{JVM_OPTIONS, Program, files_of_program, programs_of_command};
 use crate::hosts::agent::UNIT_FUNCTIONS;
 use crate::hosts::transport::Command;
 use crate::inventory::{Scope, StartMethod};
@@ -53,6 +53,8 @@ pub(crate) struct OtherUsers {
     pub(crate) links_of_installation: Vec<Held>,
     /// The scripts of `service` commands that need root and would not get it, each with the account that would run it.
     pub(crate) needs_root: Vec<Held>,
+    /// The words of `service` commands for which the file that root would run is not known.
+    pub(crate) unknown_programs: Vec<String>,
     pub(crate) weak_spots: Vec<WeakSpot>,
 }
 
@@ -113,26 +115,37 @@ pub(crate) fn command(view: &NodeView, unit: &str, spots: SpotsOf) -> Command {
         ask("own", vec![paths.base(), uploads.clone(), paths.dir.clone()]);
         ask("own_entries", vec![uploads, paths.programs(), paths.dir.clone(), paths.conf()]);
     }
-    let launch_files = match node.service.apache.clone().filter(|_| node.is_foreign()) {
-        Some(StartMethod::Unit(unit)) if node.service.scope == Scope::System => {
-            ask("unit", vec![unit]);
-            Vec::new()
-        }
-        Some(StartMethod::Script(script)) => files_of_program(&script, &paths.zoo_cfg()),
+    match node.service.apache.clone().filter(|_| node.is_foreign()) {
+        Some(StartMethod::Unit(unit)) if node.service.scope == Scope::System => ask("unit", vec![unit]),
+        Some(StartMethod::Script(script)) => ask_about_program(&mut ask, &script, &paths.zoo_cfg()),
         Some(StartMethod::Commands(commands)) => {
-            let files = Vec::from_iter(
-                commands.entries().flat_map(|(_, line)| files_of_command(line, &paths.zoo_cfg())),
-            );
-            ask("command", files.clone());
-            files
+            for program in commands.entries().flat_map(|(_, line)| programs_of_command(line)) {
+                let file = match program {
+                    Program::At(file) => file,
+                    Program::InPath(name) => {
+                        ask("search", vec![name.clone()]);
+                        format!("./{name}")
+                    }
+                    Program::Unknown(word) => {
+                        ask("unknown", vec![word]);
+                        continue;
+                    }
+                };
+                ask("command", files_of_program(&file, &paths.zoo_cfg()));
+                ask_about_program(&mut ask, &file, &paths.zoo_cfg());
+            }
         }
-        _ => Vec::new(),
-    };
-    let installations = launch_files.iter().filter_map(|file| file.strip_suffix("/zkServer.sh"));
-    let jars = Vec::from_iter(installations.flat_map(|bin| [format!("{bin}/../lib"), format!("{bin}/..")]));
-    ask("of_server", launch_files);
-    ask("jars", jars);
+        _ => {}
+    }
     Command::host_scripts(&[UNIT_FUNCTIONS, include_str!("other_users.sh")], values)
+}
+
+/// Asks who can change a program that starts or stops the server, and what that program loads.
+fn ask_about_program(ask: &mut impl FnMut(&str, Vec<String>), program: &str, zoo_cfg: &str) {
+    ask("of_server", files_of_program(program, zoo_cfg));
+    if let Some(bin) = program.strip_suffix("/zkServer.sh") {
+        ask("jars", vec![format!("{bin}/../lib"), format!("{bin}/..")]);
+    }
 }
 
 /// Whether zkctl would install a server in a directory in which it has never deployed the node.
@@ -163,6 +176,7 @@ impl OtherUsers {
             "untrusted_user" => return add_once(&mut self.untrusted_files, entry),
             "link" if position == "configured" => return add_once(&mut self.links_of_installation, entry),
             "link" => return add_once(&mut self.links, entry),
+            "unknown_program" => return add_once(&mut self.unknown_programs, entry.path),
             "needs_root" => return add_once(&mut self.needs_root, entry),
             "owner" => Opening::Owner,
             "group" => Opening::Group,

@@ -7,6 +7,8 @@ shift 4
 unit_user=$(of_server_units User)
 login=$(id -un)
 runs_as=${server_users:-${unit_user:-$login}}
+# Root may have further names.
+! is_among 0 "$runs_as" || runs_as=root
 echo "login $login"
 echo "runs_as $runs_as"
 print_untrusted_user() { ! has_untrusted_owner "$1" || echo "untrusted_user $(name_of "${untrusted_user:?}") - $1"; }
@@ -34,10 +36,21 @@ print_jars() {
 }
 # Prints why the program $1 of a `service` command would run as the server's account, and whether it then fails.
 print_command() {
-  is_root && [ -n "$server_users" ] && [ "$server_users" != root ] && ! is_protected "$1" || return 0
+  case $1 in ./*) set -- "$PWD${1#.}" ;; esac
+  is_root && [ -n "$server_users" ] && [ "$runs_as" != root ] && ! is_protected "$1" || return 0
   script_lines "$1" | grep -qE '(^|[ /;&|(])(su|runuser|systemctl) ' || return 0
   echo "needs_root $server_users - $1"
   print_weak_spots "$1" is_administrator
+}
+print_unknown_program() { ! is_root || echo "unknown_program - - $1"; }
+# Enters the directory in which PATH has the program $1, for the relative paths of the next questions. `search` in
+# agent/service_command.rs finds the same file.
+enter_directory_of() {
+  dirs=$PATH:
+  while dir=${dirs%%:*} dirs=${dirs#*:} && [ "${dir#/}" != "$dir" ]; do
+    if [ -f "$dir/$1" ] && [ -x "$dir/$1" ]; then cd "$dir" && return; fi
+  done
+  cd / && print_unknown_program "$1"
 }
 case $spots_of:$runs_as in all:* | root:root) wants_spots=yes ;; *) wants_spots= ;; esac
 while [ $# -gt 0 ]; do
@@ -57,8 +70,10 @@ while [ $# -gt 0 ]; do
     of_roots_server) [ "$runs_as" != root ] || print_weak_spots "$2" is_trusted ;;
     jars) print_jars "$2" ;;
     command) print_command "$2" ;;
+    search) enter_directory_of "$2" ;;
+    unknown) print_unknown_program "$2" ;;
     unit)
-      if [ -n "$unit_user" ]; then accepts=is_trusted; else accepts=is_administrator; fi
+      if [ -n "$unit_user" ] && ! is_among 0 "$unit_user"; then accepts=is_trusted; else accepts=is_administrator; fi
       programs "$2" ExecStart | while read -r program; do
         print_weak_spots "$program" $accepts
         print_jars "${program%/*}/../lib"

@@ -4,4 +4,5 @@ umask 027
 takes_log() { [ -d "${1%/*}" ] && is_protected "$1"; }
 file=$(choose_place "$1/.zkctl/audit.log" takes_log) || exit 0
 [ "$(stat -c %s "$file" 2>/dev/null || echo 0)" -lt 1000000 ] || mv "$file" "$file.1"
+make_file "$file" 640
 printf '%s\n' "$2" >>"$file"

@@ -7,7 +7,7 @@ shift
 all=$#
 # Opens the lock file of directory $1 as descriptor 9, and sets $file to a path that no other user can redirect.
 open_lock_file() {
-  { [ -d "$1" ] || { require_safe_links "$1" && mkdir -p "$1"; }; } && enter "$1" || return
+  { [ -d "$1" ] || { require_safe_links "$1" && make_directories "$1"; }; } && enter "$1" || return
   file=$PWD/.zkctl.lock
   [ ! -L .zkctl.lock ] || rm -f .zkctl.lock || return
   # Without `command` a failed exec ends the shell.
@@ -15,6 +15,8 @@ open_lock_file() {
   [ -d /proc/self/fd ] || return 0
   [ "$(readlink /proc/self/fd/9)" = "$file" ] || { echo "$file has just been replaced" >&2 && return 1; }
   file=/proc/self/fd/9
+  # A default ACL may have opened the new file.
+  [ -s "$file" ] || chmod go-w "$file" 2>/dev/null || true
 }
 take() (
   if [ $# = 0 ]; then

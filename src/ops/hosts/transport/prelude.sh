@@ -79,6 +79,12 @@ rename_in() (
   enter "$1" || exit
   mv -fT "$2" "$3" 2>/dev/null || { { [ ! -L "$3" ] || rm -f "$3"; } && mv -f "$2" "$3"; }
 )
+# Like `mkdir -p`, with mode 755 for each new directory. Below a default ACL the umask does not count, but a mode limits the ACL.
+make_directories() {
+  [ -d "${1:-/}" ] || { make_directories "$(dirname "$1")" && { mkdir -m 755 "$1" 2>/dev/null || [ -d "$1" ] || mkdir -m 755 "$1"; }; }
+}
+# Creates the file $1 with mode $2 unless it exists, whatever a default ACL says.
+make_file() { [ -e "$1" ] || { : >>"$1" && chmod "$2" "$1"; }; }
 # Creates the directory $1 with mode $2, and enters it. Whoever may write to its parent cannot have put another one in its place.
 enter_new() {
   enter "${1%/*}/" && mkdir -m "$2" "${1##*/}" && enter "$PWD/${1##*/}" || return

@@ -41,11 +41,16 @@ walk() {
   reached=${reached:-/}
   if [ -z "$only_links" ] || [ "$hops" -gt 0 ]; then way=$(stat -c '%u %g %A %n/' "$@"); fi
 }
+# Whether file $1 is known to have no ACL. The ls of BusyBox shows none.
+lacks_acl() (
+  listing=$(ls -ld "$1") || exit
+  case $listing in ??????????+*) exit 1 ;; esac
+  if acl=$(getfacl -ps "$1" 2>/dev/null); then [ -z "$acl" ]; exit; fi
+  [ ! -d /proc/self ] || ls --version 2>/dev/null | grep -q coreutils
+)
 # Whether group $1 has only members whom the function $3 accepts, and the file $2 has no ACL.
 is_private_group() (
-  case $(ls -ld "$2") in ??????????+*) exit 1 ;; esac
-  # BusyBox's ls shows no ACL.
-  [ -z "$(getfacl -ps "$2" 2>/dev/null)" ] || exit 1
+  lacks_acl "$2" && [ -r /etc/passwd ] || exit 1
   set -f
   group=$(getent group "$1" 2>/dev/null || awk -F : -v gid="$1" '$3 == gid' /etc/group)
   members="$(printf '%s' "${group##*:}" | tr , ' ') $(awk -F : -v gid="$1" '$4 == gid { print $1 }' /etc/passwd)"

@@ -35,7 +35,7 @@ is_trusted() {
 # Whether the file $1, or the file to which it links, belongs to a user who is not trusted. Sets $untrusted_user to that uid.
 has_untrusted_owner() {
   if ! [ -L "$1" ] && { [ -O "$1" ] || ! [ -e "$1" ]; }; then return 1; fi
-  for untrusted_user in $(stat -c %u "$1" 2>/dev/null; [ ! -L "$1" ] || stat -L -c %u "$1" 2>/dev/null); do
+  for untrusted_user in $(stat -c %u "$1" 2>/dev/null || [ ! -e "$1" ] || echo unknown; [ ! -L "$1" ] || stat -L -c %u "$1" 2>/dev/null); do
     is_trusted "$untrusted_user" || return 0
   done
   return 1

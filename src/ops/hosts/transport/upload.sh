@@ -11,13 +11,14 @@ programs=$(upload_directory "$1/.zkctl/programs") || no_place "$1"
 part="$programs/.$2-$$.part"
 fail() { printf '%s\n' "$1" >&2; rm -rf "$part"; exit 65; }
 trap 'rm -rf "$part"' HUP INT TERM
-mkdir -p "$programs" || exit 73
+make_directories "$programs" || exit 73
 is_protected "$programs" || no_place "$1"
 for old in "$programs"/.*.part; do
   pid=${old##*-}
   if [ "$old" = "$part" ] || ! { [ -d "/proc/${pid%.part}" ] || kill -0 "${pid%.part}" 2>/dev/null; }; then rm -rf "$old"; fi
 done
-mkdir "$part" || exit 73
+# A default ACL may open each new file to other users, so the directory stays closed until the files have their modes.
+mkdir -m 700 "$part" || exit 73
 cat >"$part/$4" || fail "writing $part/$4 failed"
 sum=$(sha256sum <"$part/$4") || fail "sha256sum failed"
 sum=${sum%% *}
@@ -27,6 +28,7 @@ if [ "$4" = zkctl ]; then
   said=$("$part/zkctl" --version 2>&1 >/dev/null) || fail "the binary does not run on this host ($(uname -sm)): $said"
   "$part/zkctl" host scripts "$part" || fail "the binary could not write its scripts"
 fi
+chmod -R go-w,go+rX "$part" || fail "chmod failed"
 make_durable "$part"/* "$part"
 rm -rf "${programs:?}/$2"
 # Not every mv has -T.

@@ -247,3 +247,14 @@ fn root_runs_nothing_of_another_user_in_any_command() {
         assert_eq!(Vec::from_iter(executed.iter().filter(is_mallorys)), [""; 0]);
     }
 }
+
+#[test]
+#[ignore = "deploys to a host with sshd: make gate-slow"]
+fn a_default_acl_above_the_base_lets_another_user_change_nothing() {
+    let world = shared_host("tls: auto\n");
+    world.on("zk1", "setfacl -d -m u:mallory:rwx /data");
+    world.zkctl("deploy --yes").expect(0).says("healthy");
+    assert!(!world.zkctl("check").expect(0).both().contains("can change"));
+    let open = "find /data/server '(' -writable ! -type l -o -name node.pem -readable ')' 2>/dev/null || true";
+    assert_eq!(as_user(&world, "zk1", "mallory", open), "");
+}

@@ -141,3 +141,28 @@ fn import_runs_the_supervisorctl_of_another_user_only_as_that_user() {
     world.zkctl("restart --yes").expect(0).says("healthy");
     assert_eq!(ran_decoys(&world, "zk1"), only("mallory"));
 }
+
+#[test]
+#[ignore = "restarts a JVM: make gate-slow"]
+fn root_runs_no_program_of_another_user_that_path_finds_whatever_its_own_name() {
+    let world = shared_host("");
+    install(&world, "root");
+    let imported = import(&world);
+    as_user(&world, "zk1", "mallory", "decoy /data/mallory/bin/zk-stop");
+    world.on(
+        "zk1",
+        "mount -t tmpfs -o mode=755 bin /usr/local/bin && ln -s /data/mallory/bin/zk-stop /usr/local/bin &&
+        echo toor:x:0:0::/root:/bin/sh >>/etc/passwd",
+    );
+    let exposed = "the user mallory can change /data/mallory, and can become root";
+    for (service, warning) in [
+        ("stop: zk-stop", exposed),
+        ("stop: /data/mallory/bin/zk-stop\n  user: toor", exposed),
+        ("stop: Z=/data/mallory; $Z/bin/zk-stop", "cannot tell which file `$Z/bin/zk-stop`"),
+    ] {
+        let commands = format!("start: {HOME}/bin/zkServer.sh start\n  {service}");
+        world.write(INVENTORY, &imported.replace(&format!("script: {HOME}/bin/zkServer.sh"), &commands));
+        world.zkctl("restart --yes").expect(0).says(warning).says("healthy");
+        assert_no_decoy_ran(&world, "zk1");
+    }
+}
