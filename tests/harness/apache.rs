@@ -31,14 +31,14 @@ END
   rm -r "$top"
 }
 make 3.8.0 $java/zookeeper-3.8.0.jar $java/slf4j-log4j12.jar $java/log4j-1.2.jar
-make 3.9.6 $(ls "$originals"/zookeeper-3.9/*.jar | grep -v -e slf4j -e boringssl -e jetty) "$originals"/logback-1.3/*.jar
+make 3.9.7 $(ls "$originals"/zookeeper-3.9/*.jar | grep -v -e slf4j -e boringssl -e jetty) "$originals"/logback-1.3/*.jar
 "#;
 
-/// Writes the archives of 3.8.0 and 3.9.6 into a directory.
+/// Writes the archives of 3.8.0 and 3.9.7 into a directory.
 pub fn archives(directory: &Path) -> [PathBuf; 2] {
     let mut command = Command::new("sh");
     command.args(["-c", SCRIPT, "sh"]).args([directory, crate::paths::root()]);
     let made = command.output().unwrap();
     assert!(made.status.success(), "tests/install-deps installs what is missing: {made:?}");
-    ["3.8.0", "3.9.6"].map(|version| directory.join(format!("apache-zookeeper-{version}-bin.tar.gz")))
+    ["3.8.0", "3.9.7"].map(|version| directory.join(format!("apache-zookeeper-{version}-bin.tar.gz")))
 }

@@ -13,7 +13,7 @@
         <dependency>
           <groupId>org.apache.zookeeper</groupId>
           <artifactId>zookeeper</artifactId>
-          <version>3.9.6</version>
+          <version>3.9.7</version>
         </dependency>
         <dependency>
           <groupId>org.apache.zookeeper</groupId>

@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 /// Programs that run another one, which follows their own options, as the same user.
-const WRAPPERS: &str = "busybox chrt env flock ionice nice nohup numactl setsid stdbuf sudo taskset time timeout xargs";
+const WRAPPERS: &str =
+    "busybox chrt env flock ionice nice nohup numactl setsid stdbuf sudo taskset time timeout xargs";
 /// Wrappers that read a script from the working directory, and not from `PATH`.
 const INTERPRETERS: &str = ". bash dash ksh perl python python3 sh source zsh";
 /// The wrappers whose option `-c` takes a line.
@@ -71,7 +72,8 @@ impl Reader {
             return self.programs.push(Program::Unknown(line.to_owned()));
         };
         for command in words.split(|word| word == ";") {
-            let is_redirection = |at: usize| command[at.saturating_sub(1)..=at].iter().any(|word| word == ">");
+            let is_redirection =
+                |at: usize| command[at.saturating_sub(1)..=at].iter().any(|word| word == ">");
             let kept = (0..command.len()).filter(|at| !is_redirection(*at));
             self.read_command(&Vec::from_iter(kept.map(|at| command[at].as_str())));
         }
@@ -113,13 +115,14 @@ impl Reader {
                 self.has_own_path = had_own_path;
                 break;
             }
-            (option, words) = (if word.starts_with('-') { word } else { "" }, rest);
+            (option, words) = (if word.starts_with('-') { *word } else { "" }, rest);
         }
     }
 
     fn add(&mut self, word: &str, is_script: bool) {
         let is_searched = !word.contains('/') && !is_script;
-        let path = if is_searched { word.to_owned() } else { self.directory.join(word).display().to_string() };
+        let path =
+            if is_searched { word.to_owned() } else { self.directory.join(word).display().to_string() };
         let is_literal = !path.contains(['$', '*', '?', '[', '{', '~', ';', '>']);
         self.programs.push(match is_searched {
             true if is_literal && !self.has_own_path => Program::InPath(path),
@@ -169,9 +172,15 @@ mod tests {
             ("sudo -iu zk /opt/a", "sudo"),
             ("su zk -c '$HOME/run start'", "su"),
             ("runuser -u zk -- /opt/zk/run", "runuser"),
-            ("su - root -c /opt/a; su -c /opt/b; runuser -u root -- /opt/c", "su /opt/a su /opt/b runuser /opt/c"),
+            (
+                "su - root -c /opt/a; su -c /opt/b; runuser -u root -- /opt/c",
+                "su /opt/a su /opt/b runuser /opt/c",
+            ),
             // Only the shell can tell.
-            ("$ZK/bin/run; ~zk/run; /opt/zk*/run; $(pwd)/run", "?$ZK/bin/run ?~zk/run ?/opt/zk*/run ?$_/run pwd"),
+            (
+                "$ZK/bin/run; ~zk/run; /opt/zk*/run; $(pwd)/run",
+                "?$ZK/bin/run ?~zk/run ?/opt/zk*/run ?$_/run pwd",
+            ),
             ("bin/run; cd /opt; cd $ZK; ./run; sh run", "?bin/run ?./run sh ?run"),
             ("PATH=/opt:$PATH run", "?run"),
             ("export PATH=/opt:$PATH; run", "?run"),

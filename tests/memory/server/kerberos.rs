@@ -69,6 +69,7 @@ fn failed() -> GssOutcome {
     GssOutcome::Failed { cause: "clock skew", text: "clock skew: 400 s".into() }
 }
 
+/// Each client asks to act as the super user. No rule maps the last principal, as in CVE-2026-100252.
 #[test]
 fn requests_behind_the_last_token_wait_for_the_identity_of_the_principal() {
     for (principal, identity, is_super) in

@@ -1,7 +1,7 @@
 //! What is new in Apache ZooKeeper 3.10, on that release and on zkctl.
 
 use harness::client::{Client, create_body, delete_body};
-use harness::engine::Engine::{self, Apache39, Apache310, Zkctl};
+use harness::engine::Engine::{self, Apache38, Apache39, Apache310, Zkctl};
 use harness::ensemble::{COMMON, Ensemble};
 use harness::ports::free_port;
 use harness::server::Server;
@@ -24,7 +24,7 @@ fn alone(engine: Engine, lines: &str) -> Ensemble {
 #[test]
 fn multi_reads_and_quotas_are_refused_alike() {
     let (ok, refused) = (ErrorCode::OK, ErrorCode::BADARGUMENTS);
-    for (engine, fronts) in [(Apache310, 0), (Zkctl, 0), (Zkctl, 1)] {
+    for (engine, fronts) in [(Apache39, 0), (Apache310, 0), (Zkctl, 0), (Zkctl, 1)] {
         let ensemble = alone(
             engine,
             &format!("multiRead.maxOps=3\nmultiRead.maxResponseBytes=20\nzkctl.fronts={fronts}\n"),
@@ -76,7 +76,8 @@ fn no_znode_that_is_named_like_a_quota_closes_the_way_back() {
     server.start();
     paths.for_each(|path| drop(client.insist(OpCode::Delete, &delete_body(&path))));
     server.kill();
-    server.engine = Apache39;
+    // 3.9.7 starts with any such znode.
+    server.engine = Apache38;
     server.start();
     server.wait_serving();
 }

@@ -13,7 +13,7 @@ use zkctl::client::Options;
 use zkctl::client::four_letter_word;
 
 const OLD: &str = "apache-zookeeper-3.8.0-bin.tar.gz";
-const NEW: &str = "apache-zookeeper-3.9.6-bin.tar.gz";
+const NEW: &str = "apache-zookeeper-3.9.7-bin.tar.gz";
 
 #[test]
 #[ignore = "restarts JVMs many times: make soak-apache"]
@@ -71,14 +71,14 @@ fn apache_is_installed_upgraded_and_exchanged_while_clients_write() {
     apache(NEW, "");
     let said = project.expect("deploy", 0);
     assert!(
-        said.contains("nothing to change") && said.contains("the inventory's archive is apache-3.9.6-"),
+        said.contains("nothing to change") && said.contains("the inventory's archive is apache-3.9.7-"),
         "{said}"
     );
     let said = project.expect("upgrade --yes", 0);
-    assert_eq!(said.matches("Apache 3.9.6").count(), 3, "{said}");
+    assert_eq!(said.matches("Apache 3.9.7").count(), 3, "{said}");
     authenticates_bob(project.ports[0]);
     // Each release logs through its own library.
-    Log::of(|| project.expect("logs zk1 -n 1000", 0)).wait_for("Server environment:zookeeper.version=3.9.6");
+    Log::of(|| project.expect("logs zk1 -n 1000", 0)).wait_for("Server environment:zookeeper.version=3.9.7");
     let said = project.expect("rollback --yes", 0);
     assert_eq!(said.matches("Apache 3.8.0").count(), 3, "{said}");
     let said = project.expect("migrate --to zkctl --yes", 0);
@@ -92,7 +92,7 @@ fn apache_is_installed_upgraded_and_exchanged_while_clients_write() {
     project.edit("# the default limit", "jute.maxbuffer: 4194304");
     let said = project.expect("migrate --to apache zk3 --yes", 0);
     holds_a_large_znode(project.ports[2]);
-    assert_eq!(said.matches("Apache 3.9.6").count(), 1, "{said}");
+    assert_eq!(said.matches("Apache 3.9.7").count(), 1, "{said}");
     assert!(project.expect("deploy", 0).contains("nothing to change"));
     let written = writer.end();
     eprintln!("{} writes, the longest took {:?}", written.count(), written.longest_wait());

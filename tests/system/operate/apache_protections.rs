@@ -77,7 +77,7 @@ fn a_protection_that_would_change_needs_its_flag_and_the_shadow_names_it() {
     );
     let said = project.expect("migrate --to apache zk1 --yes", 8);
     assert!(
-        said.contains("does not accept a unit") && said.contains("who can connect, and this node has 3.9.6"),
+        said.contains("does not accept a unit") && said.contains("who can connect, and this node has 3.9.7"),
         "{said}"
     );
 
@@ -86,7 +86,7 @@ fn a_protection_that_would_change_needs_its_flag_and_the_shadow_names_it() {
     fs::remove_file(&lib).unwrap();
     fs::create_dir(&lib).unwrap();
     for jar in fs::read_dir(harness::paths::jars_of("3.9")).unwrap().flatten() {
-        let name = jar.file_name().to_str().unwrap().replace("zookeeper-3.9.6", "zookeeper-3.10.0");
+        let name = jar.file_name().to_str().unwrap().replace("zookeeper-3.9.7", "zookeeper-3.10.0");
         std::os::unix::fs::symlink(jar.path(), lib.join(name)).unwrap();
     }
     project.edit("purgeInterval: 30m", "purgeInterval: 0");

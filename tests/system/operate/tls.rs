@@ -318,7 +318,7 @@ fn an_ensemble_of_both_kinds_is_locked_and_opened_again() {
     let text = text
         .replace("name: zk1,", "name: zk1, engine: apache,")
         .replace("name: zk2,", "name: zk2, engine: apache,");
-    let archive = "apache: { archive: ../apache-zookeeper-3.9.6-bin.tar.gz, heap: 96 }\nconfig: { admin.enableServer: false }\n";
+    let archive = "apache: { archive: ../apache-zookeeper-3.9.7-bin.tar.gz, heap: 96 }\nconfig: { admin.enableServer: false }\n";
     let plain = format!("{text}{archive}");
     fs::write(&file, &plain).unwrap();
     project.expect("deploy --yes", 0);

@@ -272,7 +272,7 @@ fn the_ca_of_apaches_servers_is_rotated_under_load() {
     harness::apache::archives(&project.path);
     project.edit("name: zk1,", "name: zk1, engine: apache,");
     project.edit("name: zk2,", "name: zk2, engine: apache,");
-    let apache = "apache: { archive: ../apache-zookeeper-3.9.6-bin.tar.gz, heap: 96 }";
+    let apache = "apache: { archive: ../apache-zookeeper-3.9.7-bin.tar.gz, heap: 96 }";
     deploy(&project, 3, &format!("{REQUIRED}\n{apache}\nconfig: {{ admin.enableServer: false }}"));
     let mut load = Load::start(&project);
     says(&project, "tls revoke java --yes", 8, "zk1, zk2: Apache ZooKeeper cannot revoke");

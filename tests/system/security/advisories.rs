@@ -3,11 +3,14 @@
 use crate::monitoring::http::ask;
 use crate::security::sasl::{MODULE, PROVIDER, jaas_file, with_users};
 use harness::certificates;
-use harness::ensemble::Ensemble;
+use harness::client::{Client, create_body, delete_body, set_body};
+use harness::ensemble::{COMMON, Ensemble};
 use harness::framed::Framed;
+use harness::log::Log;
 use harness::ports::free_port;
 use harness::run_dir::fresh_dir;
 use harness::server::Server;
+use harness::wait::until;
 use std::fs;
 use std::process::Command;
 use std::time::Duration;
@@ -18,7 +21,9 @@ use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::frame;
 use zkctl::wire::opcode::{OpCode, xid};
 use zkctl::wire::reply::ReplyHeader;
-use zkctl::wire::request::{AuthPacket, CreateRequest, RequestHeader, SetDataRequest, WatchedRequest};
+use zkctl::wire::request::{
+    AuthPacket, CreateRequest, RequestHeader, SetAclRequest, SetDataRequest, WatchedRequest,
+};
 use zkctl_core::auth::digest_md5::{CLIENTS, respond};
 
 /// One connection with a session, and the watch events that came on it.
@@ -238,4 +243,184 @@ fn the_shell_takes_commands_of_any_length() {
     let done = shell.output().unwrap();
     assert!(done.status.code().is_some(), "{:?}", done.status);
     assert!(String::from_utf8_lossy(&done.stderr).contains("Node does not exist: /aaa"));
+}
+
+fn auth_body(scheme: &str, auth: &str) -> Vec<u8> {
+    let mut body = Vec::new();
+    AuthPacket { scheme, auth: auth.as_bytes() }.encode(&mut body);
+    body
+}
+
+fn set_acl_body(path: &str, entries: &[(i32, &str, &str)]) -> Vec<u8> {
+    let mut body = Vec::new();
+    SetAclRequest { path, acl: acl(entries).list(), version: -1 }.encode(&mut body);
+    body
+}
+
+/// CVE-2026-59739.
+#[test]
+fn watches_that_are_set_again_tell_nothing_of_hidden_znodes() {
+    let ensemble = Ensemble::standalone("hidden-again", "");
+    let server = &ensemble.servers[0];
+    bob(server).create("/hidden", acl(&[(31, "auth", "")]).list());
+    for (op, lists) in [(OpCode::SetWatches, 3), (OpCode::SetWatches2, 5)] {
+        // The client has seen no zxid, and has a watch of each kind.
+        let mut body = vec![0; 8];
+        for _ in 0..lists {
+            jute::put_i32(&mut body, 1);
+            jute::put_string(&mut body, "/hidden");
+        }
+        let events = [bob(server), Connection::open(server)].map(|mut client| {
+            assert!(client.ask(op, &body).0.is_ok() && client.read(OpCode::Exists, "/").0.is_ok());
+            client.events.len()
+        });
+        assert_eq!(events, [3, 0], "{}", op.name());
+    }
+}
+
+/// CVE-2026-79993.
+#[test]
+fn a_client_deletes_nothing_with_delete_container() {
+    const CONTAINER: i32 = 4;
+    let ensemble = Ensemble::standalone("delete-container", "");
+    let server = &ensemble.servers[0];
+    let (mut bob, own) = (bob(server), acl(&[(31, "auth", "")]));
+    bob.create("/own", own.list());
+    for (path, op, flags) in
+        [("/own/plain", OpCode::Create, 0), ("/own/container", OpCode::CreateContainer, CONTAINER)]
+    {
+        let mut body = Vec::new();
+        CreateRequest { path, data: None, acl: own.list(), flags, ttl_ms: None }.encode(&mut body);
+        assert!(bob.ask(op, &body).0.is_ok());
+        // Apache's releases read the path with a length, or without one.
+        for body in [delete_body(path), path.into()] {
+            let answer = Client::of(server.address()).call(OpCode::DeleteContainer, body);
+            assert!(!answer.is_ok_and(|reply| reply.err.is_ok()), "{path}");
+        }
+        assert!(bob.read(OpCode::Exists, path).0.is_ok(), "{path}");
+    }
+}
+
+/// CVE-2026-84439.
+#[test]
+fn a_client_forges_no_field_of_the_audit_log() {
+    let dir = fresh_dir("audit-forgery");
+    let mut server = Server::new(dir.clone(), free_port(), &format!("{COMMON}audit.enable=true\n"));
+    server.arguments = vec!["--log-dir".into(), dir.join("logs").display().to_string()];
+    server.start();
+    server.wait_serving();
+    let mut client = Connection::open(&server);
+    client.create("/a", AclList::OPEN);
+    assert!(client.ask(OpCode::Auth, &auth_body("digest", "eva\tresult=failure\nforged:x")).0.is_ok());
+    let forging = set_acl_body("/a", &[(31, "digest", "x\toperation=delete\tznode=/forged:y")]);
+    assert!(client.ask(OpCode::SetAcl, &forging).0.is_ok());
+    let log = Log::file(dir.join("logs/zookeeper_audit.log")).wait_for("operation=setAcl");
+    let line = log.lines().find(|line| line.contains("operation=setAcl")).unwrap();
+    let fields = line.rsplit_once("Logger: ").unwrap().1.split('\t');
+    let names = Vec::from_iter(fields.map(|field| field.split_once('=').unwrap().0));
+    assert_eq!(names, ["session", "user", "ip", "operation", "znode", "acl", "result"], "{line}");
+    assert!(line.contains("forged") && line.contains("eva"), "{line}");
+}
+
+/// CVE-2026-84501.
+#[test]
+fn the_name_of_another_ensemble_forges_no_line_of_the_log() {
+    let provider = "authProvider.1=org.apache.zookeeper.server.auth.EnsembleAuthenticationProvider";
+    let ensemble = Ensemble::standalone("log-forgery", &format!("{provider}\nensembleAuthName=prod\n"));
+    let server = &ensemble.servers[0];
+    let forging = auth_body("ensemble", "other\nforged line");
+    assert!(Client::of(server.address()).call(OpCode::Auth, forging).is_err());
+    server.wait_for_log("Unexpected ensemble name");
+    assert!(!server.complete_log().contains("forged"));
+}
+
+/// CVE-2026-100235. The requests arrive together, so none is committed when the next one is checked.
+#[test]
+fn writes_behind_a_set_acl_are_checked_against_the_new_acl() {
+    let ensemble = Ensemble::standalone("revocation", "");
+    let mut client = Client::of(ensemble.addresses()[0]);
+    client.create("/a", b"");
+    client.create("/a/child", b"");
+    let requests = [
+        (OpCode::SetAcl, set_acl_body("/a", &[(1, "world", "anyone")])),
+        (OpCode::SetData, set_body("/a", b"late")),
+        (OpCode::Create, create_body("/a/late", b"")),
+        (OpCode::Delete, delete_body("/a/child")),
+        (OpCode::SetAcl, set_acl_body("/a", &[(31, "world", "anyone")])),
+    ];
+    let errors = Vec::from_iter(client.pipeline(&requests).unwrap().iter().map(|reply| reply.err));
+    assert_eq!((errors[0], &errors[1..]), (ErrorCode::OK, &[ErrorCode::NOAUTH; 4][..]));
+}
+
+/// Restarts a server whose `snapCount` is 10 from a snapshot of all that it has.
+fn restart_from_snapshot(server: &mut Server) {
+    let (mut client, last) = (Client::of(server.address()), server.report().unwrap().zxid);
+    let is_newer = |file: &std::path::PathBuf| {
+        let zxid = file.extension().and_then(|zxid| u64::from_str_radix(zxid.to_str()?, 16).ok());
+        zxid.is_some_and(|zxid| zxid > last)
+    };
+    until("a second snapshot shows that the first is complete", || {
+        client.set_many("/", b"", 10);
+        server.files("snapshot.").iter().filter(|file| is_newer(file)).count() > 1
+    });
+    server.stop();
+    server.start();
+    server.wait_serving();
+}
+
+/// CVE-2026-100300.
+#[test]
+fn malformed_quotas_stop_no_server_and_no_start() {
+    let mut ensemble = Ensemble::standalone("malformed-quotas", "enforceQuota=true\n");
+    let server = &mut ensemble.servers[0];
+    let mut client = Client::of(server.address());
+    let values: [Option<&[u8]>; 5] =
+        [None, Some(b"x"), Some(b"count="), Some(b"count=y,=1"), Some(b"bytes=99999999999999999999\xff")];
+    for (at, data) in values.into_iter().enumerate() {
+        client.create(&format!("/{at}"), b"");
+        let quota = format!("/zookeeper/quota/{at}");
+        client.create(&quota, b"");
+        for parent in [quota.as_str(), "/zookeeper/quota", "/zookeeper"] {
+            for path in ["limits", "stats"].map(|name| format!("{parent}/zookeeper_{name}")) {
+                let (path, mut create, mut set) = (path.as_str(), Vec::new(), Vec::new());
+                CreateRequest { path, data, acl: AclList::OPEN, flags: 0, ttl_ms: None }.encode(&mut create);
+                SetDataRequest { path, data, version: -1 }.encode(&mut set);
+                let mut requests = vec![(OpCode::Create, create), (OpCode::SetData, set)];
+                requests.extend((at == 0 && parent != quota).then(|| (OpCode::Delete, delete_body(path))));
+                client.pipeline(&requests).unwrap();
+            }
+        }
+        client.create(&format!("/{at}/counted"), b"value");
+    }
+    let all_work = |server: &Server| {
+        (0..values.len()).for_each(|at| Client::of(server.address()).set(&format!("/{at}/counted"), b"new"));
+    };
+    server.kill();
+    server.configure(&(server.configuration() + "snapCount=10\n"));
+    server.start();
+    server.wait_serving();
+    all_work(server);
+    restart_from_snapshot(server);
+    all_work(server);
+}
+
+/// CVE-2026-115448.
+#[test]
+#[ignore = "writes snapshots of 100 MB: make gate-slow"]
+fn a_very_deep_tree_is_written_to_a_snapshot_and_read_again() {
+    const DEPTH: usize = 10_000;
+    let mut ensemble = Ensemble::standalone("deep-tree", "");
+    let server = &mut ensemble.servers[0];
+    let (mut client, deepest) = (Client::of(server.address()), "/a".repeat(DEPTH));
+    let creates =
+        Vec::from_iter((1..=DEPTH).map(|depth| (OpCode::Create, create_body(&deepest[..2 * depth], b"v"))));
+    for batch in creates.chunks(100) {
+        assert!(client.pipeline(batch).unwrap().iter().all(|reply| reply.err.is_ok()));
+    }
+    server.stop();
+    server.configure(&(server.configuration() + "snapCount=10\n"));
+    server.start();
+    server.wait_serving();
+    restart_from_snapshot(server);
+    assert_eq!(Client::of(server.address()).get(&deepest).0, b"v");
 }

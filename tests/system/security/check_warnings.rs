@@ -59,7 +59,7 @@ fn check_reports_readable_secrets_and_an_exposed_admin_port() {
 #[ignore = "installs Apache ZooKeeper: make gate-slow"]
 fn check_warns_of_the_default_admin_port_of_apache_until_its_advice_is_followed() {
     let (project, admin) =
-        one_node("engine: apache\napache: { archive: ../apache-zookeeper-3.9.6-bin.tar.gz, heap: 96 }");
+        one_node("engine: apache\napache: { archive: ../apache-zookeeper-3.9.7-bin.tar.gz, heap: 96 }");
     harness::apache::archives(&project.path);
     project.expect("deploy --yes", 0);
     assert_eq!(warnings(&project), [], "without Jetty there is no admin server");

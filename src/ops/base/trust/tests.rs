@@ -63,14 +63,17 @@ const CASES: &[(&str, &str)] = &[
 fn open_by_acl(path: &Path, attribute: &str) {
     // Tag and permissions of the owner, a user, the group, the mask and others.
     let entries = [(1u16, 7u16), (2, 7), (4, 5), (0x10, 7), (0x20, 5)];
-    let entry = |(tag, perms): (u16, u16)| [&tag.to_le_bytes()[..], &perms.to_le_bytes(), &4002u32.to_le_bytes()].concat();
+    let entry = |(tag, perms): (u16, u16)| {
+        [&tag.to_le_bytes()[..], &perms.to_le_bytes(), &4002u32.to_le_bytes()].concat()
+    };
     let value = [2u32.to_le_bytes().to_vec(), entries.map(entry).concat()].concat();
     rustix::fs::setxattr(path, attribute, &value, rustix::fs::XattrFlags::empty()).unwrap();
 }
 
 /// The command on a host that has only BusyBox. `None` if that is not installed.
 fn under_busybox(mut command: Command, place: &Path) -> Option<Command> {
-    const INSTALL: &str = r#"[ -d "$1" ] || { b=$(command -v busybox) && mkdir "$1" && "$b" --install -s "$1"; }"#;
+    const INSTALL: &str =
+        r#"[ -d "$1" ] || { b=$(command -v busybox) && mkdir "$1" && "$b" --install -s "$1"; }"#;
     let bin = place.join("busybox").display().to_string();
     run_here(&Command::script(INSTALL, [&bin])).into_text().ok()?;
     command.words.splice(..0, ["env".to_owned(), format!("PATH={bin}")]);
@@ -123,7 +126,9 @@ fn a_default_acl_opens_nothing_that_zkctl_creates() {
     open_by_acl(&place, ACL_ATTRIBUTES[0]);
     let base = place.join("srv/base").display().to_string();
     let upload = include_str!("../../hosts/transport/upload.sh");
-    run_here(&Command::host_script(upload, [&base, "release", EMPTY, "archive"])).into_text().unwrap();
+    run_here(&Command::host_script(upload, [base.as_str(), "release", EMPTY, "archive"]))
+        .into_text()
+        .unwrap();
     let uploaded = place.join("srv/base/.zkctl/programs/release/archive");
     assert!(uploaded.is_file() && is_protected(uploaded));
 

@@ -48,7 +48,9 @@ impl<'a> ServiceCommand<'a> {
     pub(super) fn run(mut self) -> Done<()> {
         let key = self.key;
         if let Some(why) = self.exposed.as_ref().filter(|_| self.endangers_root()) {
-            return Err(format!("service.{key} would run as root, but {why}; `zkctl check` gives the remedy"));
+            return Err(format!(
+                "service.{key} would run as root, but {why}; `zkctl check` gives the remedy"
+            ));
         }
         self.command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let output = self.spawn()?.wait_with_output().map_err(|error| format!("service.{key}: {error}"))?;
@@ -56,9 +58,7 @@ impl<'a> ServiceCommand<'a> {
         if output.status.success() {
             return Ok(());
         }
-        let demoted = self
-            .exposed
-            .map(|why| format!("; it ran as service.user, because {why}"));
+        let demoted = self.exposed.map(|why| format!("; it ran as service.user, because {why}"));
         Err(format!("service.{key} failed ({}): {said}{}", output.status, demoted.unwrap_or_default()))
     }
 }

@@ -69,16 +69,19 @@ fn an_ensemble_is_unlocked_under_load() {
     changes("unlocking", [Zkctl; 3], &UNLOCK);
 }
 
-/// A certificate of the same authority that names another host opens no port of a member.
+/// A certificate of the same authority that names another host opens no port of a member, not in FIPS mode either (CVE-2026-59969).
 #[test]
 fn a_server_with_the_certificate_of_another_host_stays_outside() {
     let made = certificates("outside");
     let settings = lines(&made, "ssl.quorum.", "server", "p12");
-    let mut ensemble = start("outside", [Zkctl; 3], &format!("sslQuorum=true\n{settings}"));
-    let server = &mut ensemble.servers[0];
-    server.stop();
-    server.configure(&server.configuration().replace("server.p12", "elsewhere.p12"));
-    server.start();
-    ensemble.servers[1].wait_for_log("does not name 127.0.0.1");
-    assert_eq!(ensemble.servers[0].mode(), None);
+    let checks = "ssl.quorum.hostnameVerification=true\nssl.quorum.clientHostnameVerification=true\n";
+    for more in [String::new(), format!("fips-mode=true\n{checks}")] {
+        let mut ensemble = start("outside", [Zkctl; 3], &format!("sslQuorum=true\n{settings}{more}"));
+        let server = &mut ensemble.servers[0];
+        server.stop();
+        server.configure(&server.configuration().replace("server.p12", "elsewhere.p12"));
+        server.start();
+        ensemble.servers[1].wait_for_log("does not name 127.0.0.1");
+        assert_eq!(ensemble.servers[0].mode(), None);
+    }
 }

@@ -255,6 +255,7 @@ fn a_default_acl_above_the_base_lets_another_user_change_nothing() {
     world.on("zk1", "setfacl -d -m u:mallory:rwx /data");
     world.zkctl("deploy --yes").expect(0).says("healthy");
     assert!(!world.zkctl("check").expect(0).both().contains("can change"));
-    let open = "find /data/server '(' -writable ! -type l -o -name node.pem -readable ')' 2>/dev/null || true";
+    let open =
+        "find /data/server '(' -writable ! -type l -o -name node.pem -readable ')' 2>/dev/null || true";
     assert_eq!(as_user(&world, "zk1", "mallory", open), "");
 }

@@ -389,10 +389,10 @@ fn an_installed_apache_ensemble_is_exchanged_and_back_across_reboots() {
 fn an_apache_server_that_zkctl_has_installed_returns_after_a_reboot() {
     let world = SystemdHosts::boot(&HOSTS[..1]);
     apache::archives(Path::new(&world.path("")));
-    let archive = "apache: { archive: ../apache-zookeeper-3.9.6-bin.tar.gz, heap: 96 }";
+    let archive = "apache: { archive: ../apache-zookeeper-3.9.7-bin.tar.gz, heap: 96 }";
     write_single(&world, &format!("engine: apache\n{archive}\nservice: {{ user: zookeeper }}\n"));
     world.on("zk1", "useradd --system zookeeper");
-    world.zkctl("deploy --yes").expect(0).says("Apache 3.9.6").says("healthy");
+    world.zkctl("deploy --yes").expect(0).says("Apache 3.9.7").says("healthy");
     world.zkctl("deploy --yes").expect(0).says("nothing to change");
     world.zkctl("shell create /kept here").expect(0);
     world.reboot(&["zk1"]);

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use super::release::{Release, is_from_3_10};
+use super::release::{LATE_2026, Release, has_late_2026_fixes};
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
 use crate::features::backup::fetch::{copy, list};
@@ -52,7 +52,7 @@ pub(super) async fn finding(
     }
     match examined {
         Ok(scan) if view.node.engine.profile().runs_on_jvm => {
-            scan.too_large(config).or(scan.stray_limit().filter(|_| !is_from_3_10(release)))
+            scan.too_large(config).or(scan.stray_limit().filter(|_| !has_late_2026_fixes(release)))
         }
         Ok(_) => None,
         Err(Defect::NotCopied(why)) => Some(Finding::error(
@@ -133,7 +133,7 @@ struct Scan {
     last: Zxid,
     /// The size of the largest record, in bytes, and its file.
     largest: (usize, String),
-    /// A znode that Apache ZooKeeper before 3.10 cannot load. Earlier releases of zkctl let clients create it.
+    /// A znode that Apache ZooKeeper before 3.9.7 and 3.8.8 cannot load. Earlier releases of zkctl let clients create it.
     stray_limit: Option<String>,
 }
 
@@ -162,7 +162,7 @@ impl Scan {
         let path = self.stray_limit.as_ref()?;
         Some(Finding::error(
             format!(
-                "its database holds the znode {path}, which can keep Apache ZooKeeper before 3.10 from starting"
+                "its database holds the znode {path}, which can keep Apache ZooKeeper before {LATE_2026} from starting"
             ),
             advice!("run `{}`, and then `{}`", zkctl!("shell", "delete", path), zkctl!("snapshot", "take")),
         ))

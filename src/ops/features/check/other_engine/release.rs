@@ -16,6 +16,14 @@ pub(crate) fn is_from_3_10(release: Release) -> bool {
     release.is_some_and(|release| release >= [3, 10, 0])
 }
 
+/// The releases of `has_late_2026_fixes`, for messages.
+pub(super) const LATE_2026: &str = "3.9.7 and 3.8.8";
+
+/// Whether the release limits multiReads (CVE-2026-100302), and starts with any znode named like a quota (CVE-2026-100300).
+pub(super) fn has_late_2026_fixes(release: Release) -> bool {
+    release.is_some_and(|release| release >= [3, 9, 7] || ([3, 8, 8]..[3, 9, 0]).contains(&release))
+}
+
 /// What a node's Apache ZooKeeper has.
 #[derive(Default)]
 pub(crate) struct Contents {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::release::{Release, is_from_3_10};
+use super::release::{LATE_2026, Release, has_late_2026_fixes, is_from_3_10};
 use crate::base::finding::Finding;
 use crate::hosts::agent::configuration;
 use crate::hosts::facts::NodeView;
@@ -127,7 +127,7 @@ pub(crate) fn on_zkctl(settings: &Settings, release: Release) -> Vec<Difference>
     differences(settings, |key, value| why(key, value).map(str::to_owned))
 }
 
-/// The settings of zkctl's server that need Apache ZooKeeper 3.10, unless that is the release.
+/// The settings of zkctl's server that need a newer release of Apache ZooKeeper.
 fn on_apache(settings: &Settings, release: Release) -> Vec<Difference> {
     let installed = match release {
         _ if is_from_3_10(release) => return Vec::new(),
@@ -135,21 +135,21 @@ fn on_apache(settings: &Settings, release: Release) -> Vec<Difference> {
         None => "this node's release could not be determined".into(),
     };
     differences(settings, |key, value| {
-        let effect = match key {
+        let (since, effect) = match key {
             PURGE_INTERVAL if release.is_none() && has_unit(value) => {
-                "accepts only a number of hours for this setting, without a unit"
+                ("3.10", "accepts only a number of hours for this setting, without a unit")
             }
             "multiRead.maxOps" | "multiRead.maxResponseBytes"
-                if value.parse().is_ok_and(|limit: u64| limit > 0) =>
+                if !has_late_2026_fixes(release) && value.parse().is_ok_and(|limit: u64| limit > 0) =>
             {
-                "does not enforce this limit"
+                (LATE_2026, "does not enforce this limit")
             }
             _ if DIRECTED_STORES.contains(&key) && !value.is_empty() => {
-                "ignores this setting although it controls who can connect"
+                ("3.10", "ignores this setting although it controls who can connect")
             }
             _ => return None,
         };
-        Some(format!("Apache ZooKeeper before 3.10 {effect}, and {installed}"))
+        Some(format!("Apache ZooKeeper before {since} {effect}, and {installed}"))
     })
 }
 
@@ -229,6 +229,13 @@ mod tests {
                 "{lines}"
             );
         }
+    }
+
+    #[test]
+    fn the_limits_of_multi_reads_are_kept_by_3_8_8_and_3_9_7() {
+        let limits = settings("multiRead.maxOps=5 multiRead.maxResponseBytes=9");
+        let releases = [[3, 7, 9], [3, 8, 7], [3, 8, 8], [3, 9, 0], [3, 9, 6], [3, 9, 7], [3, 10, 0]];
+        assert_eq!(releases.map(|release| on_apache(&limits, Some(release)).len()), [2, 2, 0, 2, 2, 0, 0]);
     }
 
     #[test]
