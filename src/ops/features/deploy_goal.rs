@@ -15,7 +15,7 @@ use crate::planner::goal::Goal;
 use crate::planner::preparation::{Preparation, prepare};
 use crate::planner::render::Renderer;
 use crate::planner::step::{AuthorityFile, PasswordSwitch};
-use crate::planner::{Action, Plan, Step, service_user};
+use crate::planner::{Action, Plan, Step, new_defaults, service_user};
 use crate::rules::{Deploy, Situation};
 use crate::runner::event::Event;
 use crate::runner::job::{self, Context, Job};
@@ -58,6 +58,11 @@ impl<'a> GoalInputs<'a> {
         for Node { name, sid, .. } in gone::rejoined(&ensemble.name, views, &project.request.gone) {
             context.note(format!("--gone {sid} is ignored, because {name} serves in the recovered ensemble"));
             Arc::make_mut(&mut request).gone.remove(sid);
+        }
+
+        // An ensemble that settles during the run must not get steps that the operator has not seen.
+        if !new_defaults::is_settled(ensemble, views) {
+            Arc::make_mut(&mut request).adopts_defaults = false;
         }
 
         let issued = certificates::issue(ensemble, views, &self.addresses);

@@ -29,11 +29,20 @@ pub struct DeployRequest {
     pub allow_older: bool,
     /// Whether servers that leave keep serving clients, without a vote.
     pub keep_old: bool,
+    /// Whether existing nodes may get the defaults of new ones (`planner::new_defaults`). Only `deploy` and `check` set it.
+    pub adopts_defaults: bool,
     /// The paths of the new and the old inventory, for a `move` that leaves nodes behind.
     pub move_inventories: Option<[String; 2]>,
 }
 
 impl DeployRequest {
+    /// The request of `deploy` itself, which adopts new defaults unless a flag shows an emergency or a move.
+    pub(crate) fn of_deploy(&self) -> DeployRequest {
+        let sets_aside = self.set_aside.as_ref().is_some_and(|nodes| !nodes.is_empty());
+        let is_emergency = !self.gone.is_empty() || self.survivor.is_some() || sets_aside || self.adopt;
+        DeployRequest { adopts_defaults: !is_emergency && self.moves.is_empty(), ..self.clone() }
+    }
+
     /// For a `move`: the arguments that complete it if it is interrupted.
     pub(crate) fn move_arguments(&self) -> Option<Arguments> {
         let [new, old] = self.move_inventories.as_ref()?;

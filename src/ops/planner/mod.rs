@@ -15,6 +15,7 @@ pub(crate) mod goal;
 pub(crate) mod jaas_file;
 pub mod membership;
 pub mod model;
+pub(crate) mod new_defaults;
 mod notes;
 mod observation;
 pub(crate) mod preparation;

@@ -40,7 +40,7 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     let (_, inventory) = context.inventory()?;
     context.warn(&inventory.warnings);
     let nodes = chosen(&inventory.ensemble, names)?;
-    let request = &DeployRequest::default();
+    let request = &DeployRequest::default().of_deploy();
     let inputs =
         GoalInputs::load(context, &inventory, inventory.ensemble.clone(), request, BTreeSet::new()).await?;
     let job = &inputs.job;

@@ -66,7 +66,7 @@ pub(super) type EngineCorrection =
 pub async fn deploy(context: &Context, request: &DeployRequest) -> Result<Outcome, Failure> {
     let (path, inventory) = context.inventory()?;
     context.warn(&inventory.warnings);
-    converge(context, request, Deployment::new("deploy", path, inventory)).await
+    converge(context, &request.of_deploy(), Deployment::new("deploy", path, inventory)).await
 }
 
 pub(super) async fn converge(
