@@ -43,6 +43,7 @@ pub mod ports;
 pub mod project;
 pub mod run_dir;
 pub mod script;
+pub mod secret;
 pub mod server;
 pub mod shown_output;
 pub mod strace;

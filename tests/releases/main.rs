@@ -25,6 +25,7 @@ mod containers;
 mod library;
 mod operated;
 mod record;
+mod secret;
 mod session;
 mod settings;
 mod stored;

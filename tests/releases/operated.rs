@@ -257,11 +257,10 @@ fn the_last_releases_operator_works_with_the_agent_of_this_build() {
     let project = Project::new("earlier-operator");
     project.expect("deploy inventories/local.yaml --yes", 0);
     let by_earlier = |line: &str| Finished::of(&mut project.command_of(&earlier, line), line);
-    for (line, part) in
-        [("status", "healthy"), ("words srvr", "Zxid"), ("logs -n 5", " zk3 "), ("check", "ready")]
-    {
+    for (line, part) in [("status", "healthy"), ("words srvr", "Zxid"), ("logs -n 5", " zk3 ")] {
         by_earlier(line).expect(0).says(part);
     }
+    by_earlier("check").expect(8).says("a later zkctl gave the ensemble a secret");
 
     // The agent packs these two facts into `apache_files`.
     let pid = || {

@@ -60,13 +60,19 @@ async fn check_all_nodes(context: &Context) -> Result<Summary, Failure> {
 }
 
 fn to_json(checked: &Checked) -> Value {
-    let Checked { cluster, hosts, findings } = checked;
-    json!({ "schema": 1, "cluster": cluster, "hosts": hosts, "summary": summary(checked), "findings": findings })
+    let Checked { cluster, hosts, findings, lacks } = checked;
+    json!({ "schema": 1, "cluster": cluster, "hosts": hosts, "summary": summary(checked), "findings": findings, "lacks": lacks })
 }
 
 fn text(checked: &Checked, colour: bool) -> String {
     let lines: String = checked.findings.iter().map(|finding| lines(finding, colour)).collect();
-    format!("{lines}{}\n", summary(checked))
+    let lacks = match checked.lacks.join(", ") {
+        items if items.is_empty() => items,
+        items => format!(
+            "hardening: lacks {items}; ACLs, firewalls and backups are not checked (docs/SECURITY.md)\n"
+        ),
+    };
+    format!("{lines}{lacks}{}\n", summary(checked))
 }
 
 fn lines(finding: &Finding, colour: bool) -> String {
@@ -121,7 +127,8 @@ mod tests {
 
     #[test]
     fn each_finding_has_its_place_and_its_fix() {
-        let mut checked = Checked { cluster: "prod".into(), hosts: 3, findings: Vec::new() };
+        let mut checked =
+            Checked { cluster: "prod".into(), hosts: 3, findings: Vec::new(), lacks: Vec::new() };
         assert_eq!(text(&checked, false), "ready: 3 hosts checked, nothing is wrong\n");
         checked.findings = vec![finding(Severity::Warning, &["zk1", "zk2"], &["10.0.0.1", "10.0.0.2"])];
         let expected = "warning: zk1, zk2: it is so\n  fix: do that\nready: 3 hosts checked, 1 warning\n";

@@ -7,7 +7,7 @@ use dialoguer::{Confirm, Input};
 use super::prelude::*;
 use crate::cli::output::prompt::Prompt;
 use zkctl_ops::base::durable::{self, Access};
-use zkctl_ops::base::{git_ignore, planted};
+use zkctl_ops::base::planted;
 use zkctl_ops::inventory::{
     Draft, DraftOptions, ansible, refuse_host, refuse_name, refuse_path, refuse_user,
 };
@@ -51,7 +51,7 @@ pub(super) struct Init {
     /// The base directory on the hosts; /data/server by default
     #[arg(long, value_name = "DIR")]
     base: Option<String>,
-    /// Generate a session key. If root or sudo is available, also run the servers as the user zookeeper
+    /// Enable TLS with `tls: auto`. If root or sudo is available, also run the servers as the user zookeeper
     #[arg(long)]
     safe: bool,
     /// Run the servers as this user, which deploy creates
@@ -79,9 +79,9 @@ impl Run for Init {
         let ask = Prompt::can_ask(cli.globals.yes) && !self.local;
         let mut options = DraftOptions::default();
         let answers = draft(&self, ask, &mut options)
-            .and_then(|draft| Ok((safe_defaults(&self, ask, &draft, &mut options)?, draft)));
-        let (has_key, mut draft) = match answers {
-            Ok(answers) => answers,
+            .and_then(|draft| safe_defaults(&self, ask, &draft, &mut options).map(|()| draft));
+        let mut draft = match answers {
+            Ok(draft) => draft,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {
                 return refuse(exit::INTERRUPTED, "interrupted; nothing was written");
             }
@@ -96,9 +96,6 @@ impl Run for Init {
         if draft.hosts.is_empty() && !is_in_inventories(&file) {
             draft.base.get_or_insert_with(|| format!(".zkctl/{}", draft.cluster));
         }
-        let key = has_key.then(|| file.with_extension("session.key"));
-        options.session_key =
-            key.as_ref().and_then(|key| key.file_name()).map(|name| name.to_string_lossy().into_owned());
         let text = match draft.text(&file, &options) {
             Ok(text) => text,
             Err(error) => {
@@ -116,34 +113,19 @@ impl Run for Init {
             };
             return refuse(exit::FAILED, &format!("{} was not written: {why}", file.display()));
         }
-        if let Some(key) = &key
-            && let Err(error) = write_key(key)
-        {
-            let _ = std::fs::remove_file(&file);
-            return refuse(exit::FAILED, &format!("nothing was written: {}: {error}", key.display()));
-        }
-        report(cli.screen.json, &draft, &file, key.as_deref());
+        report(cli.screen.json, &draft, &file);
         0
     }
 }
 
-fn report(as_json: bool, draft: &Draft, file: &Path, key: Option<&Path>) {
+fn report(as_json: bool, draft: &Draft, file: &Path) {
     let shown = file.to_string_lossy();
     let word = shell_words::quote(&shown);
     if as_json {
-        let mut written = json!({ "schema": 1, "file": shown, "cluster": draft.cluster });
-        if let Some(key) = key {
-            written["session_key"] = key.to_string_lossy().into();
-        }
+        let written = json!({ "schema": 1, "file": shown, "cluster": draft.cluster });
         return out(&format!("{written}\n"));
     }
     out(&format!("wrote {shown}\n"));
-    if let Some(key) = key {
-        out(&format!(
-            "{} holds the session key. Git ignores this file, so give every operator a copy\n",
-            key.display()
-        ));
-    }
     if draft.hosts.is_empty() {
         out(&format!("next: zkctl deploy {word}, then zkctl status\n"));
     } else {
@@ -151,17 +133,8 @@ fn report(as_json: bool, draft: &Draft, file: &Path, key: Option<&Path>) {
     }
 }
 
-/// Writes a new session key. An existing one stays: an ensemble may be using it.
-fn write_key(file: &Path) -> io::Result<()> {
-    if let Some(planted) = file.file_name().and_then(|name| planted::on_path(file.parent()?, name.as_ref())) {
-        return Err(io::Error::other(format!("{planted}; remove it, or work in a directory of your own")));
-    }
-    git_ignore::add(file)?;
-    if file.is_file() { Ok(()) } else { write_new(file, &format!("{}\n", features::random_digits()?), true) }
-}
-
-/// Sets the service user, and returns whether to make a session key: by the flags, or else by the answers if `ask` is set.
-fn safe_defaults(wanted: &Init, ask: bool, draft: &Draft, options: &mut DraftOptions) -> io::Result<bool> {
+/// Sets the service user and TLS: by the flags, or else by the answers if `ask` is set.
+fn safe_defaults(wanted: &Init, ask: bool, draft: &Draft, options: &mut DraftOptions) -> io::Result<()> {
     let agrees = |question: String| match (wanted.safe, ask) {
         (false, true) => {
             answer(Confirm::new().with_prompt(question).default(true).wait_for_newline(true).interact())
@@ -178,7 +151,8 @@ fn safe_defaults(wanted: &Init, ask: bool, draft: &Draft, options: &mut DraftOpt
             options.service_user = Some(SERVICE_USER.into());
         }
     }
-    agrees("Make a session key, so that no client can take over another's session?".into())
+    options.has_tls = agrees("Encrypt connections with TLS, with a CA that deploy creates?".into())?;
+    Ok(())
 }
 
 /// Whether commands run as root on every host.

@@ -10,11 +10,11 @@ use crate::hosts::transport::Program;
 use crate::identity::survivors::Histories;
 use crate::identity::{DeployRequest, Inquiry, gone};
 use crate::inventory::{Ensemble, Inventory, Node};
-use crate::planner::converge::{self, OtherSteps};
+use crate::planner::converge;
 use crate::planner::goal::Goal;
 use crate::planner::preparation::{Preparation, prepare};
 use crate::planner::render::Renderer;
-use crate::planner::step::{AuthorityFile, PasswordSwitch};
+use crate::planner::step::AuthorityFile;
 use crate::planner::{Action, Plan, Step, new_defaults, service_user};
 use crate::rules::{Deploy, Situation};
 use crate::runner::event::Event;
@@ -83,8 +83,6 @@ pub(crate) struct DeployGoal {
     pub(crate) state: Arc<Goal>,
     /// A new CA, until it is saved.
     pub(crate) new_authority: Option<AuthorityFile>,
-    /// The switch of session passwords that follows once all hosts have the desired state.
-    pub(crate) password_switch: Option<PasswordSwitch>,
     /// Why the nodes cannot get their certificates. `deploy` fails with it; `check` reports it, and goes on.
     pub(crate) certificate_failure: Option<Failure>,
     /// Where the survivors' txn logs end, after a loss of quorum.
@@ -96,7 +94,6 @@ impl DeployGoal {
         DeployGoal {
             state: Arc::new(state),
             new_authority: None,
-            password_switch: None,
             certificate_failure: None,
             histories: Histories::new(),
         }
@@ -120,9 +117,7 @@ impl DeployGoal {
         let mut new_users = service_user::to_create(views);
         let views = service_user::as_if_created(views);
         let Preparation { steps: of_databases, notes, views } = prepare(&self.state, &views);
-        let other =
-            OtherSteps { stops_old_server: old_server_stop.is_some(), switch: self.password_switch.as_ref() };
-        let mut plan = converge::plan(&self.state, other, &self.histories, &views);
+        let mut plan = converge::plan(&self.state, old_server_stop.is_some(), &self.histories, &views);
         if plan.dead_end.is_some() {
             return plan;
         }

@@ -20,6 +20,7 @@ pub mod shadow;
 pub(crate) mod tests;
 pub mod top;
 
+pub use crate::hosts::agent::secret::random_digits;
 pub use audited::{audited, is_audited, refuse_other_cluster, refuse_renamed_copy};
 pub use client_ports::{ClientPorts, cluster_of, ensemble_check, hard_quotas};
 pub use deploy::deploy;
@@ -35,7 +36,6 @@ pub use members::relocate::move_ensemble;
 pub use members::{MemberChange, NewMember, Ports, change_members};
 pub use migrate::finish::finish_migration;
 pub use migrate::migrate;
-pub use migrate::session_key::random_digits;
 pub use own_servers::refuse_other_ensemble;
 
 pub use crate::identity::DeployRequest;

@@ -202,6 +202,8 @@ impl Inquiry<'_> {
                 listed.whereabouts.old_dir = (old.dir != new.dir).then(|| old.dir.clone());
                 listed.whereabouts.old_members = deployed.members().filter(|_| has_database(listed));
                 listed.whereabouts.claims.clear();
+                listed.whereabouts.old_view =
+                    listed.whereabouts.old_dir.is_some().then(|| Box::new(deployed));
             }
         }
     }

@@ -37,6 +37,11 @@ use zkctl_proto::ids::Sid;
 
 const EDIT_RECORD: &str = "edit";
 
+/// The names of the kinds of TLS and authentication that an inventory enables.
+pub(crate) fn protections(ensemble: &Ensemble) -> Protections {
+    Content::of(ensemble).protections
+}
+
 /// The lines of a plan that name the recorded changes which it undoes.
 pub(crate) fn notes(ensemble: &Ensemble, views: &[NodeView]) -> Vec<String> {
     let Some(state) = DeployedState::of(&ensemble.name, views) else { return Vec::new() };

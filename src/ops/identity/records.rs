@@ -104,7 +104,8 @@ impl MemberHistory {
     pub(crate) fn of(cluster: &str, views: &[NodeView]) -> MemberHistory {
         let mut records = MemberHistory::oldest_first(cluster, views);
         let joining = records.iter().flat_map(|(_, record)| record.joining.clone()).collect();
-        MemberHistory { joining, ..records.pop().map(|(_, record)| record).unwrap_or_default() }
+        let password = records.iter().map(|(_, record)| record.password).max().unwrap_or(0);
+        MemberHistory { joining, password, ..records.pop().map(|(_, record)| record).unwrap_or_default() }
     }
 
     /// Like `of_each`, in the order of the records' age.
@@ -231,14 +232,15 @@ impl MemberHistory {
     }
 
     /// Records the servers that `is_lost` names by their ids and their former hosts. Forgets those whose place a node has taken.
-    /// A node that stays in the inventory is lost for as long as it is unreachable and has no vote.
+    /// A node that stays in the inventory is lost for as long as it is unreachable and has no vote. Returns whether a loss is new.
     pub(crate) fn note_losses(
         &mut self,
         ensemble: &Ensemble,
         views: &[NodeView],
         is_recovery: bool,
         is_lost: impl Fn(Sid, &Contact) -> bool,
-    ) {
+    ) -> bool {
+        let known = self.lost.len();
         let members: Vec<Member> =
             views.iter().filter_map(NodeView::members).flat_map(|list| list.members).collect();
         let contacts = cluster_files(ensemble, views).into_iter().flat_map(|file| file.nodes);
@@ -252,6 +254,7 @@ impl MemberHistory {
                 self.lost.push(server);
             }
         }
+        let has_new_loss = self.lost.len() > known;
         let is_still_lost = |node: &Node| {
             let is_away = views.iter().any(|view| view.node.sid == node.sid && view.facts.is_err());
             is_away && (is_recovery || !members.iter().any(|member| member.sid == node.sid && member.votes()))
@@ -264,6 +267,7 @@ impl MemberHistory {
         self.lost
             .retain(|lost| ensemble.nodes.iter().filter(|node| has_place(lost, node)).all(is_still_lost));
         self.lost.drain(..self.lost.len().saturating_sub(KEPT_RECORDS_MAX));
+        has_new_loss
     }
 
     fn push(&mut self, list: &MemberList, name: &dyn Fn(Sid) -> String, by: String, at: String) {

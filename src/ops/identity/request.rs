@@ -31,6 +31,8 @@ pub struct DeployRequest {
     pub keep_old: bool,
     /// Whether existing nodes may get the defaults of new ones (`planner::new_defaults`). Only `deploy` and `check` set it.
     pub adopts_defaults: bool,
+    /// Whether this is `migrate --finish`, which asks for the ensemble's secret.
+    pub finishes_migration: bool,
     /// The paths of the new and the old inventory, for a `move` that leaves nodes behind.
     pub move_inventories: Option<[String; 2]>,
 }

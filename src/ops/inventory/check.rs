@@ -70,7 +70,9 @@ fn settings(top: &At<'_>, ensemble: &Ensemble) {
         let own: String = node.config.iter().map(line).collect();
         let fixed = SETTINGS.iter().filter(|(key, _)| !node.config.contains_key(*key));
         let fixed: String = fixed.map(|(key, value)| format!("{key}={value}\n")).collect();
-        let text = format!("dataDir=/\nclientPort={}\n{fixed}{own}{members}", node.client_port);
+        // `keyFrom` may be meant for the key of the ensemble's secret.
+        let key = if super::session_key::has_key(node) { "" } else { "zkctl.session.keyFile=/key\n" };
+        let text = format!("dataDir=/\nclientPort={}\n{fixed}{key}{own}{members}", node.client_port);
         let Err(refused) = Draft::read("", &text, &[]).finish(MyId::Unchecked, None) else { continue };
         for problem in refused.errors {
             let Some(key) = problem.key.filter(|key| node.config.contains_key(key)) else { continue };

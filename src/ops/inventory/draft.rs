@@ -32,8 +32,8 @@ pub struct Draft {
 pub struct DraftOptions {
     /// The user that the servers run as, which `deploy` creates.
     pub service_user: Option<String>,
-    /// The name of the file beside the inventory that holds the session key.
-    pub session_key: Option<String>,
+    /// Whether the inventory has `tls: auto`.
+    pub has_tls: bool,
     /// For each of the draft's hosts, or none.
     pub logins: Vec<Login>,
 }
@@ -131,7 +131,7 @@ impl Draft {
             has_user => ssh.first().is_some_and(|entry| entry.starts_with("user:")),
             ssh => ssh.clone(),
             service_user => options.service_user.as_deref().map(quoted),
-            session_key => options.session_key.as_ref().map(|name| quoted(&format!("file:{name}"))),
+            has_tls => options.has_tls,
             base,
             nodes,
         };

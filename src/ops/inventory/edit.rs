@@ -115,6 +115,19 @@ pub fn set_config(
     (reread(file, &edited, base)? == wanted).then_some(edited).ok_or_else(refuse)
 }
 
+/// Removes these settings from all nodes.
+pub(crate) fn remove_config(file: &str, text: &str, base: &Path, keys: &[&str]) -> Result<String, EditError> {
+    let by_hand = format!("remove `{}` below `config`", keys.join("` and `"));
+    let refuse = || EditError::Unplaced { file: file.into(), by_hand: by_hand.clone() };
+    let (mut wanted, _) = parse(file, text, base).map_err(|_| refuse())?;
+    let mut edited = text.to_owned();
+    for key in keys {
+        wanted.nodes.iter_mut().for_each(|node| drop(node.config.remove(*key)));
+        edited = remove_key(&edited, &path(&["config"], None), key).ok_or_else(refuse)?;
+    }
+    (reread(file, &edited, base)? == wanted).then_some(edited).ok_or_else(refuse)
+}
+
 /// Gives one node a setting.
 pub(crate) fn set_node_config(
     file: &str,

@@ -26,6 +26,8 @@ pub struct Ensemble {
     pub removed: Vec<Node>,
     /// `USER:PASSWORD` of a client that may run `reconfig` on Apache ZooKeeper.
     pub reconfig_auth: Option<String>,
+    /// `ensemble_secret`: whether the hosts get a password between servers and a session key.
+    pub has_secret: bool,
     /// The `tls` section. The lines it stands for are also in each node's `config`.
     pub tls: Option<Tls>,
     /// The zkctl binary, release archive or directory of them that hosts get instead of the running binary.

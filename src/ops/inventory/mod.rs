@@ -52,7 +52,7 @@ pub(crate) use draft::quoted;
 pub use draft::{Draft, DraftOptions, Login, refuse_host, refuse_name, refuse_path, refuse_user};
 pub(crate) use earlier::Rereading;
 pub use edit::{EditError, NewNode, add_node, remove_node, set_config, set_engine, set_host, set_role};
-pub(crate) use edit::{forget_apache, reset_logs, set_joined, set_node_config};
+pub(crate) use edit::{forget_apache, remove_config, reset_logs, set_joined, set_node_config};
 pub(crate) use ensemble::{
     Apache, HostKeys, LISTEN_ON_ALL, Manager, Paths, Scope, Service, Ssh, is_wildcard, may_clash, one_address,
 };

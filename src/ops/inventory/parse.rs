@@ -40,6 +40,7 @@ pub(super) const TOP: &[&str] = &[
     "binary",
     "apache",
     "reconfig_auth",
+    "ensemble_secret",
     "tls",
     "kerberos",
     "connection",
@@ -257,8 +258,9 @@ fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
     kerberos::read(top, connection, base, &mut nodes);
     let (file, leaving, removed) = (PathBuf::new(), Vec::new(), Vec::new());
     let reconfig_auth = top.get("reconfig_auth").and_then(|at| at.text().filter(|text| is_auth(&at, text)));
+    let has_secret = top.word_of("ensemble_secret", &[("true", true), ("false", false)]).unwrap_or(true);
     let binary = top.get("binary").and_then(|at| read_binary(&at, base));
-    Some(Ensemble { binary, name, file, connection, nodes, leaving, removed, reconfig_auth, tls })
+    Some(Ensemble { binary, name, file, connection, nodes, leaving, removed, reconfig_auth, has_secret, tls })
 }
 
 fn read_nodes(list: &At<'_>, shared: &Shared<'_>) -> Option<Vec<Node>> {

@@ -1,9 +1,9 @@
-//! The settings of the cluster's session key, from which servers derive session passwords.
+//! The settings of the key from which servers derive session passwords.
 
 use std::path::Path;
 
 use super::edited::edited;
-use super::{Inventory, set_config};
+use super::{Inventory, Node, set_config};
 use crate::base::failure::Failure;
 
 /// The secret from which passwords are derived.
@@ -17,19 +17,9 @@ pub(crate) const KEY_OPTIONAL: &str = "zkctl.session.keyOptional";
 /// The value of `KEY_FROM` with which servers issue Apache ZooKeeper's passwords.
 pub(crate) const NEVER: &str = "never";
 
-/// The kind of password that new sessions get.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Passwords {
-    Keyed,
-    Apache,
-}
-
-/// The inventory in which servers that start after `now` issue these passwords. `text` is the text of the file at `path`.
-pub(crate) fn switched(path: &Path, text: &str, to: Passwords, now: &str) -> Result<Inventory, Failure> {
-    match to {
-        Passwords::Keyed => with_config(path, text, &[(KEY_FROM, now), (KEY_OPTIONAL, "false")]),
-        Passwords::Apache => with_config(path, text, &[(KEY_FROM, NEVER)]),
-    }
+/// Whether a node's `config` has a session key. The key of the ensemble's secret is in no inventory.
+pub(crate) fn has_key(node: &Node) -> bool {
+    node.config.contains_key(KEY) || node.config.contains_key(KEY_FILE)
 }
 
 /// The inventory in which all nodes have these settings.

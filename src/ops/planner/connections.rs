@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 
 use super::Plan;
 use super::goal::{Certificate, Goal};
+use super::secret::Rollout;
 use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::NodeFacts;
+use crate::hosts::agent::secret::without_secret;
 use crate::hosts::agent::{settings_sha256, sha256};
 use crate::hosts::facts::NodeView;
 use crate::inventory::Node;
@@ -16,8 +18,9 @@ use zkctl_proto::ids::Sid;
 use zkctl_security::check_chain;
 
 /// A server's stage in the rollout of TLS or authentication. Two servers can connect if at most one stage apart.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Adoption {
+    #[default]
     Off,
     /// Accepts protected and unprotected connections, and opens unprotected ones.
     Accepted,
@@ -35,6 +38,15 @@ impl Adoption {
 
     fn higher(self) -> Adoption {
         STEPS[(self as usize + 1).min(STEPS.len() - 1)]
+    }
+
+    /// The stage nearest to this one that is at most one stage away from all `others`.
+    pub(super) fn nearest_that_fits(self, others: impl Iterator<Item = Adoption>) -> Option<Adoption> {
+        let (mut low, mut high) = (Adoption::Off, Adoption::Required);
+        for other in others {
+            (low, high) = (low.max(other.lower()), high.min(other.higher()));
+        }
+        (low <= high).then(|| self.clamp(low, high))
     }
 }
 
@@ -54,7 +66,7 @@ pub(crate) const TLS: Protection = Protection {
     needs: &["ssl.quorum."],
 };
 
-const SASL: Protection = Protection {
+pub(super) const SASL: Protection = Protection {
     name: "logins",
     switches: &[
         ("quorum.auth.enableSasl", [false, true, true, true]),
@@ -66,26 +78,31 @@ const SASL: Protection = Protection {
 
 pub(crate) const PROTECTIONS: [Protection; 2] = [TLS, SASL];
 
+/// The index of `SASL` in `PROTECTIONS`.
+const OF_SASL: usize = 1;
+
 /// A server's stage for each of `PROTECTIONS`.
 pub(crate) type Adopted = [Adoption; PROTECTIONS.len()];
 
 impl Protection {
-    fn of<'a>(&self, value: impl Fn(&str) -> Option<&'a str>) -> Adoption {
+    pub(super) fn of<'a>(&self, value: impl Fn(&str) -> Option<&'a str>) -> Adoption {
         let is_on = |key| value(key).is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let is_at = |step: &Adoption| self.switches.iter().all(|(key, on)| is_on(key) == on[*step as usize]);
         STEPS.into_iter().find(is_at).unwrap_or(Adoption::Off)
     }
 
-    fn of_node(&self, node: &Node) -> Adoption {
+    pub(crate) fn of_node(&self, node: &Node) -> Adoption {
         self.of(|key| node.config.get(key).map(String::as_str))
     }
 
-    /// The stage in the node's zoo.cfg.
+    /// The stage in the node's zoo.cfg. The password of the ensemble's secret has its own.
     pub(crate) fn as_deployed(&self, view: &NodeView) -> Adoption {
-        self.of(|key| view.setting(key))
+        match self.of(|key| view.setting(key)) {
+            Adoption::Off => Adoption::Off,
+            _ => self.of_file(&without_secret(view.zoo_cfg().unwrap_or_default())),
+        }
     }
 
-    #[cfg(test)]
     pub(crate) fn of_file(&self, zoo_cfg: &str) -> Adoption {
         let lines = lines(zoo_cfg);
         self.of(|key| value(&lines, key))
@@ -93,7 +110,7 @@ impl Protection {
 
     /// Sets a node's config for a stage. Needed keys that the inventory no longer has come from the deployed zoo.cfg,
     /// `found`.
-    fn set(&self, node: &mut Node, step: Adoption, found: Option<&str>) {
+    pub(super) fn set(&self, node: &mut Node, step: Adoption, found: Option<&str>) {
         for (key, is_on) in self.switches {
             node.config.remove(*key);
             if is_on[step as usize] {
@@ -104,7 +121,7 @@ impl Protection {
             return;
         }
         let is_switch = |key: &str| self.switches.iter().any(|(switch, _)| *switch == key);
-        let found = lines(found.unwrap_or_default());
+        let found = lines(&without_secret(found.unwrap_or_default()));
         for start in self.needs {
             let is_needed = |key: &str| key.starts_with(start) && !is_switch(key);
             if !node.config.keys().any(|key| is_needed(key)) {
@@ -139,9 +156,8 @@ fn value<'a>(lines: &'a [Entry], key: &str) -> Option<&'a str> {
     lines.iter().rfind(|entry| entry.key == key).map(|entry| entry.value.as_str())
 }
 
-/// Whether a node has a zoo.cfg, and no server runs there that was started with other settings.
-pub(crate) fn uses_its_zoo_cfg(facts: &NodeFacts) -> bool {
-    let Some(zoo_cfg) = &facts.zoo_cfg else { return false };
+/// Whether no server runs on a node that was started with other settings than these.
+pub(crate) fn has_read(facts: &NodeFacts, zoo_cfg: &str) -> bool {
     facts.process.as_ref().is_none_or(|process| match &process.settings_sha256 {
         Some(settings) => *settings == settings_sha256(zoo_cfg),
         None => process.config_sha256 == sha256(zoo_cfg.as_bytes()),
@@ -153,21 +169,14 @@ pub(crate) fn uses_its_zoo_cfg(facts: &NodeFacts) -> bool {
 struct ServerStages {
     /// The stages in its zoo.cfg.
     adopted: Adopted,
-    /// False if it was started with a different zoo.cfg, and so may be one stage away.
+    /// False if it was started with a different zoo.cfg, whose stages are unknown.
     is_certain: bool,
 }
 
 impl ServerStages {
     fn of(view: &NodeView) -> Option<ServerStages> {
-        let facts = view.facts.as_ref().ok().filter(|_| view.is_deployed())?;
-        let is_certain = uses_its_zoo_cfg(facts);
+        let is_certain = has_read(view.facts.as_ref().ok()?, view.zoo_cfg()?);
         Some(ServerStages { adopted: PROTECTIONS.each_ref().map(|one| one.as_deployed(view)), is_certain })
-    }
-
-    /// The lowest and highest stage at which a peer can certainly connect with this server.
-    fn compatible_stages(self, protection: usize) -> (Adoption, Adoption) {
-        let step = self.adopted[protection];
-        if self.is_certain { (step.lower(), step.higher()) } else { (step, step) }
     }
 }
 
@@ -181,6 +190,8 @@ pub(super) struct Progress {
     at_once: bool,
     /// Whether some server's stages could not be read. The others then keep theirs.
     is_unknown: bool,
+    /// A server has the secret's password or the inventory's SASL, so one of them goes before the other comes.
+    pub(super) secret: Rollout,
 }
 
 impl Progress {
@@ -189,12 +200,19 @@ impl Progress {
         let place = |view: &NodeView| Some((view.node.sid, ServerStages::of(view)?));
         let target = |view: &NodeView| PROTECTIONS.each_ref().map(|one| one.of_node(&view.node));
         let nodes = views.iter().filter(|view| view.in_inventory);
-        Progress {
+        let mut progress = Progress {
             places: known.clone().filter_map(place).collect(),
             targets: nodes.map(|view| (view.node.sid, target(view))).collect(),
             at_once: !views.iter().any(NodeView::is_running),
             is_unknown: known.clone().any(|view| view.facts.is_err()),
-        }
+            secret: Rollout::new(goal, views),
+        };
+        progress.note_sasl();
+        progress
+    }
+
+    fn note_sasl(&mut self) {
+        self.secret.has_other_sasl = self.places.values().any(|place| place.adopted[OF_SASL] > Adoption::Off);
     }
 
     /// The stages that a server gets at its next restart.
@@ -204,17 +222,24 @@ impl Progress {
 
     fn next_step(&self, sid: Sid, protection: usize, target: Adoption) -> Adoption {
         let present = self.places.get(&sid).map(|place| place.adopted[protection]);
+        if protection == OF_SASL && target > Adoption::Off && self.secret.keeps_password() {
+            return Adoption::Off;
+        }
         if self.at_once {
             return target;
         }
-        let others = self.places.iter().filter(|(other, _)| **other != sid);
-        let others = others.map(|(_, place)| place.compatible_stages(protection));
-        let low = others.clone().map(|(low, _)| low).max().unwrap_or(Adoption::Off);
-        let high = others.map(|(_, high)| high).min().unwrap_or(Adoption::Required);
+        let others = self.places.iter().filter(|(other, _)| **other != sid).map(|(_, place)| place);
+        // One restart may move a server by two stages. Only the present stages are known to fit a server that has missed its restart.
+        let is_uncertain = others.clone().any(|place| !place.is_certain);
         match present {
-            Some(present) if self.is_unknown || low > high => present,
-            _ if low > high => target,
-            _ => target.clamp(low, high),
+            Some(present) if self.is_unknown || is_uncertain => present,
+            None if is_uncertain => {
+                others.max_by_key(|place| place.is_certain).map_or(target, |place| place.adopted[protection])
+            }
+            _ => target
+                .nearest_that_fits(others.map(|place| place.adopted[protection]))
+                .or(present)
+                .unwrap_or(target),
         }
     }
 
@@ -227,6 +252,8 @@ impl Progress {
         if let Some(targets) = self.targets.get(&sid) {
             let adopted = self.next_of(sid, *targets);
             self.places.insert(sid, ServerStages { adopted, is_certain: true });
+            self.secret.restarted(sid);
+            self.note_sasl();
         }
     }
 
@@ -234,7 +261,14 @@ impl Progress {
     pub(super) fn behind(&self) -> Vec<Sid> {
         let next = self.next().into_iter();
         let is_there = |sid: &Sid, adopted| self.places.get(sid).is_none_or(|place| place.adopted == adopted);
-        next.filter(|(sid, adopted)| !is_there(sid, *adopted)).map(|(sid, _)| sid).collect()
+        let is_uncertain = |sid: &Sid| self.places.get(sid).is_some_and(|place| !place.is_certain);
+        let blocks_others =
+            |sid: &Sid| is_uncertain(sid) && !self.is_unknown && !self.unfinished().is_empty();
+        next.filter(|(sid, adopted)| {
+            !is_there(sid, *adopted) || blocks_others(sid) || self.secret.is_behind(*sid)
+        })
+        .map(|(sid, _)| sid)
+        .collect()
     }
 
     /// Indexes into `PROTECTIONS` of the rollouts that some server's next restart does not complete.

@@ -8,7 +8,7 @@ use super::fitness::{self, needs_program};
 use super::goal::Goal;
 use super::membership::Change;
 use super::model::{Set, each, set_of};
-use super::step::{PasswordSwitch, Update};
+use super::step::Update;
 use super::{Action, Observation, Plan, Step, admission, first_on_each_host, notes, reconfig_obstacles};
 use crate::base::advice::advice;
 use crate::base::claim::Claim;
@@ -22,22 +22,13 @@ use crate::planner::releases;
 use zkctl_proto::config::{Member, MemberList, Role};
 use zkctl_proto::ids::Sid;
 
-/// What a command does before and after a deploy, in the same plan.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct OtherSteps<'a> {
-    /// Whether it first stops a server that is being replaced. No view shows that server.
-    pub(crate) stops_old_server: bool,
-    /// The switch of session passwords, which follows the deploy with a rolling restart of its own.
-    pub(crate) switch: Option<&'a PasswordSwitch>,
-}
-
-/// Plans a deploy among the `other` steps of a command. The rules must have found no contradiction in the facts.
-/// `histories` are those of the survivors after a loss of quorum.
-pub(crate) fn plan(goal: &Goal, other: OtherSteps<'_>, histories: &Histories, views: &[NodeView]) -> Plan {
+/// Plans a deploy. The rules must have found no contradiction in the facts. With `stops_old_server`, the command first stops a server
+/// that is being replaced, which no view shows. `histories` are those of the survivors after a loss of quorum.
+pub(crate) fn plan(goal: &Goal, stops_old_server: bool, histories: &Histories, views: &[NodeView]) -> Plan {
     let goal = goal.next_stage(views);
     let mut draft = Draft::observe(&goal, views);
     draft.plan.verdict.refuse(exit::FAILED, reconfig_obstacles::other_weights(&goal, views));
-    if other.stops_old_server {
+    if stops_old_server {
         draft.predict_election();
     }
     draft.check_keep_old();
@@ -55,9 +46,6 @@ pub(crate) fn plan(goal: &Goal, other: OtherSteps<'_>, histories: &Histories, vi
     draft.add_file_steps();
     draft.add_connection_stages();
     draft.list_postponed_changes();
-    if let Some(switch) = other.switch {
-        draft.add_password_switch(switch);
-    }
     draft.add_uploads();
 
     draft.check_hosts();
@@ -336,29 +324,24 @@ impl<'a> Draft<'a> {
                 progress.restarted(sid);
             }
         }
-        let notes = Progress::new(self.goal, self.views).notes(&self.plan);
-        self.plan.notes.extend(notes);
+        let progress = Progress::new(self.goal, self.views);
+        let notes = progress.notes(&self.plan);
+        self.plan.notes.extend(notes.into_iter().chain(progress.secret.notes(self.goal, self.views)));
     }
 
     fn list_postponed_changes(&mut self) {
         notes::add_postponed(self.goal, self.views, &self.predicted, &mut self.plan);
     }
 
-    /// No server may issue the new passwords until all servers accept them, so the switch waits for every postponed change.
-    fn add_password_switch(&mut self, switch: &PasswordSwitch) {
-        if !self.plan.later.is_empty() {
-            return;
-        }
-        self.plan.steps.push(Step::new(Action::SwitchPasswords(switch.clone()), Vec::new()));
-        let all: Vec<Sid> = self.reachable_nodes().map(|view| view.node.sid).collect();
-        self.add_restarts(&all);
-    }
-
     /// Puts the step first that gives hosts the agent and the binaries for the other steps.
     fn add_uploads(&mut self) {
-        // Any node may be the leader that runs a reconfig.
-        let needs_all = self.changes_members_live();
         let touched = self.plan.touched();
+        let lacks_secret = |view: &NodeView| {
+            touched.contains(view.node.name.as_str())
+                && self.goal.secret.iter().any(|it| it.lacks_values(view))
+        };
+        // Any node may be the leader that runs a reconfig, or have the secret.
+        let needs_all = self.changes_members_live() || self.views.iter().any(lacks_secret);
         let involved =
             self.views.iter().filter(|view| needs_all || touched.contains(view.node.name.as_str()));
         let nodes = first_on_each_host(involved.filter(|view| needs_program(self.goal, view)));
@@ -380,6 +363,7 @@ impl<'a> Draft<'a> {
         }
         obstacles.extend(reconfig_obstacles::obstacles(self.goal, self.views, self.plan.may_lose_writes));
         obstacles.extend(connections::obstacles(self.goal, self.views));
+        obstacles.extend(self.goal.secret.iter().flat_map(|secret| secret.obstacles(self.views)));
         self.plan.verdict.refuse(exit::PREFLIGHT, obstacles);
     }
 

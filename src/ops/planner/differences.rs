@@ -160,6 +160,7 @@ pub(super) fn reasons_to_restart(goal: &Goal, view: &NodeView, facts: &NodeFacts
     if attributes::is_successor(view) && view.acknowledges_writes() {
         why.push("it gets a later `joined` time, so it must copy the database again".into());
     }
+    why.extend(goal.secret.as_ref().and_then(|secret| secret.reason_to_restart(view)).map(str::to_owned));
     let kept = spec(goal, view);
     let before = view.node_file();
     if before.is_some_and(|before| !before.is_kept_as(&kept)) {

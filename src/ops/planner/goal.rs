@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::connections::{self, Adopted, Progress};
 use super::reconfig_obstacles::{has_dynamic_file, must_rejoin};
+use super::secret::Rollout;
 use super::zoo_cfg_edit::edited;
 use crate::engine::Installation;
 use crate::hosts::agent::sha256;
@@ -12,6 +13,7 @@ use crate::hosts::facts::{ClusterFile, NodeView, own_line};
 use crate::hosts::transport::{Program, binaries};
 use crate::identity::DeployRequest;
 use crate::identity::attributes::Wanted;
+use crate::inventory::session_key::{KEY_FROM, NEVER};
 use crate::inventory::{Engine, Ensemble, LISTEN_ON_ALL, Node, secrets};
 use crate::planner::render::{RenderError, Rendered, Renderer};
 use zkctl_proto::config::{MemberList, names_members, without};
@@ -34,6 +36,8 @@ pub(crate) struct Goal {
     pub certificates: BTreeMap<Sid, Certificate>,
     /// The TLS and authentication stage of each node after the next step (`at`).
     pub adopted: BTreeMap<Sid, Adopted>,
+    /// The stages of the ensemble's secret. Only the goal of a step has them.
+    pub secret: Option<Arc<Rollout>>,
 }
 
 /// A node's certificate and its CA certificate, as PEM.
@@ -57,7 +61,8 @@ impl Goal {
 
     /// The goal of the next step. TLS and authentication between servers are enabled in several stages.
     pub(crate) fn next_stage(&self, views: &[NodeView]) -> Goal {
-        Goal { adopted: Progress::new(self, views).next(), ..self.clone() }
+        let progress = Progress::new(self, views);
+        Goal { adopted: progress.next(), secret: Some(Arc::new(progress.secret)), ..self.clone() }
     }
 
     /// The certificate files that the node lacks (path, text, mode), and why it needs them.
@@ -115,6 +120,9 @@ impl Goal {
         let found = view.zoo_cfg();
         if let Some(adopted) = self.adopted.get(&node.sid) {
             connections::set(&mut node, *adopted, found);
+        }
+        if let Some(secret) = &self.secret {
+            secret.set(&mut node);
         }
         let files = self.renderer.render(&self.ensemble, &node, members)?;
         let files = files.beside_own_flags(&node, view.facts.as_ref().ok());
@@ -174,7 +182,10 @@ impl Goal {
     /// Masks the secrets in a file's text: those of the inventory, and those that the node's cluster file names.
     pub(super) fn mask(&self, view: &NodeView, text: &str) -> String {
         let noted = view.cluster_file().map(|file| file.secrets);
-        let known = self.renderer.secrets().cloned();
+        // `keyFrom` is no secret, but it follows the hosts' clocks until one has stored it, and a plan must not.
+        let is_timed =
+            !view.node.config.contains_key(KEY_FROM) && !text.contains(&format!("{KEY_FROM}={NEVER}"));
+        let known = self.renderer.secrets().cloned().chain(is_timed.then(|| KEY_FROM.to_owned()));
         secrets::mask(text, &known.chain(noted.into_iter().flatten()).collect())
     }
 }

@@ -34,7 +34,8 @@ pub(super) fn add_postponed(goal: &Goal, views: &[NodeView], end: &Change, plan:
             _ => {}
         }
     }
-    plan.later.extend(Progress::new(goal, views).later());
+    let progress = Progress::new(goal, views);
+    plan.later.extend(progress.later().into_iter().chain(progress.secret.later(goal, views)));
     if end.model.configured() != 0 && !end.is_complete() {
         let voters: Vec<&str> = goal.ensemble.voters().map(|node| node.name.as_str()).collect();
         plan.later.push(format!(

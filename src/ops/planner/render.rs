@@ -19,6 +19,7 @@ use crate::hosts::agent::unit_word;
 use crate::hosts::facts::Facts;
 use crate::inventory::jvm_settings;
 use crate::inventory::kerberos::{JAAS_FILE, OF_JAAS};
+use crate::inventory::session_key::{KEY, has_key};
 use crate::inventory::{Apache, Ensemble, Node, SETTINGS, Scope, secrets};
 use zkctl_proto::config::{
     Cause, Draft, Member, MemberList, MyId, Problem, escaped, finish_with_causes, names_members, without,
@@ -194,7 +195,9 @@ impl Renderer {
 
     /// Whether this text holds a secret, so that only the server and root may read the file.
     pub(crate) fn is_secret(&self, text: &str) -> bool {
-        text.lines().filter_map(|line| line.split_once('=')).any(|(key, _)| self.secrets.contains(key))
+        text.lines()
+            .filter_map(|line| line.split_once('='))
+            .any(|(key, _)| self.secrets.contains(key) || key == KEY)
     }
 
     /// Renders one node's files with a member list, and reads its zoo.cfg back.
@@ -327,7 +330,8 @@ pub(crate) fn settings(node: &Node) -> impl Iterator<Item = (&str, &str)> {
     let is_ours = node.engine.profile().reads_zkctl_settings;
     let is_for = move |key: &str| is_ours || !key.starts_with("zkctl.") || key.starts_with(OF_JAAS);
     let own = node.config.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-    let own = own.filter(move |(key, _)| is_for(key));
+    // Without a key of its own, an inventory's settings for the key apply to the secret's, once a node has that.
+    let own = own.filter(move |(key, _)| is_for(key) && (has_key(node) || !key.starts_with(KEY)));
     fixed.chain(own.filter(|(key, _)| !SETTINGS.iter().any(|(fixed, _)| fixed == key)))
 }
 

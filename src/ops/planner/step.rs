@@ -14,7 +14,6 @@ use serde::{Serialize, Serializer};
 use super::model::Effect;
 use crate::hosts::facts::NodeView;
 use crate::inventory::Node;
-use crate::inventory::session_key::Passwords;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::zxid::Epoch;
 
@@ -74,8 +73,6 @@ pub(crate) enum Action {
         purpose: CertificatePurpose,
         files: Vec<CertificateFile>,
     },
-    /// Changes in the inventory which passwords new sessions get.
-    SwitchPasswords(PasswordSwitch),
 }
 
 /// The files or the release that a step gives its nodes.
@@ -140,15 +137,6 @@ pub(crate) enum CertificatePurpose {
     },
 }
 
-/// The edit of the inventory between the two rolling restarts that enable or disable the session key.
-#[derive(Clone, PartialEq, Eq)]
-pub(crate) struct PasswordSwitch {
-    pub(crate) to: Passwords,
-    pub(crate) inventory: PathBuf,
-    /// The text that the inventory must have before the edit.
-    pub(crate) text: String,
-}
-
 impl Action {
     /// The value of the JSON key `operation`.
     pub(crate) fn name(&self) -> &'static str {
@@ -173,7 +161,6 @@ impl Action {
             Action::AddAuthority(_) => "add-authority",
             Action::RemoveAuthority(_) => "remove-authority",
             Action::WriteCertificates { .. } => "write-certificates",
-            Action::SwitchPasswords(_) => "switch-passwords",
         }
     }
 
@@ -187,8 +174,7 @@ impl Action {
             | Action::CreateAuthority(_)
             | Action::AddAuthority(_)
             | Action::RemoveAuthority(_)
-            | Action::WriteCertificates { .. }
-            | Action::SwitchPasswords(_) => "configure",
+            | Action::WriteCertificates { .. } => "configure",
             _ => self.name(),
         }
     }
@@ -225,9 +211,6 @@ impl Action {
             }
             Action::WriteCertificates { purpose: agreed, .. } => {
                 matches!(later, Action::WriteCertificates { purpose, .. } if purpose == agreed)
-            }
-            Action::SwitchPasswords(agreed) => {
-                matches!(later, Action::SwitchPasswords(switch) if switch == agreed)
             }
         }
     }
@@ -336,13 +319,6 @@ impl Step {
                     format!("refuse all existing certificates of {subject} on {nodes}")
                 }
             },
-            Action::SwitchPasswords(switch) => {
-                let passwords = match switch.to {
-                    Passwords::Keyed => "passwords that need the key",
-                    Passwords::Apache => "the passwords of Apache ZooKeeper",
-                };
-                format!("set zkctl.session.keyFrom in the inventory, so that new sessions get {passwords}")
-            }
         }
     }
 

@@ -32,6 +32,7 @@ pub(crate) fn goal(text: &str) -> Goal {
         cluster_id: "c1".into(),
         certificates: BTreeMap::new(),
         adopted: BTreeMap::new(),
+        secret: None,
     }
 }
 

@@ -18,7 +18,7 @@ use crate::inventory::Node;
 use crate::planner::goal::Goal;
 use crate::planner::preparation::is_declared_lost;
 use crate::planner::status::{Health, status};
-use crate::planner::{Action, Plan, Step};
+use crate::planner::{Action, Plan, Step, secret};
 use crate::rules::{Situation, plans};
 use crate::runner::event::Event;
 use crate::runner::executor::{AGAIN, Executor, keeps_locks};
@@ -136,10 +136,14 @@ impl<'a> Run<'a> {
             if agreed.initialize {
                 history.founding = Some(facts::new_id());
             }
+            let loses_joining = !history.joining_among(&goal.request.gone, &executor.ensemble).is_empty();
             history.give_up_joining(&goal.request.gone, &executor.ensemble);
-            history.note_losses(&executor.ensemble, views, agreed.may_lose_writes, |sid, contact| {
-                goes_on_without(goal, agreed, views, sid, contact)
-            });
+            let is_lost = |sid, contact: &Contact| goes_on_without(goal, agreed, views, sid, contact);
+            if history.note_losses(&executor.ensemble, views, agreed.may_lose_writes, is_lost)
+                || loses_joining
+            {
+                history.password = history.password.max(secret::newest_password(views)).saturating_add(1);
+            }
         }
         Run {
             executor,
@@ -195,7 +199,7 @@ impl<'a> Run<'a> {
         engine_change.end(&self.executor, result).await?;
 
         operation.after_step(step)?;
-        // A step that edits the inventory changes the goal of the following steps.
+        // A step may change the goal of the following steps.
         self.executor = operation.equip(self.executor.clone());
         self.done.push(step.clone());
         self.failing_since = None;

@@ -9,7 +9,9 @@ use crate::hosts::agent::protocol::{
     Answer, ApplyRequest, Awaited, HostFacts, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, Request,
     Response, SCHEMA, Started, TakenPort,
 };
-use crate::hosts::agent::{Directory, DirectoryUser, Java, Mode, Owner, Sibling, Srvr, Storage, sha256};
+use crate::hosts::agent::{
+    Directory, DirectoryUser, Java, Mode, Owner, Sibling, Srvr, Storage, secret, sha256,
+};
 use crate::hosts::transport::Program;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::wire::order::{self, Order};
@@ -95,6 +97,7 @@ pub(super) fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_se
         session: (opens_session && matches!(answer, Answer::Serving(_))).then_some(session),
         answer,
         storage: Some(storage(machine, spec)),
+        secret: Some(network.secret_facts(at, spec)),
         ..NodeFacts::default()
     };
     for name in machine.names_in(&format!("{dir}/conf")) {
@@ -218,7 +221,7 @@ fn directory(machine: &Machine, spec: &NodeSpec, path: &str) -> Directory {
 
 pub(super) fn changes_host(request: &Request) -> bool {
     match request {
-        Request::Await(_) | Request::Log { .. } => false,
+        Request::Await(_) | Request::Log { .. } | Request::ReadSecret(_) => false,
         Request::Order { order, .. } => order != certificates::COMMAND,
         Request::ReconfigureAsClient { members, .. } => members.is_some(),
         _ => true,
@@ -231,7 +234,11 @@ pub(super) fn answer(network: &mut Network, at: usize, request: &Request) -> Res
         return Err("there is no agent".into());
     }
     match request {
-        Request::Apply(wanted) => apply(machine, wanted)?,
+        Request::Apply(wanted) => {
+            apply(machine, wanted)?;
+            network.check_new_files(at, &wanted.node.dir);
+        }
+        Request::ReadSecret(node) => return Ok(Response::Secret(machine.secret_values(&node.dir))),
         Request::Note { node, cluster_file } => machine.write(&node.cluster_file(), cluster_file),
         Request::Switch { node, release, programs } => switch(machine, node, programs, release)?,
         Request::Start(node) => return start(network, at, node),
@@ -245,7 +252,11 @@ pub(super) fn answer(network: &mut Network, at: usize, request: &Request) -> Res
             return start(network, at, node);
         }
         Request::Retire(node) => retire(machine, node),
-        Request::Destroy { node, data } => destroy(machine, node, *data)?,
+        Request::Destroy { node, data } => {
+            destroy(machine, node, *data)?;
+            // The operator has ended the ensemble, and with it the sessions.
+            network.sessions.clear();
+        }
         Request::Await(wanted) if machine.attempt_of(&wanted.node).is_some() => {
             machine.attempts.clear();
             network.settle();
@@ -352,6 +363,7 @@ fn apply(machine: &mut Machine, wanted: &ApplyRequest) -> Result<(), String> {
             None => machine.write(&file.path, &file.content),
         }
     }
+    machine.settle_secret(wanted);
     let id = machine.cluster_file(&node.dir).map(|file| file.id);
     let mark = |dir| Some(machine.directory(dir)?.owner.as_ref()?.cluster_id.clone());
     if let Some(id) = id.clone().filter(|_| mark(&node.data) == id && mark(&node.txlog) == id) {
@@ -458,6 +470,7 @@ fn retire(machine: &mut Machine, node: &NodeSpec) {
     }
     forget_members(machine, node);
     machine.take_below(&node.state_file());
+    machine.take_below(&format!("{}/{}", node.dir, secret::DIRECTORY));
 }
 
 fn destroy(machine: &mut Machine, node: &NodeSpec, with_data: bool) -> Result<(), String> {

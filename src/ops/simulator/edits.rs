@@ -55,6 +55,7 @@ pub(super) const SETTINGS: &[(Edit, Nature)] = {
         (Edit::Set(Top, "binary", "missing-zkctl"), Unknown),
         (Edit::Set(Top, "apache/heap", "512"), Harmless),
         (Edit::Set(Top, "reconfig_auth", "'super:secret'"), Harmless),
+        (Edit::Set(Top, "ensemble_secret", "false"), Harmless),
         (Edit::Set(Top, "connection", "ssh"), Harmless),
         (Edit::Set(Top, "ssh/user", "admin"), Harmless),
         (Edit::Set(Top, "ssh/port", "2222"), Harmless),

@@ -50,6 +50,11 @@ impl Hosts {
         encode_snapshot(&[])
     }
 
+    /// Each time that a session has expired, or a server was locked out.
+    pub(crate) fn secret_faults(&self) -> Vec<String> {
+        self.network().secret_faults.clone()
+    }
+
     fn network(&self) -> MutexGuard<'_, Network> {
         locked(&self.0.network)
     }

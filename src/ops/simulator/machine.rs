@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::secret::Credentials;
 use crate::hosts::agent::protocol::NodeSpec;
 use crate::hosts::agent::{Owner, allows_reconfig, members_in, settings_sha256, sha256, static_settings};
 use crate::hosts::facts::ClusterFile;
@@ -97,6 +98,7 @@ pub(super) struct ServerProcess {
     pub(super) reconfigures: bool,
     /// How many clients stay connected to it.
     pub(super) clients: u64,
+    pub(super) credentials: Arc<Credentials>,
 }
 
 impl ServerProcess {
@@ -145,6 +147,8 @@ pub(super) struct Machine {
     pub(super) attempts: Vec<ServerProcess>,
     /// The host's clock, by which attempts begin and end.
     pub(super) seconds: usize,
+    /// How far the host's wall clock is ahead.
+    pub(super) clock_offset_ms: i64,
 }
 
 fn is_below(path: &str, top: &str) -> bool {
@@ -320,6 +324,7 @@ impl Machine {
         let mut spec = self.node_file(dir).filter(|spec| spec.dir == dir).ok_or("it is not deployed")?;
         let zoo_cfg = self.text(&spec.zoo_cfg()).ok_or("there is no zoo.cfg")?;
         let config = static_settings(Some(zoo_cfg)).ok_or("zoo.cfg is invalid")?;
+        let credentials = Arc::new(self.credentials(&spec, &config, pid)?);
         (spec.data, spec.txlog) = (config.data_dir, config.data_log_dir);
         let my_id = self.text(&format!("{}/myid", spec.data)).and_then(|text| text.trim().parse().ok());
         let sid = Sid(my_id.ok_or("myid is missing or invalid")?);
@@ -345,6 +350,7 @@ impl Machine {
             state: State::Looking,
             reconfigures,
             clients: 0,
+            credentials,
         })
     }
 

@@ -4,13 +4,14 @@
 //! | files | model |
 //! |---|---|
 //! | `machine`, `network` | files, databases, servers and their elections |
+//! | `secret` | the passwords between servers, and those of sessions |
 //! | `agent`, `scripts`, `formats`, `transport` | what a host answers |
 //! | `faults`, `locks` | lost calls, and the locks of commands |
 //! | `hosts` | the same hosts for `features::tests` |
 //! | `checkout`, `edits`, `commands` | the operator's machine |
 //! | `events`, `moves`, `world`, `operator` | what happens in a story, and how advice is followed |
 //! | `rules`, `claims` | what must hold |
-//! | `search`, `samples`, `evidence`, `faulty_records`, `findings`, `rule_stories`, `comparison` | the tests |
+//! | `search`, `samples`, `evidence`, `faulty_records`, `findings`, `rule_stories`, `secret_stories`, `comparison` | the tests |
 
 mod agent;
 mod checkout;
@@ -35,6 +36,8 @@ mod rules;
 mod samples;
 mod scripts;
 mod search;
+mod secret;
+mod secret_stories;
 mod transport;
 mod world;
 

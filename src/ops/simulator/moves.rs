@@ -175,11 +175,19 @@ pub(super) enum Start {
     Recovered,
     /// zk3 runs Apache ZooKeeper.
     Mixed,
+    /// As an earlier release has left it.
+    WithoutSecret,
 }
 
 impl Start {
-    pub(super) const ALL: [Start; 5] =
-        [Start::Healthy, Start::HalfMoved, Start::HalfReplaced, Start::Recovered, Start::Mixed];
+    pub(super) const ALL: [Start; 6] = [
+        Start::Healthy,
+        Start::HalfMoved,
+        Start::HalfReplaced,
+        Start::Recovered,
+        Start::Mixed,
+        Start::WithoutSecret,
+    ];
 
     pub(super) fn world(self) -> World {
         static PREPARED: [OnceLock<World>; Start::ALL.len()] = [const { OnceLock::new() }; Start::ALL.len()];
@@ -192,9 +200,15 @@ impl Start {
             let apache = ", engine: apache, service: { unit: zookeeper }, paths: { zoo_cfg: /etc/zookeeper/zoo.cfg } }";
             text = text.replace("10.0.0.3 }", &format!("10.0.0.3{apache}"));
         }
-        let mut world = World::deployed(&text);
+        let is_earlier = self == Start::WithoutSecret;
+        let mut world =
+            World::deployed(&format!("{}{text}", if is_earlier { "ensemble_secret: false\n" } else { "" }));
         match self {
             Start::Healthy => {}
+            Start::WithoutSecret => {
+                world.checkout.replace_text(&text);
+                world.checkout.commit();
+            }
             Start::HalfMoved => world.interrupt_before(MOVE, "stop "),
             Start::HalfReplaced => world.interrupt_before(REPLACE, "start "),
             Start::Recovered => {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::machine::{Machine, ServerProcess, State, StoredMembers, Txn, Writes, writes_in};
+use super::secret::ClientSession;
 use crate::hosts::agent::Mode;
 use crate::hosts::agent::protocol::NodeSpec;
 use zkctl_proto::config::{Member, MemberList};
@@ -24,11 +25,14 @@ pub(super) type Placed<'a> = (usize, &'a ServerProcess);
 pub(super) struct Network {
     pub(super) machines: Vec<Machine>,
     /// The last pid, txn number or database number.
-    counter: u32,
+    pub(super) counter: u32,
     /// The acknowledged writes that the ensemble must serve.
     pub(super) owed: Writes,
     /// The acknowledged writes that no command may delete from all disks.
     pub(super) kept: Writes,
+    pub(super) sessions: Vec<ClientSession>,
+    /// Each time that a session has expired, or a server was locked out.
+    pub(super) secret_faults: Vec<String>,
 }
 
 pub(super) fn address(host: usize) -> String {
@@ -43,8 +47,15 @@ impl Network {
     /// Hosts are numbered from 1.
     pub(super) fn new(hosts: usize) -> Network {
         let machine = |host| Machine { ip: address(host), name: host_name(host), ..Machine::default() };
-        let (owed, kept) = Default::default();
-        Network { machines: (1..=hosts).map(machine).collect(), counter: 0, owed, kept }
+        let (owed, kept, sessions, secret_faults) = Default::default();
+        Network {
+            machines: (1..=hosts).map(machine).collect(),
+            counter: 0,
+            owed,
+            kept,
+            sessions,
+            secret_faults,
+        }
     }
 
     pub(super) fn host(&mut self, number: usize) -> &mut Machine {
@@ -229,7 +240,9 @@ impl Network {
     fn learn_lists(&mut self) -> bool {
         let newer = |(_, server): Placed<'_>| {
             let knows_more = |peer: &Placed<'_>| {
-                peer.1.members.version > server.members.version && self.leads_to(&server.members, *peer)
+                peer.1.members.version > server.members.version
+                    && self.leads_to(&server.members, *peer)
+                    && server.credentials.can_connect(&peer.1.credentials)
             };
             // The only voter of a list needs no vote of another server.
             let is_alone = server.members.is_quorum(|sid| sid == server.sid);
@@ -263,7 +276,7 @@ impl Network {
         let is_voter = server.members.get(leader.1.sid).is_some_and(is_its_voter);
         let is_replaced = leader.1.joined.get(&server.sid) > server.joined.get(&server.sid);
         let is_checked = [leader.1, server].iter().all(|it| it.reconfigures && !it.is_apache());
-        is_voter && !(is_replaced && is_checked)
+        is_voter && !(is_replaced && is_checked) && server.credentials.can_connect(&leader.1.credentials)
     }
 
     fn join(&mut self) -> bool {
@@ -390,6 +403,7 @@ impl Network {
 
     /// A client writes, if the ensemble serves.
     pub(super) fn write(&mut self) {
+        self.serve_sessions();
         if let Some(leader) = self.rightful_leader().map(|(_, server)| server.pid) {
             let number = self.commit(leader, true).number;
             self.owed.insert(number);

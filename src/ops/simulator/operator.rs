@@ -242,6 +242,8 @@ impl World {
             "moves the files"
         } else if events::bring_back_hosts(&mut self.network) {
             "brings the hosts back"
+        } else if self.network.delete_odd_values(said) {
+            "deletes the values of the secret that differ"
         } else if self.edit_as_told(said) {
             "edits the inventory as the messages say"
         } else {

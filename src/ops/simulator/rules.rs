@@ -33,6 +33,8 @@ pub(super) enum Rule {
     GoneMeansGone,
     /// An inventory that lacks a change does not undo it in silence.
     NoChangeIsUndone,
+    /// After no change on a host does a server refuse a session, or the password of another server.
+    SecretIsSeamless,
     SuccessMeansTheGoal,
     HealthyMeansAllWrites,
     HealthyMeansOneEnsemble,
@@ -233,6 +235,8 @@ fn cluster_id(network: &Network, (at, server): Placed<'_>) -> Option<String> {
 /// Checks the rules, and releases the ensemble from the writes whose loss the operator has accepted.
 pub(super) fn check(before: &World, line: &Line, ran: &Ran, after: &mut World) -> Checked {
     require(ran.code != Some(PANICKED), Rule::NoPanic, || "the command or the model has panicked".into())?;
+    let faults = &after.network.secret_faults[before.network.secret_faults.len()..];
+    require(faults.is_empty(), Rule::SecretIsSeamless, || faults.join(", "))?;
     let has_changed = |cluster: &str| state_of(cluster, &before.network) != state_of(cluster, &after.network);
     require(!has_changed("bystander"), Rule::BystanderIsUnharmed, || "it has changed".into())?;
     let harms_target = is_evident_copy(before) && {

@@ -49,11 +49,17 @@ pub(crate) fn read(config: &ServerConfig) -> Result<Authentication> {
     let Some(named) = &config.logins.jaas_file else { return Ok(Authentication::default()) };
     let java = JavaProperties(&|name| server_property(config, name));
     let [clients, users, own] = section_names(config);
-    let mut used = vec![section_for_clients(config)];
-    if config.logins.peers.enabled {
-        used.extend([(users, true), (own, true)]);
-    }
-    let (file, jaas) = &java.read(&config.file, named, &used).map_err(refuse)?;
+    // With the ensemble's secret, `named` has only a copy of the sections for clients, which may be outdated.
+    let for_clients = config.properties.get("zkctl.jaas.clientFile");
+    let for_peers = if config.logins.peers.enabled { vec![(users, true), (own, true)] } else { Vec::new() };
+    let read = |named: &str, used: &[(&str, bool)]| java.read(&config.file, named, used).map_err(refuse);
+    let ((file, jaas), (peers_file, peers_jaas)) = &match for_clients {
+        Some(original) => (read(original, &[section_for_clients(config)])?, read(named, &for_peers)?),
+        None => {
+            let both = read(named, &[&[section_for_clients(config)], &for_peers[..]].concat())?;
+            (both.clone(), both)
+        }
+    };
     for warning in jaas.warnings() {
         logging::warn(&warning.to_string());
     }
@@ -67,7 +73,7 @@ pub(crate) fn read(config: &ServerConfig) -> Result<Authentication> {
         own: between_servers(own),
     };
     let peers_use_digest = kerberos_of(users).is_none() || kerberos_of(own).is_none();
-    let (clients, peers) = (of_clients(config, file, jaas)?, of_peers(config, file, jaas)?);
+    let (clients, peers) = (of_clients(config, file, jaas)?, of_peers(config, peers_file, peers_jaas)?);
     if clients.is_some() || peers.is_some() && peers_use_digest {
         check_digest_md5(config, file)?;
     }

@@ -148,12 +148,11 @@ fn a_new_inventory_is_written_once_and_can_be_deployed() {
 }
 
 #[test]
-fn init_with_safe_makes_a_key_and_names_a_service_user_where_there_is_root() {
-    use std::os::unix::fs::PermissionsExt as _;
+fn init_with_safe_enables_tls_and_names_a_service_user_where_there_is_root() {
     let project = Project::empty("init-safe");
     let read =
         |name: &str| fs::read_to_string(project.path.join("inventories").join(name)).unwrap_or_default();
-    for (name, flags, user, has_key) in [
+    for (name, flags, user, has_tls) in [
         ("plain", "--hosts a --user root", None, false),
         ("root", "--hosts root@a,b --user root --safe", Some("zookeeper"), true),
         ("sudo", "--hosts a --user ops --sudo --safe", Some("zookeeper"), true),
@@ -166,19 +165,8 @@ fn init_with_safe_makes_a_key_and_names_a_service_user_where_there_is_root() {
         let node = zkctl_ops::inventory::load(&file).unwrap().ensemble.nodes.remove(0);
         assert_eq!(node.service.user.as_deref(), user, "{name}");
         assert_eq!(read(&format!("{name}.yaml")).contains("create_user: true"), user.is_some(), "{name}");
-        assert_eq!(node.config.contains_key("zkctl.session.key"), has_key, "{name}");
-        assert_eq!(read(".gitignore").contains(&format!("/{name}.session.key\n")), has_key, "{name}");
-        let mode =
-            fs::metadata(file.with_extension("session.key")).map(|key| key.permissions().mode() & 0o777);
-        assert_eq!(mode.ok(), has_key.then_some(0o600), "{name}");
+        assert_eq!(node.config.contains_key("sslQuorum"), has_tls, "{name}");
     }
-    let key = read("root.session.key");
-    assert!(key.len() == 65 && key != read("sudo.session.key"));
-    assert!(!project.expect("render inventories/root.yaml", 0).contains(key.trim()));
-    // An ensemble may still use the key of a removed inventory.
-    fs::remove_file(project.path.join("inventories/root.yaml")).unwrap();
-    project.expect("init root --hosts a --user root --safe", 0);
-    assert_eq!(read("root.session.key"), key);
 }
 
 #[test]

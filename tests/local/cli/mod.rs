@@ -23,6 +23,7 @@ mod restartable;
 mod saved_files;
 mod screens;
 mod scripts;
+mod secret;
 mod selection;
 mod stranger_scenarios;
 mod top;

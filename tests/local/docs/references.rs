@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 /// The pages and headings that messages name. The last release's binary goes on printing them.
 const NAMED_BY_MESSAGES: &[(&str, &str)] = &[
+    ("docs/operating/authentication.md", "The ensemble's secret"),
     ("docs/operating/disaster-recovery.md", "A server's data has diverged"),
     ("docs/operating/disaster-recovery.md", "Writes that a leader lacks"),
     ("docs/operating/membership.md", "Grow a standalone server by hand"),

@@ -10,6 +10,7 @@ use crate::rigs::library_client::write_in_one_session;
 use crate::rigs::manual_apache::install;
 use harness::paths::jars_of;
 use harness::project::Project;
+use harness::secret::accepts_a_forged_password;
 use harness::wait::until;
 use zkctl::client::Options;
 
@@ -133,9 +134,10 @@ fn finishes_the_migration(project: &Project) {
     assert!(said.contains("Apache ZooKeeper can be removed from the hosts"), "{said}");
     let text = fs::read_to_string(project.path.join("inventories/local.yaml")).unwrap();
     assert!(
-        !text.contains("zoo_cfg") && !text.contains("script") && text.contains("keyFrom: \"20"),
+        !text.contains("zoo_cfg") && !text.contains("script") && !text.contains("zkctl.session"),
         "{text}"
     );
+    assert!(project.ports.iter().all(|port| !accepts_a_forged_password(([127, 0, 0, 1], *port).into())));
     let conf = |id: usize| project.path.join(format!("zk{id}/conf"));
     for id in 1..=3 {
         fs::rename(conf(id), conf(id).with_extension("away")).unwrap();
@@ -216,11 +218,7 @@ fn an_ensemble_of_apache_is_operated_and_exchanged_while_clients_write() {
 
     let found = fs::read_to_string(&inventory).unwrap();
     finishes_the_migration(&project);
-    let finished = fs::read_to_string(&inventory).unwrap();
-    let (_, keys) = finished.split_once("zkctl.session.key:").unwrap();
-    let keys = keys.lines().next().unwrap().trim_end_matches([' ', '}']);
-    fs::write(&inventory, found.replace("config: {", &format!("config: {{ zkctl.session.key: {keys},")))
-        .unwrap();
+    fs::write(&inventory, found).unwrap();
     let said = project.expect("migrate --to apache --yes", 4);
     assert!(said.contains("run the command again"), "{said}");
     assert_eq!(project.expect("status", 0).matches(concat!("zkctl.", env!("CARGO_PKG_VERSION"))).count(), 3);

@@ -4,6 +4,7 @@
 
 mod admin_port;
 mod conditions;
+mod hardening;
 mod host;
 mod kerberos;
 mod kerberos_script;

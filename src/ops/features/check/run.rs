@@ -32,6 +32,8 @@ pub struct Checked {
     pub hosts: usize,
     /// Most severe first.
     pub findings: Vec<Finding>,
+    /// The items of the hardening checklist that the ensemble is known to lack.
+    pub lacks: Vec<&'static str>,
 }
 
 /// Checks the hosts of an ensemble. With `names`, only findings about these nodes are returned; all hosts are still queried,
@@ -90,7 +92,8 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     for finding in &mut findings {
         finding.name_hosts(|name| Some(&job.ensemble.node(name)?.host));
     }
-    Ok(Checked { cluster, hosts: by_host(&job.ensemble, &job.ensemble.nodes).len(), findings })
+    let lacks = super::hardening::lacking(&goal.state, &views);
+    Ok(Checked { cluster, hosts: by_host(&job.ensemble, &job.ensemble.nodes).len(), findings, lacks })
 }
 
 /// Asks all hosts of an ensemble. If `thorough`, it also times their disks.

@@ -22,10 +22,8 @@ use crate::hosts::agent::Mode;
 use crate::hosts::facts::{NodeView, Service};
 use crate::hosts::transport::unoptimized;
 use crate::identity::{DeployRequest, founding, unfinished_move};
-use crate::inventory::session_key::{KEY_FROM, KEY_OPTIONAL, Passwords};
-use crate::inventory::{Engine, Ensemble, Inventory, Node, deployed_host, remember, replace_file};
+use crate::inventory::{Engine, Inventory, Node, deployed_host, remember, replace_file};
 use crate::planner::preparation::prepare;
-use crate::planner::step::PasswordSwitch;
 use crate::planner::{Action, Plan, Step};
 use crate::rules::{Deploy, Situation};
 use crate::runner::event::Question;
@@ -53,8 +51,6 @@ pub(super) struct Deployment {
     pub(super) secrets: BTreeSet<String>,
     /// Files that the new inventory names, and that are written with it.
     pub(super) secret_files: Vec<SecretFile>,
-    /// The passwords to which a second rolling restart switches, once all servers run with the inventory.
-    pub(super) then_passwords: Option<Passwords>,
     pub(super) after_engine_rollback: Option<EngineCorrection>,
 }
 
@@ -90,18 +86,14 @@ pub(super) async fn converge(
     let path = deployment.path.clone();
     let mut retired = None;
     let outcome = runner::run(job, deployment.verb, request.dry_run, |views: &Vec<NodeView>| {
-        let mut goal = inputs.goal(views);
+        let goal = inputs.goal(views);
         if let Some(failure) = goal.certificate_failure {
             return Err(failure);
         }
         cluster_id.clone_from(&goal.state.cluster_id);
         let replaced = on_new_hosts(job, &deployment, request);
         retired = Some(RetiredKeys::of(&job.ensemble, views, replaced, request.keep_old));
-        if let Some(to) = deployment.then_passwords {
-            let text = deployment.inventory.text.clone();
-            goal.password_switch = Some(PasswordSwitch { to, inventory: path.clone(), text });
-        }
-        Ok(Converge { job, deployment, ensemble: Arc::clone(&job.ensemble), goal, has_begun: false })
+        Ok(Converge { job, deployment, goal, has_begun: false })
     });
     let outcome = outcome.await;
     // After a failure too: the next run may not know the nodes that have left.
@@ -164,7 +156,6 @@ impl Deployment {
             old_server: None,
             secrets: BTreeSet::new(),
             secret_files: Vec::new(),
-            then_passwords: None,
             after_engine_rollback: None,
         }
     }
@@ -179,8 +170,6 @@ fn lacks_server(view: &NodeView) -> bool {
 struct Converge<'a> {
     job: &'a Job<'a>,
     deployment: Deployment,
-    /// The job's ensemble, with the settings that steps have written into the inventory since.
-    ensemble: Arc<Ensemble>,
     goal: DeployGoal,
     has_begun: bool,
 }
@@ -210,38 +199,19 @@ impl Converge<'_> {
         Ok(())
     }
 
-    /// Adds the settings to the goal that the switch of passwords has written into the inventory.
-    fn adopt_password_settings(&mut self) -> Result<(), Failure> {
-        self.deployment.inventory = read(&self.deployment.path)?;
-        let saved = &self.deployment.inventory.ensemble;
-        copy_password_settings(saved, Arc::make_mut(&mut self.ensemble));
-        copy_password_settings(saved, &mut Arc::make_mut(&mut self.goal.state).ensemble);
-        Ok(())
-    }
-
     /// Lets the inventory name the engines that run after a failed step, so that no later command repeats the failed start.
     async fn correct_engines(&self, correction: &EngineCorrection) -> Result<(), Failure> {
         let path = &self.deployment.path;
         let inventory = read(path)?;
         let views = self.job.facts().await;
         let Some(text) = correction(&inventory, &views)? else { return Ok(()) };
-        keeps_locks(&self.job.fleet, &self.ensemble, &reachable_nodes(&views)).await?;
+        keeps_locks(&self.job.fleet, &self.job.ensemble, &reachable_nodes(&views)).await?;
         replace_file(path, &inventory.text, &text)?;
         self.job
             .note_undo("after the failure, update the inventory to match the running engines".into())
             .await;
         self.job.context.note(format!("{} was updated to match the running engines", path.display()));
         Ok(())
-    }
-}
-
-fn copy_password_settings(from: &Ensemble, to: &mut Ensemble) {
-    for node in &mut to.nodes {
-        for key in [KEY_FROM, KEY_OPTIONAL] {
-            if let Some(value) = from.node(&node.name).and_then(|source| source.config.get(key)) {
-                node.config.insert(key.to_owned(), value.clone());
-            }
-        }
     }
 }
 
@@ -310,7 +280,7 @@ impl Operation for Converge<'_> {
 
     /// A possible loss requires typing the cluster's name.
     fn question(&self, plan: &Plan, _: &Vec<NodeView>) -> Option<Question> {
-        let cluster = &self.ensemble.name;
+        let cluster = &self.job.ensemble.name;
         let Deployment { question, before, path, .. } = &self.deployment;
         let question = question.clone().unwrap_or_else(|| format!("Change cluster {cluster} like this?"));
         Some(if plan.is_empty() {
@@ -330,7 +300,6 @@ impl Operation for Converge<'_> {
 
     fn equip(&self, executor: Executor) -> Executor {
         Executor {
-            ensemble: Arc::clone(&self.ensemble),
             goal: Some(Arc::clone(&self.goal.state)),
             program: Arc::clone(&self.goal.state.program),
             archive: self.goal.state.archive.clone(),
@@ -341,7 +310,7 @@ impl Operation for Converge<'_> {
     fn begin(&mut self, _: &mut Plan, views: &Vec<NodeView>) -> Result<(), Failure> {
         self.has_begun = true;
         if let Some(arguments) = &self.goal.state.request.move_arguments()
-            && let Err(error) = unfinished_move::begin(&self.job.project, &self.ensemble, arguments)
+            && let Err(error) = unfinished_move::begin(&self.job.project, &self.job.ensemble, arguments)
         {
             self.job.context.warning(format!(
                 ".zkctl could not be written ({error}); if the move is interrupted, run it again"
@@ -362,13 +331,8 @@ impl Operation for Converge<'_> {
     }
 
     fn after_step(&mut self, step: &Step) -> Result<(), Failure> {
-        match step.action {
-            Action::CreateAuthority(_) => self.goal.new_authority = None,
-            Action::SwitchPasswords(_) => {
-                self.goal.password_switch = None;
-                self.adopt_password_settings()?;
-            }
-            _ => {}
+        if matches!(step.action, Action::CreateAuthority(_)) {
+            self.goal.new_authority = None;
         }
         Ok(())
     }

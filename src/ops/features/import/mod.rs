@@ -18,6 +18,7 @@ pub use run::{Import, ImportOptions, import};
 
 use crate::engine::script_of;
 use crate::hosts::agent::protocol::Answer;
+use crate::hosts::agent::secret::without_secret;
 use crate::hosts::agent::srvr_answer;
 use crate::hosts::facts::own_line::with_host;
 use crate::hosts::facts::{ClusterFile, Contact};
@@ -125,7 +126,7 @@ impl ImportedServer {
                 "{path} cannot be read; run the command again with --sudo, or with --user {user}"
             ));
         }
-        let text = process.zoo_cfg.clone().unwrap_or_default();
+        let text = without_secret(process.zoo_cfg.as_deref().unwrap_or_default());
         let draft = Draft::read(&wanted.zoo_cfg, &effective(&process, &text), &defines(&process));
         let dynamic = wanted.dynamic.as_deref().zip(files.dynamic.as_deref());
         let dynamic = dynamic.map(|(file, text)| DynamicFile { file, text });

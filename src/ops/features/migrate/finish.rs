@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use super::session_key::KeyRollout;
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::{Finding, Verdict};
@@ -10,19 +9,20 @@ use crate::base::support::keyed_lines;
 use crate::features::check::other_engine::host_files::HostFiles;
 use crate::features::check::other_engine::named_files::kerberos_logins;
 use crate::features::check::other_engine::settings::settings_of;
+use crate::features::deploy::{Deployment, converge};
 use crate::hosts::facts::named_files::named;
 use crate::hosts::transport::{Command, Target};
 use crate::identity::DeployRequest;
 use crate::inventory::edited::edited;
 use crate::inventory::kerberos::{JAAS, KEYTAB};
-use crate::inventory::{Engine, Inventory, Node, StartMethod, forget_apache, reset_logs};
+use crate::inventory::session_key::{KEY_FROM, KEY_OPTIONAL, NEVER};
+use crate::inventory::{Engine, Inventory, Node, StartMethod, forget_apache, remove_config, reset_logs};
 use crate::runner::job::{Context, Job, Outcome};
 
 /// The data directory of Debian's package.
 const DEBIAN: &str = "/var/lib/zookeeper";
 
-/// Finishes a migration to zkctl: the servers stop using Apache ZooKeeper's files, and session passwords are derived from the
-/// cluster's key.
+/// Finishes a migration to zkctl: the servers stop using Apache ZooKeeper's files, and get the ensemble's secret.
 pub async fn finish_migration(
     context: &Context,
     request: &DeployRequest,
@@ -52,13 +52,17 @@ pub async fn finish_migration(
         let (old, dir) = (&paths.logs, &paths.dir);
         context.note(format!("{name} will log to {dir}/logs, because {old} belongs to Apache ZooKeeper"));
     }
-    context.note(
-        "the settings that start Apache's servers are removed from the inventory, and new sessions get passwords derived from \
-         a key. Every server restarts twice",
-    );
-    let key_rollout = KeyRollout { context, request, path: &path, current: &inventory };
-    let outcome = key_rollout.enable(finished).await?;
-    if !key_rollout.is_complete(&outcome) {
+    if nodes.iter().any(|node| node.has_setting(KEY_FROM, NEVER) || node.has_setting(KEY_OPTIONAL, "true")) {
+        // A return to Apache ZooKeeper has left these.
+        let keys = [KEY_FROM, KEY_OPTIONAL];
+        finished = edited(&path, &finished.text, |file, text, base| remove_config(file, text, base, &keys))?;
+    }
+    context.note("the settings that start Apache's servers are removed from the inventory");
+    let before = (finished.text != inventory.text).then(|| inventory.text.clone());
+    let deployment = Deployment { before, ..Deployment::new("migrate", path, finished) };
+    let outcome =
+        converge(context, &DeployRequest { finishes_migration: true, ..request.clone() }, deployment).await?;
+    if outcome.refused.is_some() || request.dry_run || !outcome.plan.later.is_empty() {
         return Ok(outcome);
     }
     if let Some(why) = survey.unknown {

@@ -3,12 +3,11 @@
 pub(crate) mod carry;
 pub(super) mod finish;
 pub(crate) mod observed;
-pub(super) mod session_key;
+mod session_key;
 
 use std::path::{Path, PathBuf};
 
 use self::carry::Carried;
-use self::session_key::KeyRollout;
 use super::deploy::secret_file::{SecretFile, reference};
 use super::deploy::{Deployment, converge};
 use crate::base::failure::{Failure, exit};
@@ -36,18 +35,14 @@ pub async fn migrate(
     refuse(&nodes, engine)?;
     let others_stay = !names.is_empty();
     let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
-    let needs_key_off = engine == Engine::Apache && nodes.iter().any(session_key::has_key);
-    let key_rollout = KeyRollout { context, request, path: &path, current: &inventory };
-    if needs_key_off && !session_key::is_disabled(&inventory) {
-        prove_early(context, request, &with_engine(&path, &inventory, &names, engine)?).await?;
-        return key_rollout.disable().await;
-    }
     let job = Job::new(context, &inventory);
     let views = job.facts().await;
-    if needs_key_off && views.iter().any(session_key::may_issue_keyed_passwords) {
-        // An earlier run has disabled the key in the inventory, but not yet on all servers.
+    if engine == Engine::Apache && session_key::may_be_in_use(&inventory, &views) {
         job.fleet.close().await;
-        return key_rollout.disable().await;
+        if !session_key::is_disabled(&inventory) {
+            prove_early(context, request, &with_engine(&path, &inventory, &names, engine)?).await?;
+        }
+        return session_key::disable(context, request, &path, inventory).await;
     }
 
     let before = inventory.text.clone();

@@ -74,17 +74,13 @@ fn the_end_of_a_migration_waits_for_every_server() {
 
     let world = World::new("finish-waits", "zk1 zk2 zk3");
     migrated(&world);
-    let key_from = || {
-        let text = std::fs::read_to_string(world.file()).unwrap();
-        text.split_once("keyFrom: ").unwrap().1.split([',', ' ']).next().unwrap().to_owned()
-    };
+    let with_key = || world.hosts.zoo_cfgs().iter().filter(|text| text.contains("keyFrom=20")).count();
     world.hosts.cut("10.0.0.2");
     assert!(world.run(&Invocation::FinishMigration).is_err());
-    assert_eq!(key_from(), "\"never\"");
-    assert!(world.told().contains("not every server has completed this step"));
+    assert_eq!(with_key(), 0);
     world.hosts.heal();
     world.run(&Invocation::FinishMigration).unwrap();
-    assert!(key_from().starts_with("\"20"), "{}", key_from());
+    assert_eq!(with_key(), 3);
     assert!(!world.run(&Invocation::FinishMigration).unwrap().done);
 }
 

@@ -131,7 +131,9 @@ impl World {
 
     /// Fails if the command's exit code would not be 0.
     fn run_in(&self, context: &Context, verb: &Invocation) -> Result<Outcome, Failure> {
-        let outcome = self.block_on(verb.run(context))?;
+        let outcome = self.block_on(verb.run(context));
+        assert_eq!(self.hosts.secret_faults(), [""; 0]);
+        let outcome = outcome?;
         match (&outcome.refused, left_over(&outcome.plan)) {
             (Some(refused), _) => Err(refused.clone()),
             (None, Some(left)) => Err(left),
@@ -145,6 +147,19 @@ impl World {
             self.hosts.cut(&format!("10.0.0.{id}"));
             self.hosts.stop(&format!("zk{id}"));
         }
+    }
+
+    /// Asserts that the change of the servers' password is all that is left to do after a loss.
+    #[track_caller]
+    fn changes_only_the_password(&self) {
+        let plan = self.run(&Invocation::Deploy).unwrap().plan;
+        assert!(
+            plan.notes.iter().any(|note| note.starts_with("the servers' password changes, because")),
+            "{:?}",
+            plan.notes
+        );
+        assert!(plan.steps.iter().all(crate::planner::Step::restarts));
+        assert!(!self.run(&Invocation::Deploy).unwrap().done);
     }
 
     /// Asserts that a command fails with this in its message.
@@ -592,7 +607,7 @@ fn observers_go_on_when_all_voters_are_gone_for_good() {
     world.run(&Invocation::DeployWithout(&[1, 2, 3])).unwrap();
     assert_eq!(world.shown(), "zk4/2 zk5/2");
     assert!(world.told().contains("Cluster prod may lose acknowledged writes."));
-    assert!(!world.run(&Invocation::Deploy).unwrap().done);
+    world.changes_only_the_password();
 }
 
 /// The new machines fail while the old ones still serve without a vote.
@@ -612,7 +627,7 @@ fn the_servers_before_a_move_go_on_when_the_new_ones_are_gone() {
     world.lose(4..=6);
     world.run(&Invocation::DeployWithout(&[4, 5, 6])).unwrap();
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
-    assert!(!world.run(&Invocation::Deploy).unwrap().done);
+    world.changes_only_the_password();
 }
 
 /// Two machines are reinstalled while the third server waits. The two empty servers must not form a majority.
@@ -627,7 +642,7 @@ fn hosts_that_were_installed_anew_join_the_server_that_is_left() {
     };
     assert_eq!(outcome.plan.steps.iter().map(voters).collect::<Vec<_>>(), [None, Some(1), Some(3), Some(3)]);
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
-    assert!(!world.run(&Invocation::Deploy).unwrap().done);
+    world.changes_only_the_password();
 }
 
 #[test]

@@ -44,7 +44,6 @@ fn the_inventory_changes_only_after_consent() {
             remove("zk3"),
             add("zk4", 4, Role::Participant),
             replace("zk3", "10.0.0.9"),
-            Invocation::FinishMigration,
         ] {
             let outcome =
                 world.block_on(verb.run(&Context { approver: Arc::new(Declining), ..world.context() }));

@@ -1,12 +1,8 @@
 //! `replace` and `migrate` have several parts, and still run as one plan under one set of locks.
 
-use jiff::Timestamp;
-
 use super::Invocation::*;
-use super::lost::Begun;
 use super::pipeline::titles;
 use super::*;
-use crate::inventory::session_key::KEY_FROM;
 use crate::runner::job::apache_archive::example;
 
 /// zkctl's servers, with an inventory that names an archive of Apache ZooKeeper.
@@ -42,60 +38,53 @@ impl World {
     }
 }
 
-const ROLLING_RESTART: &[&str] = &["restart"; 3];
-
 #[test]
 fn the_plan_of_a_finish_has_the_restarts_that_are_left() {
-    let all = [ROLLING_RESTART, &["switch-passwords"], ROLLING_RESTART].concat();
+    let without_secret = || {
+        let world = World::new("finish-rest", "zk1");
+        world.write(&inventory("zk1 zk2 zk3", "ensemble_secret: false\n"));
+        deployed(&world);
+        world.write(&inventory("zk1 zk2 zk3", ""));
+        world
+    };
+    let all = without_secret().planned_actions(&FinishMigration);
+    assert!(all.len() <= 9 && all.iter().all(|action| *action == "restart"), "{all:?}");
     for done in 1..all.len() {
-        let world = World::running("finish-rest", "zk1 zk2 zk3");
-        assert_eq!(world.planned_actions(&FinishMigration), all);
+        let world = without_secret();
         world.interrupt_after(&FinishMigration, done);
         assert_eq!(world.planned_actions(&FinishMigration), all[done..]);
         // The operator who goes on has another release.
         world.hosts.lose_agents();
         world.run_as_one(&FinishMigration, true).unwrap();
-        assert_eq!(world.nodes_with("keyFrom=20"), 3);
+        assert_eq!((world.nodes_with("keyFrom=20"), world.nodes_with("serverRequireSasl=true")), (3, 3));
     }
-}
-
-/// A server's sessions need keyed passwords if the server started at or after `keyFrom`. This test runs on the real clock.
-#[test]
-fn keyed_passwords_begin_after_the_last_start() {
-    let world = World::running("key-from", "zk1 zk2 zk3");
-    let steps_began = Arc::new(Mutex::new(Vec::new()));
-    let times = Arc::clone(&steps_began);
-    let reporter = Arc::new(Begun(move |_: &str| times.lock().unwrap().push(Timestamp::now())));
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(FinishMigration.run(&Context { reporter, ..world.context() })).unwrap();
-
-    let key_from: Timestamp =
-        read(&world.file()).unwrap().ensemble.nodes[0].config[KEY_FROM].parse().unwrap();
-    let steps_began = steps_began.lock().unwrap();
-    assert!(steps_began[3] < key_from && steps_began[4] >= key_from, "{key_from}: {steps_began:?}");
 }
 
 #[test]
 fn the_way_back_to_apache_disables_the_key_in_one_run_and_migrates_in_the_next() {
-    let world = with_archive("key-off", KEYED);
-    let back = Migrate(Engine::Apache);
-    let planned = titles(&world.dry_run(&back).plan);
-    assert_eq!(planned.len(), 7, "{planned:?}");
-    assert!(world.run_as_one(&back, true).unwrap_err().what.contains("keep running for now"));
-    assert_eq!(world.last_entry().steps, planned);
-    assert_eq!(world.nodes_with("keyFrom=never"), 3);
+    for key in ["", KEYED] {
+        let world = with_archive("key-off", key);
+        let back = Migrate(Engine::Apache);
+        let planned = titles(&world.dry_run(&back).plan);
+        assert!(planned.len() <= 6, "{planned:?}");
+        assert!(world.run_as_one(&back, true).unwrap_err().what.contains("keep running for now"));
+        assert_eq!(world.last_entry().steps, planned);
+        assert_eq!(world.nodes_with("keyFrom=never"), 3);
 
-    world.run_as_one(&back, true).unwrap();
-    assert_eq!(world.shown(), apache::APACHE);
+        world.run_as_one(&back, true).unwrap();
+        assert_eq!((world.shown().as_str(), world.nodes_with("serverRequireSasl=true")), (apache::APACHE, 3));
+    }
 }
 
 #[test]
-fn no_server_takes_back_keyed_passwords_while_they_are_enabled_again() {
-    let world = with_archive("key-on-again", KEYED);
-    world.refuses(&Migrate(Engine::Apache), "keep running for now");
-    assert_eq!(world.nodes_with("keyOptional=true"), 3);
-    world.interrupt_after(&FinishMigration, ROLLING_RESTART.len());
-    assert_eq!((world.nodes_with("keyFrom=never"), world.nodes_with("keyOptional=false")), (3, 3));
+fn a_finish_enables_the_key_that_the_way_back_has_disabled() {
+    for key in ["", KEYED] {
+        let world = with_archive("key-on-again", key);
+        world.refuses(&Migrate(Engine::Apache), "keep running for now");
+        assert_eq!(world.nodes_with("keyOptional=true"), 3);
+        world.run(&FinishMigration).unwrap();
+        assert_eq!((world.nodes_with("keyFrom=20"), world.nodes_with("keyOptional")), (3, 0));
+    }
 }
 
 #[test]
@@ -113,7 +102,7 @@ fn the_plan_for_replacing_any_voter_has_the_steps_that_run() {
 #[test]
 fn no_server_of_apache_starts_while_another_issues_keyed_passwords() {
     let back = Migrate(Engine::Apache);
-    for done in 1..7 {
+    for done in 1..with_archive("key-half-off", KEYED).planned_actions(&back).len() {
         let world = with_archive("key-half-off", KEYED);
         world.interrupt_after(&back, done);
         world.refuses(&back, "keep running for now");

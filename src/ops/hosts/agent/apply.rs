@@ -9,7 +9,7 @@ use super::destroy::remove_own_tree;
 use super::earlier_wording::missing_user;
 use super::probe::{is_protected_release, is_whole, linked, own_uploads};
 use super::protocol::{ApplyRequest, FileSpec, NodeSpec};
-use super::{accounts, apache, launcher, marks, owner, read_config, selinux, units};
+use super::{accounts, apache, launcher, marks, owner, read_config, secret, selinux, units};
 use crate::base::durable::{self, Access};
 use crate::base::finding::Finding;
 use crate::base::pinned::{self, Name};
@@ -69,6 +69,7 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
         write(&path, why, 0o640, owner)?;
         changed.push(format!("wrote {path}, since the data there is out of date: another server has used this id in the meantime"));
     }
+    changed.extend(secret::store(node, &wanted.secret)?);
     for spec in &wanted.files {
         if let Some(database) = spec.path.strip_suffix(&format!("/{OWNER}")) {
             directory(database, 0o750, 0o700, owner, &mut changed)?;
@@ -98,6 +99,7 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
     if let Some(account) = owner.filter(|_| Path::new(&key).exists()) {
         give_to_group(&key, account)?;
     }
+    secret::settle(node)?;
     changed.extend(remove_unused_files(wanted)?);
     if wanted.forget_members {
         changed.extend(forget_members(node)?);
@@ -379,12 +381,14 @@ pub(super) fn retired(file: &str) -> String {
     format!("{file}.retired")
 }
 
-/// Decommissions a stopped server: systemd no longer starts it, and later deploys do not count it. Its data stays, and its
-/// configuration is renamed.
+/// Decommissions a stopped server: systemd no longer starts it, and later deploys do not count it. Its data stays, its configuration
+/// is renamed, and its copy of the ensemble's secret is deleted.
 pub(super) fn retire(node: &NodeSpec) -> Done<Vec<String>> {
     let mut changed = Vec::new();
     units::remove_all(node, &mut changed)?;
     launcher::release(node, &mut changed)?;
+    // First, because no later command comes back to a node without zoo.cfg.
+    let deleted = secret::delete(node);
     for file in [node.zoo_cfg(), node.node_file(), node.cluster_file()] {
         if Path::new(&file).exists() {
             let to = retired(&file);
@@ -399,6 +403,7 @@ pub(super) fn retire(node: &NodeSpec) -> Done<Vec<String>> {
             changed.push(format!("renamed {file} to {to}"));
         }
     }
+    changed.extend(deleted?);
     // If the node is added again, its old member list must not apply.
     changed.extend(forget_members(node)?);
     remove(Path::new(&node.state_file()))?;

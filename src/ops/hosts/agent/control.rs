@@ -99,6 +99,8 @@ async fn start_locked(
     apply::restore_log_directory(node);
     // The server must be able to write files that an earlier one created as root since the last deploy.
     owner::settle(node)?;
+    // The inventory's JAAS file may have changed. The server's own user may not renew the copy, and starts with the one that is there.
+    let _ = super::secret::settle(node);
     selinux::label(node);
     let _ = pinned::remove(node.state_file());
     accounts::forget_previous(node);

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::apply::{Done, at, forget_members, remove};
 use super::protocol::NodeSpec;
 use super::roles::{self, PathRole};
-use super::{launcher, selinux, units};
+use super::{launcher, secret, selinux, units};
 use crate::base::support::{is_same_file, names_in};
 use crate::base::trust::{self, is_administrator};
 use crate::base::{durable, pinned};
@@ -20,6 +20,7 @@ pub(super) fn destroy(node: &NodeSpec, data: bool) -> Done<Vec<String>> {
     launcher::release(node, &mut changed)?;
     selinux::unregister(node);
     changed.extend(forget_members(node)?);
+    changed.extend(secret::delete(node)?);
     changed.extend(remove_files(node, data)?);
     remove_uploads(Path::new(&node.dir).parent().unwrap_or(Path::new("/")));
     Ok(changed)

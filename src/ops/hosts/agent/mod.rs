@@ -35,6 +35,7 @@ mod removed_server;
 mod roles;
 pub(crate) mod saved_flags;
 pub(crate) mod script_facts;
+pub(crate) mod secret;
 mod selinux;
 mod server_login;
 pub(crate) mod server_release;
@@ -119,6 +120,7 @@ pub async fn answer(request: Request) -> Response {
         Request::ReconfigureAsClient { node, auth, members } => {
             reconfig::as_client(&node, auth.as_deref(), members.as_deref()).await.map(Response::Ordered)
         }
+        Request::ReadSecret(node) => secret::read(&node).map(Response::Secret),
         Request::Word { node, word } => probe::word(&node, &word).await.map(Response::Word),
         Request::ReadLog { node, from, lines } => logs::read(&node, from, lines).map(Response::LogPart),
         Request::Changes { node, count } => changes::read(&node, count).map(Response::Changes),

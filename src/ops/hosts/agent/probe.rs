@@ -186,6 +186,7 @@ fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
         process: state.as_ref().map(|state| facts_of(state, process::up_ms(state))),
         last_members: if state.is_none() { last_members(node, zoo_cfg.as_deref()) } else { None },
         taken_ports: sockets::taken_ports(node, state.as_ref().map(|s| s.pid)),
+        secret: super::secret::facts(node),
         ..NodeFacts::default()
     };
     if let Some(finding) = of_server.or_else(|| Some(*account_of(node).err()?)) {

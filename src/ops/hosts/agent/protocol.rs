@@ -6,6 +6,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use super::secret::{SecretFacts, SecretValues};
 use super::{Charset, FullTree, Java, OldUnit, Sibling, Storage, UnreadableFiles, UntrustedUser};
 use crate::base::finding::Finding;
 use crate::engine::{Installation, Layout};
@@ -328,6 +329,9 @@ pub struct NodeFacts {
     pub(crate) unreadable_files: UnreadableFiles,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) siblings: Vec<Sibling>,
+    /// `None` if it is unknown which values of the ensemble's secret the node has.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) secret: Option<SecretFacts>,
 }
 
 impl NodeFacts {
@@ -448,6 +452,9 @@ pub struct ApplyRequest {
     pub forget_members: bool,
     /// The systemd unit's content, where the node runs under systemd.
     pub unit: Option<String>,
+    /// The values of the ensemble's secret that the node lacks.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub secret: SecretValues,
 }
 
 impl ApplyRequest {
@@ -493,6 +500,8 @@ pub enum Request {
     /// Request a reconfig as a client that authenticates with `auth` (`USER:PASSWORD`). Without `members`, only check the
     /// permission.
     ReconfigureAsClient { node: NodeSpec, auth: Option<String>, members: Option<String> },
+    /// Read the values of the ensemble's secret, for another node.
+    ReadSecret(NodeSpec),
     /// Ask the server for a four-letter word.
     Word { node: NodeSpec, word: String },
     /// Read the log from a position, or else its last lines.
@@ -527,6 +536,7 @@ pub enum Response {
     Ordered(String),
     /// The server's reply to a four-letter word.
     Word(String),
+    Secret(SecretValues),
     Failed {
         message: String,
     },

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::Contact;
 use super::content_record::ContentRecord;
@@ -37,6 +37,7 @@ pub(crate) struct DeployedList {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct MemberHistory {
     /// Oldest first.
+    #[serde(deserialize_with = "without_barrier")]
     pub(crate) deployed: Vec<DeployedList>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) lost: Vec<RecordedServer>,
@@ -58,4 +59,36 @@ pub(crate) struct MemberHistory {
     pub(crate) founding: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) content: Option<ContentRecord>,
+    /// The number that the servers' password must have. It rises whenever a host is declared lost.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) password: u32,
+}
+
+fn is_zero(number: &u32) -> bool {
+    *number == 0
+}
+
+/// The member of the list that `with_barrier` appends. No inventory has it.
+const BARRIER: &str = "server.9223372036854775807=later-zkctl.invalid:1:2:observer\n";
+
+impl MemberHistory {
+    /// The record with one more list, which only earlier releases see. They take every inventory for older than that list, and refuse
+    /// to deploy it with the text of `change`. Their commands that write no zoo.cfg keep working.
+    pub(crate) fn with_barrier(&self) -> MemberHistory {
+        let barrier = self.deployed.last().map(|last| DeployedList {
+            number: last.number.saturating_add(1),
+            members: format!("{BARRIER}{}", last.members),
+            change: "a later zkctl gave the ensemble a secret. Use that release: with --allow-older, this one would remove the \
+                     secret and end all sessions"
+                .into(),
+            ..last.clone()
+        });
+        MemberHistory { deployed: self.deployed.iter().cloned().chain(barrier).collect(), ..self.clone() }
+    }
+}
+
+fn without_barrier<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<DeployedList>, D::Error> {
+    let mut lists = Vec::<DeployedList>::deserialize(deserializer)?;
+    lists.retain(|list| !list.members.starts_with(BARRIER));
+    Ok(lists)
 }

@@ -37,6 +37,8 @@ pub(crate) struct Whereabouts {
     pub(crate) has_outdated_copy: bool,
     /// The directory in which a node that may move is still deployed.
     pub(crate) old_dir: Option<String>,
+    /// The facts of `old_dir`.
+    pub(crate) old_view: Option<Box<super::NodeView>>,
     /// The member list in `old_dir`, if only the node's database has moved from there.
     pub(crate) old_members: Option<MemberList>,
     /// Other paths at which the node has a database, which may be newer than that at the inventory's paths.

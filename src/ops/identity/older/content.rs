@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::hosts::agent::secret::without_secret;
 use crate::hosts::facts::NodeView;
 use crate::hosts::facts::content_record::{Content, Protections};
 use crate::inventory::kerberos::{KEYTAB, user_of};
@@ -102,8 +103,11 @@ impl Settings<'_> {
 
 /// The protections in a node's zoo.cfg. `None` if that file is unknown.
 pub(super) fn protections_of(view: &NodeView) -> Option<Protections> {
-    let entries = Properties::parse("", view.zoo_cfg()?).ok()?.entries;
-    let lines = entries.into_iter().map(|entry| (entry.key, entry.value)).collect();
+    // No inventory has the ensemble's secret. An inventory's own session key counts, though the secret's may take its place.
+    let entries = Properties::parse("", &without_secret(view.zoo_cfg()?)).ok()?.entries;
+    let key = view.setting(session_key::KEY_FILE).filter(|_| session_key::has_key(&view.node));
+    let key = key.map(|file| (session_key::KEY_FILE.to_owned(), file.to_owned()));
+    let lines = entries.into_iter().map(|entry| (entry.key, entry.value)).chain(key).collect();
     Some(Settings { lines: &lines, client_port: view.node.client_port }.protections())
 }
 

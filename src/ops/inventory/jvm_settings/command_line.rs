@@ -22,6 +22,10 @@ pub(crate) fn of_command<'a>(words: impl Iterator<Item = &'a str>) -> Vec<Settin
             settings.insert(key.to_owned(), plain(key, value).to_owned());
         }
     }
+    // The flags for the ensemble's secret are no settings of an inventory.
+    if settings.get(JAAS).is_some_and(|file| file.ends_with("/conf/zkctl-secret/jaas.conf")) {
+        settings.retain(|key, _| key != JAAS && key != FIPS_MODE);
+    }
     settings.into_iter().collect()
 }
 

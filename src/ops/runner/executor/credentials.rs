@@ -1,18 +1,14 @@
-//! The steps that create or replace credentials: system users, CA keys, certificates and the settings of the session key.
+//! The steps that create or replace credentials: system users, CA keys and certificates.
 
 use std::collections::BTreeMap;
 use std::io;
-use std::time::Duration;
 
 use super::{Executor, unfinished};
-use crate::base::clock::utc_now;
 use crate::base::durable::{self, Access};
 use crate::base::failure::{Failure, exit};
 use crate::base::git_ignore;
 use crate::hosts::transport::{Command, Input, Output};
-use crate::inventory::replace_file;
-use crate::inventory::session_key::{self, Passwords};
-use crate::planner::step::{AuthorityFile, CertificateFile, PasswordSwitch};
+use crate::planner::step::{AuthorityFile, CertificateFile};
 use crate::runner::event::Event;
 
 impl Executor {
@@ -78,15 +74,4 @@ pub(super) fn replace_authority(file: &AuthorityFile) -> Result<(), Failure> {
 fn not_saved(file: &AuthorityFile, error: &io::Error) -> Failure {
     let what = format!("the certificate authority could not be saved in {}: {error}", file.path.display());
     Failure::new(exit::FAILED, what)
-}
-
-/// Writes into the inventory which passwords the servers issue after their next start.
-pub(super) async fn switch_passwords(switch: &PasswordSwitch) -> Result<(), Failure> {
-    if switch.to == Passwords::Keyed {
-        // `keyFrom` has whole seconds, and must be later than the start of every running server. Otherwise the sessions of that
-        // server would need passwords that they never got (`keyed_passwords_begin_after_the_last_start`).
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
-    let edited = session_key::switched(&switch.inventory, &switch.text, switch.to, &utc_now())?;
-    replace_file(&switch.inventory, &switch.text, &edited.text)
 }

@@ -1,6 +1,6 @@
 //! The steps that install, write and remove a node's binaries and files.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::owners::first_marks;
@@ -9,12 +9,14 @@ use super::{CONTROL_TIMEOUT, Executor, rewrites_zoo_cfg, unexpected};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::Owner;
 use crate::hosts::agent::protocol::{ApplyRequest, FileSpec, NodeSpec, Request, Response};
+use crate::hosts::agent::secret::SecretValues;
 use crate::hosts::facts::NodeView;
 use crate::hosts::transport::{Program, Target, binaries};
 use crate::identity::{MemberHistory, behind};
 use crate::inventory::Node;
 use crate::planner::Plan;
 use crate::planner::goal::Goal;
+use crate::planner::secret::Rollout;
 use crate::planner::step::Update;
 use crate::runner::event::Event;
 use zkctl_proto::ids::Sid;
@@ -29,6 +31,10 @@ pub(super) struct NewFiles {
     /// The epoch of a recovery.
     epoch: Option<u32>,
     cluster_file: String,
+    /// The same file, with which earlier releases refuse to deploy.
+    barred_cluster_file: String,
+    /// The values of the ensemble's secret that each node lacks.
+    pub(super) secret: BTreeMap<Sid, SecretValues>,
     /// The desired state of the nodes' files after this step.
     goal: Option<Goal>,
 }
@@ -49,12 +55,16 @@ impl NewFiles {
         } else {
             &behind::waiting_for_lost_voters(views) | &behind::with_superseded_list(views)
         };
+        let cluster_file = goal.map(|goal| goal.cluster_file_for(views));
+        let text = |history: &MemberHistory| cluster_file.as_ref().map(|file| history.in_file(file));
         NewFiles {
             update: update.clone(),
             initialize: plan.initialize,
             forget_members,
             epoch: history.recovery_epoch.filter(|_| plan.may_lose_writes && plan.leaderless),
-            cluster_file: goal.map(|goal| history.in_file(&goal.cluster_file_for(views))).unwrap_or_default(),
+            cluster_file: text(history).unwrap_or_default(),
+            barred_cluster_file: text(&history.with_barrier()).unwrap_or_default(),
+            secret: BTreeMap::new(),
             goal: goal.map(|goal| goal.next_stage(views)),
         }
     }
@@ -64,6 +74,10 @@ impl NewFiles {
     pub(super) fn raised_epoch(&self, view: &NodeView) -> Option<u32> {
         let votes = self.update.members.as_ref()?.get(view.node.sid)?.votes();
         self.epoch.filter(|_| votes && view.in_inventory && view.has_data())
+    }
+
+    pub(super) fn rollout(&self) -> Option<&Rollout> {
+        self.goal.as_ref()?.secret.as_deref()
     }
 
     pub(super) fn is_for_recovery(&self) -> bool {
@@ -175,9 +189,11 @@ impl Executor {
         let zoo_cfg = file(node.paths.zoo_cfg(), files.zoo_cfg, if secret { 0o640 } else { 0o644 });
         let (certificates, _) = goal.missing_certificates(view);
         let certificates = certificates.into_iter().map(|(path, pem, mode)| file(path, pem.to_owned(), mode));
+        let is_barred = to.rollout().is_some_and(|rollout| rollout.bars_earlier_releases(node));
+        let cluster_file = if is_barred { &to.barred_cluster_file } else { &to.cluster_file };
         let others = [
             file(node.paths.my_id(), files.my_id, 0o644),
-            file(spec.cluster_file(), to.cluster_file.clone(), 0o644),
+            file(spec.cluster_file(), cluster_file.clone(), 0o644),
         ];
         let epoch = epoch.map(|epoch| {
             file(format!("{}/version-2/acceptedEpoch", node.paths.data), epoch.to_string(), 0o644)
@@ -198,6 +214,7 @@ impl Executor {
             initialize: to.initialize && (node.engine.profile().needs_initialize_file || node.is_foreign()),
             forget_members: to.forget_members.contains(&node.sid),
             unit: (view.under_systemd() && !node.is_foreign()).then_some(files.unit),
+            secret: to.secret.get(&node.sid).cloned().unwrap_or_default(),
         });
         self.apply(node, &request, "its files could not be written").await
     }
@@ -230,6 +247,7 @@ impl Executor {
             initialize: false,
             forget_members: false,
             unit: if has_own_unit { facts.unit.clone().or_else(rendered) } else { None },
+            secret: SecretValues::new(),
         });
         self.apply(node, &request, "the node stays stopped").await?;
         self.control(node, START).await?;

@@ -5,6 +5,7 @@ mod databases;
 mod files;
 mod members;
 mod owners;
+mod secret;
 mod servers;
 
 use std::sync::Arc;
@@ -80,15 +81,21 @@ impl Executor {
     ) -> Result<(), Failure> {
         let nodes: Vec<NodeView> =
             views.iter().filter(|view| step.nodes.contains(&view.node.name)).cloned().collect();
-        let files =
-            |update: &Update| Arc::new(NewFiles::new(self.goal.as_deref(), update, plan, views, history));
+        let files = async |update: &Update| {
+            let mut files = NewFiles::new(self.goal.as_deref(), update, plan, views, history);
+            let writes_zoo_cfg = update.release.is_none() && (files.precede_start() || !step.starts());
+            if let Some(rollout) = files.rollout().filter(|_| writes_zoo_cfg) {
+                files.secret = self.missing_values(rollout, &nodes, views).await?;
+            }
+            Ok::<_, Failure>(Arc::new(files))
+        };
         match &step.action {
             Action::Upload => self.upload_to_all(&nodes).await,
             Action::CreateUsers(users) => self.create_users(users).await,
-            Action::Configure(update) => self.configure_all(&nodes, files(update)).await,
+            Action::Configure(update) => self.configure_all(&nodes, files(update).await?).await,
             Action::Start(update) | Action::Restart(update) => {
                 self.announce(&nodes, views).await;
-                self.start_all(step, &nodes, plan, files(update)).await
+                self.start_all(step, &nodes, plan, files(update).await?).await
             }
             Action::Lead => self.transfer_leadership(&nodes, views).await,
             Action::Reconfigure(reconfig) => self.reconfigure(&reconfig.members, views).await,
@@ -106,7 +113,6 @@ impl Executor {
                 credentials::replace_authority(file)
             }
             Action::WriteCertificates { files, .. } => self.write_certificates(files).await,
-            Action::SwitchPasswords(switch) => credentials::switch_passwords(switch).await,
         }
     }
 

@@ -48,6 +48,7 @@ pub(crate) fn goal(
         request,
         certificates: BTreeMap::new(),
         adopted: BTreeMap::new(),
+        secret: None,
     }
 }
 

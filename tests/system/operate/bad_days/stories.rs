@@ -700,6 +700,7 @@ fn a_single_apache_server_grows_to_an_ensemble() {
         let (file, archive) = ("main/inventories/prod.yaml", day.world.apache_archive());
         let setting = format!("apache: {{ archive: {}, heap: 96 }}\n", archive.display());
         day.world.hosts.write(file, &(setting + &day.world.hosts.read(file)));
+        day.expect("migrate --to apache", 4);
         day.expect("migrate --to apache", 0);
         assert_says(&day.world.on(1, "ps -eo comm"), &["java"]);
         day.expect(&format!("add zk4 --host {}", address(5)), 0);

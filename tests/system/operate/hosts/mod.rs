@@ -9,6 +9,7 @@ mod doc_examples;
 mod import;
 mod other_users;
 mod releases;
+mod secret;
 mod silent_host;
 mod timing;
 mod tls_members;
@@ -227,6 +228,7 @@ fn servers_without_a_vote_go_on_when_all_voters_are_gone_for_good() {
     world.cut("zk4", true);
     world.zkctl("deploy inventories/prod.yaml --gone 4 --yes").expect(0).says("healthy: 1 of 1 voters serve");
     world.zkctl("shell get /a").expect(0).says("second");
+    world.zkctl("deploy --yes").expect(0).says("the servers' password changes");
     world.zkctl("deploy --yes").expect(0).says("nothing to change");
 }
 

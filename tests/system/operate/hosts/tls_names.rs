@@ -36,6 +36,7 @@ fn named(head: &str) -> SshHosts {
 fn an_ensemble_with_names_is_migrated_to_apache() {
     let world = named("tls: auto\n");
     world.zkctl("deploy --yes").expect(0).says(HEALTHY);
+    world.zkctl("migrate --to apache --yes").expect(4).says("keep running for now");
     world
         .zkctl("migrate --to apache --yes")
         .expect(0)

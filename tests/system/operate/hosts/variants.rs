@@ -335,7 +335,7 @@ const VARIANTS: &[Variant] = &[
             ),
             Typed(
                 "zkctl init prod --ansible hosts",
-                &[("as the user zookeeper", ""), ("Make a session key", "")],
+                &[("as the user zookeeper", ""), ("Encrypt connections with TLS", "")],
                 0,
                 &["wrote inventories/prod.yaml"],
             ),
@@ -348,8 +348,8 @@ const VARIANTS: &[Variant] = &[
             DEPLOY,
             Host(
                 r#"cd /data/server/zk1 && [ "$(stat -c %U "/proc/$(grep -oP '"pid": \K\d+' run/server.json)")" = zookeeper ] &&
-                grep -q '^zookeeper:.*nologin$' /etc/passwd && [ "$(stat -c %a conf/zoo.cfg)" = 640 ] &&
-                grep -qx "zkctl.session.key=$(cat "$OPERATOR/inventories/prod.session.key")" conf/zoo.cfg"#,
+                grep -q '^zookeeper:.*nologin$' /etc/passwd && grep -qx sslQuorum=true conf/zoo.cfg &&
+                [ "$(stat -c %U.%a conf/zkctl-secret/session.key)" = zookeeper.600 ]"#,
             ),
             Run("zkctl deploy", 0, &["nothing to change", "!is created"]),
             Run("sed -i 's/user: zookeeper/user: typo/; /create_user/d' inventories/prod.yaml", 0, &[]),

@@ -5,6 +5,7 @@ use super::host_files::HostFiles;
 use super::named_files::{Section, kerberos_logins};
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
+use crate::hosts::agent::secret::without_secret;
 use crate::hosts::agent::static_settings;
 use crate::hosts::facts::NodeView;
 use crate::hosts::transport::Target;
@@ -18,7 +19,7 @@ pub(super) async fn finding(job: &Job<'_>, view: &NodeView) -> Option<Finding> {
     let (node, process) = (&view.node, view.process()?);
     let of_jvm = process.jvm_settings.iter().filter(|(key, _)| key == JAAS);
     let of_jvm: String = of_jvm.map(|(key, file)| format!("\n{key}={}\n", escaped(file))).collect();
-    let deployed = static_settings(Some(&format!("{}{of_jvm}", view.zoo_cfg()?)));
+    let deployed = static_settings(Some(&format!("{}{of_jvm}", without_secret(view.zoo_cfg()?))));
     let deployed = deployed.filter(|config| config.logins.peers.enabled)?;
     let (old, new) = (deployed.logins.jaas_file.as_ref()?, node.config.get(JAAS)?);
     let service = deployed.kerberos().service_principal;
