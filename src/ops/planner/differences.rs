@@ -6,6 +6,7 @@ use serde::Serialize;
 use similar::TextDiff;
 
 use super::goal::Goal;
+use super::listening;
 use crate::hosts::agent::protocol::{NodeFacts, NodeSpec};
 use crate::hosts::agent::{settings_sha256, sha256};
 use crate::hosts::facts::{ClusterFile, NodeView};
@@ -145,8 +146,9 @@ pub(super) fn reasons_to_restart(goal: &Goal, view: &NodeView, facts: &NodeFacts
     if view.node.is_foreign() && process.engine == view.node.engine && !lacking.is_empty() {
         why.push(format!("its JVM was started without the inventory's {}", lacking.join(", ")));
     }
-    let (bind, port) = (&view.node.bind, view.node.client_port);
-    if process.client.as_ref().is_some_and(|(old, now)| *now != port || (bind.is_some() && bind != old)) {
+    let (bind, port) = (listening::client_address(goal, view), view.node.client_port);
+    let has_address = bind.is_some() || view.node.bind.is_some();
+    if process.client.as_ref().is_some_and(|(old, now)| *now != port || (has_address && bind != *old)) {
         why.push("its client port changes".into());
     }
     if process.engine != view.node.engine {

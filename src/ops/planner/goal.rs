@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::connections::{self, Adopted, Progress};
+use super::listening;
 use super::reconfig_obstacles::{has_dynamic_file, must_rejoin};
 use super::secret::Rollout;
 use super::zoo_cfg_edit::edited;
@@ -38,6 +39,8 @@ pub(crate) struct Goal {
     pub adopted: BTreeMap<Sid, Adopted>,
     /// The stages of the ensemble's secret. Only the goal of a step has them.
     pub secret: Option<Arc<Rollout>>,
+    /// The keys of the default addresses that each node does not get with the next step.
+    pub withheld: BTreeMap<Sid, Vec<&'static str>>,
 }
 
 /// A node's certificate and its CA certificate, as PEM.
@@ -61,8 +64,13 @@ impl Goal {
 
     /// The goal of the next step. TLS and authentication between servers are enabled in several stages.
     pub(crate) fn next_stage(&self, views: &[NodeView]) -> Goal {
+        let withheld = listening::withheld(self, views);
         let progress = Progress::new(self, views);
-        Goal { adopted: progress.next(), secret: Some(Arc::new(progress.secret)), ..self.clone() }
+        Goal { adopted: progress.next(), secret: Some(Arc::new(progress.secret)), withheld, ..self.clone() }
+    }
+
+    pub(super) fn withheld_lines(&self, view: &NodeView) -> &[&'static str] {
+        self.withheld.get(&view.node.sid).map_or(&[], Vec::as_slice)
     }
 
     /// The certificate files that the node lacks (path, text, mode), and why it needs them.
@@ -124,7 +132,10 @@ impl Goal {
         if let Some(secret) = &self.secret {
             secret.set(&mut node);
         }
-        let files = self.renderer.render(&self.ensemble, &node, members)?;
+        let mut files = self.renderer.render(&self.ensemble, &node, members)?;
+        if let withheld @ [_, ..] = self.withheld_lines(view) {
+            files.zoo_cfg = without(&files.zoo_cfg, |key| withheld.contains(&key));
+        }
         let files = files.beside_own_flags(&node, view.facts.as_ref().ok());
         // With reconfig enabled, Apache ZooKeeper writes zoo.cfg itself, so the file is edited and not replaced.
         let is_dynamic = node.engine.profile().rewrites_zoo_cfg && has_dynamic_file(view);

@@ -13,6 +13,7 @@ pub(crate) mod divergence;
 pub(crate) mod fitness;
 pub(crate) mod goal;
 pub(crate) mod jaas_file;
+pub(crate) mod listening;
 pub mod membership;
 pub mod model;
 pub(crate) mod new_defaults;

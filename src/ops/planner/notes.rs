@@ -5,7 +5,7 @@ use super::goal::Goal;
 use super::membership::Change;
 use super::model::Effect;
 use super::render::{STANDALONE, needs_ensemble_mode};
-use super::{Plan, Step, arithmetic, differences, split};
+use super::{Plan, Step, arithmetic, differences, listening, split};
 use crate::base::claim::Claim;
 use crate::hosts::facts::{NodeView, Service, live_members};
 use crate::identity::{DeployedList, MemberHistory};
@@ -216,6 +216,7 @@ pub(super) fn add_consequences(goal: &Goal, views: &[NodeView], members: &Member
     }
     stranded_clients(goal, views, plan);
     plan.notes.extend(shut_out(views));
+    plan.notes.extend(listening::notes(goal, views, plan));
     plan.notes.extend(standalone_mode_off(goal, plan));
     let runs = views.iter().any(NodeView::is_running);
     let together = |step: &Step| step.nodes.len() > 1 && step.starts();

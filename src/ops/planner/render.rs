@@ -11,7 +11,7 @@ use minijinja::value::{Serde, Value};
 use serde::Serialize;
 use thiserror::Error;
 
-use super::jaas_file;
+use super::{jaas_file, listening};
 use crate::base::template::environment;
 use crate::engine::JVM_OPTIONS;
 use crate::hosts::agent::protocol::NodeSpec;
@@ -207,6 +207,7 @@ impl Renderer {
         node: &Node,
         members: &MemberList,
     ) -> Result<Rendered, RenderError> {
+        let node = &listening::with_defaults(ensemble, node);
         let context = context(ensemble, node, members);
         let one = |name: &str| -> Result<String, RenderError> {
             let found = self.environment.get_template(name).map_err(|e| template(name, &e))?;

@@ -33,6 +33,7 @@ pub(crate) fn goal(text: &str) -> Goal {
         certificates: BTreeMap::new(),
         adopted: BTreeMap::new(),
         secret: None,
+        withheld: BTreeMap::new(),
     }
 }
 

@@ -12,6 +12,7 @@ use crate::engine::release_numbers;
 use crate::hosts::facts::surface::{self, Surface, Tense};
 use crate::hosts::facts::{NodeView, Service};
 use crate::inventory::jvm_settings::DIRECTED_STORES;
+use crate::planner::listening::as_deployed;
 use crate::planner::{Plan, Step};
 use crate::runner::event::Event;
 use crate::runner::executor::Executor;
@@ -67,11 +68,17 @@ pub(super) async fn check_engine_change(job: &Job<'_>, plan: &Plan, views: &[Nod
             Ok(before) if is_predictable(view) && before.ports.is_empty() => {
                 let unseen = "ports that are not in the inventory may be closed; zkctl cannot list them, because \
                  the ssh user cannot see the server's sockets";
-                [vec![unseen.to_owned()], before.differences(&before.expected(&view.node), Tense::Future)]
-                    .concat()
+                [
+                    vec![unseen.to_owned()],
+                    before.differences(&before.expected(&as_deployed(view)), Tense::Future),
+                ]
+                .concat()
             }
             Ok(before) if is_predictable(view) => {
-                before.differences(&before.expected(&view.node), Tense::Future)
+                before.differences(&before.expected(&as_deployed(view)), Tense::Future)
+            }
+            Ok(_) if view.node.needs_archive() => {
+                vec!["its JMX agent may listen on all addresses, unless its settings say otherwise".into()]
             }
             Ok(_) => vec![
                 "its AdminServer and JMX may listen on all addresses, unless its settings say otherwise"
@@ -178,7 +185,7 @@ async fn compare(
     before: &Surface,
 ) -> Result<(), Failure> {
     let (name, title) = (&view.node.name, view.node.engine.profile().title);
-    let expected = if is_predictable(view) { before.expected(&view.node) } else { before.clone() };
+    let expected = if is_predictable(view) { before.expected(&as_deployed(view)) } else { before.clone() };
     let begun = Instant::now();
     loop {
         let now = surface::ask(&executor.fleet, &executor.ensemble, view).await;

@@ -246,6 +246,7 @@ pub(super) const KNOWN: &[&str] = &[
     "zkctl.clientOutputMb",
     "zkctl.disk.hardMb",
     "zkctl.disk.softMb",
+    "zkctl.dualStackLoopback",
     "zkctl.election.holdMs",
     "zkctl.fronts",
     "zkctl.keeperExtensions",

@@ -141,6 +141,7 @@ fn zkctl_key(z: &mut ZkctlSettings, s: &mut Setting<'_>) -> bool {
         "zkctl.session.keyFile" => z.session_key_file = Some(s.path()),
         "zkctl.session.keyFrom" => s.keyed_sessions(&mut z.keyed_sessions),
         "zkctl.session.keyOptional" => s.bool(&mut z.session_key_optional),
+        "zkctl.dualStackLoopback" => s.bool(&mut z.dual_stack_loopback),
         "zkctl.disk.softMb" => z.disk_soft_mb = s.number(0..=MB_MAX, FREE_MB),
         "zkctl.disk.hardMb" => z.disk_hard_mb = s.number(0..=MB_MAX, FREE_MB),
         "zkctl.slowOperationMs" => z.slow_operation_ms = s.number(0..=i64::MAX, "milliseconds"),

@@ -89,6 +89,8 @@ pub struct ZkctlSettings {
     pub election_hold_ms: Option<u64>,
     /// `zkctl.treeLimitMb`: the memory that the tree may take. 0: any; `None`: as much as the server has room for.
     pub tree_limit_mb: Option<u64>,
+    /// `zkctl.dualStackLoopback`: whether a client port on 127.0.0.1 or ::1 is also opened on the other of the two.
+    pub dual_stack_loopback: bool,
     /// `zkctl.keeperExtensions`: whether clients are offered ClickHouse Keeper's extensions.
     pub keeper_extensions: bool,
     /// `zkctl.joined.N`: when member N got its id, if it took it over from a server on another host. A leader keeps out

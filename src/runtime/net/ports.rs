@@ -6,9 +6,9 @@
 
 use crate::failure::{ServeFailure, exit_code};
 use crate::logging;
-use crate::net::listeners::{ListenAddress, ListenAddresses, Listeners};
+use crate::net::listeners::{self, ListenAddress, ListenAddresses, Listeners};
 use std::io::{self, ErrorKind};
-use std::net::TcpListener;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpListener};
 use std::thread;
 use std::time::Duration;
 use zkctl_proto::config::ServerConfig;
@@ -32,6 +32,7 @@ pub(crate) struct Ports {
     wanted: ListenAddresses,
     sid: Sid,
     backlog: i32,
+    is_dual_stack: bool,
     /// `None`: no limit.
     retries_left: Option<u32>,
     /// The last obstacle that was logged.
@@ -63,6 +64,7 @@ pub(crate) fn listen_all(config: &ServerConfig) -> Result<(Listeners, Option<Por
         wanted,
         sid: config.my_sid.unwrap_or(Sid(0)),
         backlog: config.backlog(),
+        is_dual_stack: config.zkctl.dual_stack_loopback,
         retries_left: Some(config.election_bind_retry.unwrap_or(RETRIES)).filter(|retries| *retries > 0),
         reported: String::new(),
     };
@@ -131,9 +133,27 @@ impl Ports {
                 failure: cannot_bind(what, place, exit_code::CLIENT_PORT, &error),
             })?;
             places.push(place.clone());
-            sockets.push((place.clone(), socket));
+            let twin = self.on_other_loopback(&socket);
+            sockets.extend([socket].into_iter().chain(twin).map(|socket| (place.clone(), socket)));
         }
         peers
+    }
+
+    /// Opens a socket's port on the other address that `localhost` may stand for. The machine may lack that address.
+    fn on_other_loopback(&self, socket: &TcpListener) -> Option<TcpListener> {
+        let mut address = socket.local_addr().ok().filter(|_| self.is_dual_stack)?;
+        address.set_ip(match address.ip() {
+            IpAddr::V4(Ipv4Addr::LOCALHOST) => Ipv6Addr::LOCALHOST.into(),
+            IpAddr::V6(Ipv6Addr::LOCALHOST) => Ipv4Addr::LOCALHOST.into(),
+            _ => return None,
+        });
+        let twin = listeners::listen(address, self.backlog, false);
+        if twin.as_ref().is_err_and(|error| error.kind() == ErrorKind::AddrInUse) {
+            logging::warn(&format!(
+                "another process listens on {address}, so clients of `localhost` may reach that process instead of this server"
+            ));
+        }
+        twin.ok()
     }
 
     /// Opens all election ports or none. Of several, those are left out whose names are not right yet.

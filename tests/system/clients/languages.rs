@@ -1,5 +1,6 @@
 //! Clients of other languages: each does its work on three servers while the leader dies.
 //!
+//! The servers listen as those of a local inventory do, and the clients know them as `localhost`.
 //! The programs are in `tests/processes/clients`; they check for themselves. What they need comes with `tests/install-deps`.
 
 use harness::ensemble::Ensemble;
@@ -36,9 +37,24 @@ fn compile(compiler: &mut Command) {
     assert!(done.status.success(), "{name}: {}", String::from_utf8_lossy(&done.stderr));
 }
 
-fn serve(name: &str, mut client: Command) {
-    let mut ensemble = Ensemble::three(name, "extendedTypesEnabled=true\n");
-    client.arg(ensemble.connect_string());
+const SETTINGS: &str =
+    "extendedTypesEnabled=true\nclientPortAddress=127.0.0.1\nzkctl.dualStackLoopback=true\n";
+
+/// Completes a client's command with the servers as `localhost`, for which that client finds ::1 first.
+fn through_localhost(client: &Command, ensemble: &Ensemble) -> Command {
+    let hosts = ensemble.servers[0].data().with_file_name("hosts");
+    fs::write(&hosts, "::1 localhost\n127.0.0.1 localhost\n").unwrap();
+    let mut command = Command::new("unshare");
+    command.args(["-m", "sh", "-c", r#"mount --bind "$0" /etc/hosts && exec "$@""#]).arg(hosts);
+    command.arg(client.get_program()).args(client.get_args());
+    command.arg(ensemble.connect_string().replace("127.0.0.1", "localhost"));
+    command.envs(client.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    command
+}
+
+fn serve(name: &str, client: Command) {
+    let mut ensemble = Ensemble::three(name, SETTINGS);
+    let client = through_localhost(&client, &ensemble);
     script::run(&mut ensemble, client);
     trees::assert_equal(&ensemble);
 }
@@ -81,17 +97,13 @@ fn a_client_for_node() {
 /// Apache's `zkCli.sh`, as people type into it.
 #[test]
 fn apaches_command_line() {
-    let mut ensemble = Ensemble::three("zkcli", "extendedTypesEnabled=true\n");
+    let mut ensemble = Ensemble::three("zkcli", SETTINGS);
     let jars = installed(root().join("target/originals/zookeeper-3.9"));
-    let mut child = Command::new("java")
-        .args(["-Xmx128m", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp"])
+    let mut java = Command::new("java");
+    java.args(["-Xmx128m", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp"])
         .arg(jars.join("*"))
-        .args([
-            "org.apache.zookeeper.ZooKeeperMain",
-            "-waitforconnection",
-            "-server",
-            &ensemble.connect_string(),
-        ])
+        .args(["org.apache.zookeeper.ZooKeeperMain", "-waitforconnection", "-server"]);
+    let mut child = through_localhost(&java, &ensemble)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

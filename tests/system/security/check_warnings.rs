@@ -57,7 +57,7 @@ fn check_reports_readable_secrets_and_an_exposed_admin_port() {
 
 #[test]
 #[ignore = "installs Apache ZooKeeper: make gate-slow"]
-fn check_warns_of_the_default_admin_port_of_apache_until_its_advice_is_followed() {
+fn an_installed_apache_has_its_admin_port_on_loopback_and_check_warns_of_another() {
     let (project, admin) =
         one_node("engine: apache\napache: { archive: ../apache-zookeeper-3.9.7-bin.tar.gz, heap: 96 }");
     harness::apache::archives(&project.path);
@@ -69,12 +69,18 @@ fn check_warns_of_the_default_admin_port_of_apache_until_its_advice_is_followed(
     project.expect("restart --yes", 0);
     // The admin server may start after the client port.
     until("the admin port is open", || TcpStream::connect(("127.0.0.1", admin)).is_ok());
+    assert!(TcpStream::connect(("127.0.0.2", admin)).is_err());
+    assert_eq!(warnings(&project), []);
+
+    project.edit("nodes:", "config: { admin.serverAddress: 0.0.0.0 }\nnodes:");
+    project.expect("deploy --yes", 0);
+    until("the admin port is open on all addresses", || TcpStream::connect(("127.0.0.2", admin)).is_ok());
     let found = warnings(&project);
     let expected = format!("the admin port {admin} listens on all addresses");
     assert!(matches!(&found[..], [(what, _)] if what.starts_with(&expected)), "{found:?}");
 
     let setting = found[0].1.split('`').nth(1).unwrap();
-    project.edit("nodes:", &format!("config: {{ {setting} }}\nnodes:"));
+    project.edit("admin.serverAddress: 0.0.0.0", setting);
     project.expect("deploy --yes", 0);
     until("the admin port is open again", || TcpStream::connect(("127.0.0.1", admin)).is_ok());
     assert!(TcpStream::connect(("127.0.0.2", admin)).is_err());

@@ -1,7 +1,7 @@
 //! Warns of an admin port that listens beyond loopback. Its commands need no authentication, and no ACL applies to them.
 //!
 //! zkctl's admin server is off by default, and listens on loopback unless it is given an address. Apache ZooKeeper's is on by
-//! default, on all addresses, but only in an installation that has Jetty.
+//! default, on all addresses, but only in an installation that has Jetty. A server that zkctl installs gets a loopback address.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -53,9 +53,12 @@ fn warning(view: &NodeView, open: &Ports) -> Option<Finding> {
         let needs_certificate =
             is_on("admin.forceHttps") == Some(true) && is_on("admin.needClientAuth") == Some(true);
         address.is_some() && !needs_certificate
-    } else if open.is_empty() {
+    } else if open.is_empty() && node.is_foreign() {
         // Apache's own archives have Jetty; another installation may not.
-        !node.is_foreign() || [ENABLED, ADDRESS, PORT].iter().any(|key| setting(key).is_some())
+        [ENABLED, ADDRESS, PORT].iter().any(|key| setting(key).is_some())
+    } else if open.is_empty() {
+        let lacks_default = view.last_engine() == Some(node.engine) && in_effect(view, ADDRESS).is_none();
+        address.is_some() || lacks_default
     } else {
         open.get(&port).is_some_and(|all| all.iter().any(|ip| ip.is_none_or(|ip| !ip.is_loopback())))
     };
@@ -119,7 +122,8 @@ mod tests {
                 "admin.serverAddress: 10.0.0.1, admin.serverPort: 9090",
                 Some("9090 listens on 10.0.0.1"),
             ),
-            (APACHE, "", all),
+            (APACHE, "", None),
+            (APACHE, "admin.serverAddress: 0.0.0.0", all),
             (APACHE, "admin.enableServer: false", None),
             (APACHE, "admin.serverAddress: 127.0.0.1", None),
             (FOREIGN, "", None),

@@ -1,7 +1,9 @@
 //! Prometheus scrape configuration, alert rules and a Grafana dashboard for an ensemble.
 
 use crate::hosts::agent::sha256;
-use crate::inventory::Ensemble;
+use crate::inventory::{Ensemble, Node, is_wildcard};
+use crate::planner::listening::{METRICS, with_defaults};
+use zkctl_proto::config::is_loopback;
 
 /// The longest uid that Grafana accepts.
 const UID_MAX: usize = 40;
@@ -19,14 +21,21 @@ pub(super) fn files(ensemble: &Ensemble) -> Option<Vec<(&'static str, String)>> 
         false => format!("\"{address}:{port}\""),
     };
     let nodes = ensemble.nodes.iter();
-    let targets: Vec<String> =
-        nodes.filter_map(|node| Some(target(&node.address, node.metrics_port()?))).collect();
+    let targets: Vec<String> = nodes
+        .filter_map(|node| Some(target(&metrics_address(ensemble, node), node.metrics_port()?)))
+        .collect();
     let days = ensemble.renewal_due_days().to_string();
     let fill = |text: &str| {
         let text = text.replace("@CLUSTER@", &ensemble.name).replace("@TARGETS@", &targets.join(", "));
         text.replace("@CERTIFICATE_DAYS@", &days).replace("@UID@", &uid(&ensemble.name))
     };
     (!targets.is_empty()).then(|| FILES.map(|(name, text)| (name, fill(text))).into())
+}
+
+/// Where Prometheus reaches the node's metrics port. A loopback address would mean Prometheus's own host.
+fn metrics_address(ensemble: &Ensemble, node: &Node) -> String {
+    let own = with_defaults(ensemble, node).config.remove(METRICS);
+    own.filter(|host| !is_wildcard(host) && !is_loopback(host)).unwrap_or_else(|| node.address.clone())
 }
 
 /// The dashboard's uid, of letters, digits, `-` and `_`. Where the cluster's name does not fit, a hash of it keeps the
@@ -61,6 +70,14 @@ mod tests {
             let _: serde_yaml::Value = serde_yaml::from_str(text).unwrap();
         }
         assert!(files[0].1.contains(r#"targets: ["h:7000", "[fd00::1]:7000"]"#), "{}", files[0].1);
+    }
+
+    #[test]
+    fn a_target_is_the_address_on_which_its_metrics_port_listens() {
+        let mut ensemble = ensemble("defaults: {metrics_port: 7000}");
+        ensemble.nodes[0].bind = Some("10.1.0.1".into());
+        let scrape = &files(&ensemble).unwrap()[0].1;
+        assert!(scrape.contains(r#"targets: ["10.1.0.1:7000", "[fd00::1]:7000"]"#), "{scrape}");
     }
 
     #[test]

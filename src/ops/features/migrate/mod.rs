@@ -55,6 +55,10 @@ pub async fn migrate(
             with_settings(context, &path, inventory, of_jvm, "from the command line of", &mut secret_files)?;
         let seen = observed::settings(&job, &inventory.ensemble, &views, &names).await;
         inventory = with_settings(context, &path, inventory, seen, "to stay like", &mut secret_files)?;
+    } else {
+        let needed = observed::settings_for_return(&inventory.ensemble, &names);
+        let source = "to keep the admin port on loopback with";
+        inventory = with_settings(context, &path, inventory, needed, source, &mut secret_files)?;
     }
     job.fleet.close().await;
     if nodes.iter().all(|node| node.engine == engine) {

@@ -1,6 +1,7 @@
-//! Settings that make zkctl's server do what a running Apache server does without any: its defaults, and its working directory.
+//! Settings that make the next server do what the running one does without any: its defaults, and its working directory.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 
 use super::carry::Carried;
 use crate::features::check::other_engine::host_files::HostFiles;
@@ -14,7 +15,8 @@ use crate::hosts::transport::Target;
 use crate::inventory::jvm_settings::Setting;
 use crate::inventory::jvm_settings::{DEFAULT_FROM_3_10, WHITELIST};
 use crate::inventory::kerberos::JAAS;
-use crate::inventory::{Ensemble, Node, normal};
+use crate::inventory::{Engine, Ensemble, Node, normal};
+use crate::planner::listening::{ADMIN, LOOPBACK};
 use crate::runner::job::Job;
 
 /// The settings for the `moving` nodes of `ensemble`. One that all nodes need is carried once.
@@ -38,6 +40,25 @@ pub(crate) async fn settings(
         }
         found.into_iter().for_each(|setting| holders.entry(setting).or_default().push(&node.name));
     }
+    carried(ensemble, holders)
+}
+
+/// The settings for the `moving` nodes that return to an imported Apache server. Without an address, the admin port that zkctl's
+/// server has on loopback would be opened on all addresses. If the imported server had it there, `settings` has named that address.
+pub(crate) fn settings_for_return(ensemble: &Ensemble, moving: &[&str]) -> Vec<Carried> {
+    let returns = |node: &&Node| {
+        moving.contains(&node.name.as_str()) && node.engine == Engine::Zkctl && node.paths.zoo_cfg.is_some()
+    };
+    let lacks_address = |node: &&Node| {
+        !node.config.contains_key(ADMIN)
+            && settings_of(node).is_some_and(|config| config.observation.admin().is_some())
+    };
+    let names = ensemble.nodes.iter().filter(returns).filter(lacks_address).map(|node| node.name.as_str());
+    carried(ensemble, [((ADMIN.to_owned(), LOOPBACK.to_owned()), names.collect())].into())
+}
+
+/// `holders` has the nodes that need each setting.
+fn carried(ensemble: &Ensemble, holders: BTreeMap<Setting, Vec<&str>>) -> Vec<Carried> {
     let carried = |(setting, nodes): (Setting, Vec<&str>)| match nodes.len() == ensemble.nodes.len() {
         true => vec![Carried { setting, node: None }],
         false => nodes
@@ -53,8 +74,11 @@ fn of_monitoring(node: &Node, view: &NodeView, seen: &Surface) -> Vec<Setting> {
     let is_disabled =
         node.config.get("admin.enableServer").is_some_and(|on| !on.eq_ignore_ascii_case("true"));
     if let Some(addresses) = seen.admin_port.and_then(|port| seen.ports.get(&port)).filter(|_| !is_disabled) {
-        let address = addresses.first().copied().flatten();
-        out.push(("admin.serverAddress", address.map_or("0.0.0.0".into(), |ip| ip.to_string())));
+        // A server that an earlier release has installed is on all addresses, although its inventory has not asked for that.
+        let has_default = node.paths.zoo_cfg.is_none() && !node.config.contains_key(ADMIN);
+        let address =
+            if has_default { Some(Ipv4Addr::LOCALHOST.into()) } else { addresses.first().copied().flatten() };
+        out.push((ADMIN, address.map_or("0.0.0.0".into(), |ip| ip.to_string())));
         // Apache's admin server shows no znodes.
         out.extend(address.is_none_or(|ip| !ip.is_loopback()).then(|| ("zkctl.admin.webUi", "false".into())));
     }

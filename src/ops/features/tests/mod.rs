@@ -6,6 +6,7 @@ mod architectures;
 mod audit;
 mod connections;
 mod earlier_readings;
+mod listening;
 mod lost;
 mod older;
 mod older_in_git;

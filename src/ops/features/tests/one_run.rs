@@ -33,7 +33,7 @@ impl World {
         assert_eq!(result.unwrap_err().exit, exit::INTERRUPTED);
     }
 
-    fn nodes_with(&self, line: &str) -> usize {
+    pub(super) fn nodes_with(&self, line: &str) -> usize {
         self.hosts.zoo_cfgs().iter().filter(|zoo_cfg| zoo_cfg.contains(line)).count()
     }
 }

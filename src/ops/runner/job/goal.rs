@@ -49,6 +49,7 @@ pub(crate) fn goal(
         certificates: BTreeMap::new(),
         adopted: BTreeMap::new(),
         secret: None,
+        withheld: BTreeMap::new(),
     }
 }
 
