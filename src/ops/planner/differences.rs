@@ -173,6 +173,9 @@ pub(super) fn reasons_to_restart(goal: &Goal, view: &NodeView, facts: &NodeFacts
     {
         why.push("its unit changes".into());
     }
+    why.extend(
+        facts.changed_files.iter().map(|file| format!("{file} has changed since the server was started")),
+    );
     why
 }
 

@@ -99,6 +99,8 @@ pub(super) struct ServerProcess {
     /// How many clients stay connected to it.
     pub(super) clients: u64,
     pub(super) credentials: Arc<Credentials>,
+    /// The files of its machine that have got another content since it started.
+    pub(super) rewritten: BTreeSet<String>,
 }
 
 impl ServerProcess {
@@ -194,6 +196,9 @@ impl Machine {
     }
 
     pub(super) fn write(&mut self, path: &str, text: &str) {
+        if self.text(path).is_some_and(|old| old != text) {
+            self.servers.iter_mut().for_each(|server| _ = server.rewritten.insert(path.to_owned()));
+        }
         self.files.insert(path.to_owned(), Entry::Text(text.into()));
     }
 
@@ -351,6 +356,7 @@ impl Machine {
             reconfigures,
             clients: 0,
             credentials,
+            rewritten: BTreeSet::new(),
         })
     }
 

@@ -11,6 +11,7 @@ use super::formats::{decode, encode_log, encode_snapshot};
 use super::machine::{Machine, Txn};
 use super::network::Network;
 use crate::hosts::agent::Owner;
+use crate::hosts::facts::start_files;
 use crate::hosts::transport::{Command, Input};
 use zkctl_proto::format::snapshot::END_MARK;
 use zkctl_proto::zxid::Zxid;
@@ -69,6 +70,7 @@ impl Script {
     pub(super) fn of(command: &Command) -> Script {
         let known = match &command.words[..] {
             [program, ..] if program == "date" => Some(Script::FindsNothing),
+            [_, _, text, ..] if *text == start_files::script() => Some(Script::Reads(changed_files)),
             [_, _, text, ..] => {
                 SCRIPTS.iter().find(|(end, _)| text.ends_with(end)).map(|(_, script)| *script)
             }
@@ -131,6 +133,21 @@ fn resolve_and_dial(network: &Network, _: usize, values: &[String]) -> Printed {
         }
     }
     Ok(out + "end\n")
+}
+
+/// Each server has started at second 100, and each file that was rewritten since at second 150.
+fn changed_files(network: &Network, at: usize, values: &[String]) -> Printed {
+    let [pid, user, files @ ..] = values else { panic!("{values:?}") };
+    let server = network.machines[at].servers.iter().find(|server| server.pid.to_string() == *pid);
+    let Some(server) = server else { return Ok(String::new()) };
+    let mut out = "age 10000 200.0 100\n".to_owned();
+    if !user.is_empty() && server.spec.user.as_deref().unwrap_or("root") != user {
+        out += "other_user\n";
+    }
+    for (index, [_, path]) in files.as_chunks::<2>().0.iter().enumerate() {
+        writeln!(out, "file {index} {}", if server.rewritten.contains(path) { 150 } else { 50 }).unwrap();
+    }
+    Ok(out)
 }
 
 fn find_launcher(network: &Network, at: usize, values: &[String]) -> Printed {

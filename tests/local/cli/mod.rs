@@ -26,6 +26,7 @@ mod screens;
 mod scripts;
 mod secret;
 mod selection;
+mod start_files;
 mod stranger_scenarios;
 mod top;
 mod znode_scenarios;

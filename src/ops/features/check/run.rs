@@ -16,6 +16,7 @@ use crate::base::failure::{Failure, exit};
 use crate::base::finding::{Finding, Severity};
 use crate::features::deploy_goal::GoalInputs;
 use crate::hosts::facts::host_report::inspect;
+use crate::hosts::facts::start_files;
 use crate::hosts::transport::{Command, Fleet, Output, by_host};
 use crate::identity::DeployRequest;
 use crate::inventory::{Ensemble, Node};
@@ -55,6 +56,7 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
         views = job.settled_facts().await;
     }
     name_port_holders(job, &mut views).await;
+    context.report_all(start_files::add(&job.fleet, &job.ensemble, &mut views).await, Event::Warning);
     let goal = inputs.goal(&views);
     let mut findings = Vec::from_iter(goal.certificate_failure.as_ref().map(Finding::of_ensemble));
     let situation = goal.trial(job.inquiry(), &inventory, &views).with_files(job);

@@ -19,14 +19,14 @@ use crate::features::certificates::{self, RetiredKeys};
 use crate::features::check::{Preflight, name_port_holders};
 use crate::features::deploy_goal::{DeployGoal, GoalInputs};
 use crate::hosts::agent::Mode;
-use crate::hosts::facts::{NodeView, Service};
+use crate::hosts::facts::{NodeView, Service, start_files};
 use crate::hosts::transport::unoptimized;
 use crate::identity::{DeployRequest, founding, unfinished_move};
 use crate::inventory::{Engine, Inventory, Node, deployed_host, remember, replace_file};
 use crate::planner::preparation::prepare;
 use crate::planner::{Action, Plan, Step};
 use crate::rules::{Deploy, Situation};
-use crate::runner::event::Question;
+use crate::runner::event::{Event, Question};
 use crate::runner::executor::{AGAIN, Executor, keeps_locks};
 use crate::runner::job::{Context, Job, Outcome, read};
 use crate::runner::{self, Operation, reachable_nodes};
@@ -175,6 +175,11 @@ struct Converge<'a> {
 }
 
 impl Converge<'_> {
+    async fn find_changed_files(&self, views: &mut [NodeView]) {
+        let unknown = start_files::add(&self.job.fleet, &self.ensemble, views).await;
+        self.job.context.report_all(unknown, Event::Warning);
+    }
+
     /// A deploy that declares servers lost may have to choose among the survivors' databases.
     async fn read_histories(&mut self, views: &[NodeView]) {
         if !self.goal.state.request.gone.is_empty() {
@@ -246,13 +251,15 @@ impl Operation for Converge<'_> {
                 self.deployment.old_server = None;
             }
         }
-        let views = executor.facts().await;
+        let mut views = executor.facts().await;
+        self.find_changed_files(&mut views).await;
         self.read_histories(&views).await;
         views
     }
 
     async fn look_closer(&mut self, views: &mut Vec<NodeView>) {
         name_port_holders(self.job, views).await;
+        self.find_changed_files(views).await;
         self.read_histories(views).await;
     }
 

@@ -337,6 +337,21 @@ fn a_changed_setting_is_completed_after_any_fault() {
     with_every_fault("setting", prepare, &Invocation::Deploy, "zk1/3 zk2/3 zk3/3");
 }
 
+/// A deploy may end after it has written such a file, and before the restart.
+#[test]
+fn a_file_that_is_newer_than_its_server_gets_a_restart() {
+    let world = World::new("newer-unit", "zk1 zk2 zk3");
+    world.hosts.use_systemd();
+    deployed(&world);
+    let unit = world.hosts.node("zk2").unwrap().unit;
+    world.hosts.change("zk2", |files| files.unit = Some("[Service]\n".into()));
+    world.hosts.change("zk2", |files| files.unit = unit);
+    let plan = world.run(&Invocation::Deploy).unwrap().plan;
+    let restarts = plan.steps.iter().filter(|step| step.restarts());
+    assert_eq!(Vec::from_iter(restarts.flat_map(|step| &step.nodes)), ["zk2"]);
+    assert!(!world.run(&Invocation::Deploy).unwrap().done);
+}
+
 #[test]
 fn three_voters_become_five_after_any_fault() {
     let prepare = |world: &World| {

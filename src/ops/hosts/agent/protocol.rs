@@ -1,6 +1,6 @@
 //! The JSON requests and responses between the operator's side and a host's agent.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::Path;
 
@@ -332,6 +332,9 @@ pub struct NodeFacts {
     /// `None` if it is unknown which values of the ensemble's secret the node has.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) secret: Option<SecretFacts>,
+    /// The files that the server reads only at its start, and that have changed since. Only a deploy asks for them.
+    #[serde(skip)]
+    pub(crate) changed_files: BTreeSet<String>,
 }
 
 impl NodeFacts {

@@ -18,6 +18,7 @@ pub(crate) mod own_line;
 pub(crate) mod search;
 pub(crate) mod settling;
 mod standing;
+pub(crate) mod start_files;
 pub(crate) mod surface;
 
 use std::fmt;

@@ -2,6 +2,7 @@
 //!
 //! Without them a server cannot start or join its peers, so `check` and `deploy` verify them before any change.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use tokio::task::JoinSet;
@@ -10,18 +11,27 @@ use crate::base::finding::Finding;
 use crate::hosts::transport::{Command, Fleet, by_host};
 use crate::inventory::kerberos::{JAAS, KRB5_CONF};
 use crate::inventory::{Ensemble, Node};
+use zkctl_proto::config::Jaas;
 
 fn command(values: impl IntoIterator<Item = String>) -> Command {
     Command::host_script(include_str!("named_files.sh"), values)
 }
 
-const KEY_FILE: &str = "zkctl.session.keyFile";
+pub(super) const KEY_FILE: &str = "zkctl.session.keyFile";
 
 /// Keys whose value is the path of a file that the server reads.
 pub(crate) fn names_file(key: &str) -> bool {
     let ends = ["Store.location", "Store.passwordPath", ".crlFiles"];
     let whole = [JAAS, KRB5_CONF, KEY_FILE];
     ends.iter().any(|end| key.ends_with(end)) || whole.contains(&key)
+}
+
+/// The path that the value of such a key stands for, given the server's other settings. It may be relative to the server's working
+/// directory. `None` if there is none, or if only the server can tell.
+pub(crate) fn path_in(key: &str, value: &str, setting: &dyn Fn(&str) -> Option<String>) -> Option<String> {
+    let path = if key == JAAS { Jaas::path("zoo.cfg", value, setting).ok()? } else { value.to_owned() };
+    let base = setting("user.dir").filter(|_| [JAAS, KRB5_CONF].contains(&key)).unwrap_or_default();
+    (!path.is_empty()).then(|| Path::new(&base).join(path).display().to_string())
 }
 
 /// The (key, path) of each file that a node's settings name, except those that `deploy` installs.
@@ -90,8 +100,6 @@ fn problems(nodes: &[Node], said: &[u8]) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use super::*;
     use crate::inventory::parse;
 
