@@ -72,6 +72,8 @@ impl Inquiry<'_> {
 
     /// The facts at the hosts and paths of these nodes, as of nodes outside the inventory.
     pub(super) async fn survey(self, nodes: &[Node], session: bool, timeout: FactsTimeout) -> Vec<NodeView> {
+        // The account may own a node's files, whichever user the facts of another place have given the node.
+        let nodes = &Vec::from_iter(nodes.iter().map(Node::with_account));
         let found = self.fleet.survey(self.ensemble, nodes, session, timeout).await;
         facts::views(self.ensemble, nodes, &found, false)
     }

@@ -186,14 +186,12 @@ fn sudo_beside_a_user_s_unit<'a>(top: &At<'a>, ensemble: &Ensemble, place: &impl
 
 /// Checks the nodes on which zkctl installs Apache ZooKeeper.
 fn engines<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
-    let writes_zoo_cfg = |node: &Node| {
-        node.config.get("reconfigEnabled").is_some_and(|value| value.eq_ignore_ascii_case("true"))
-    };
     let installed = || ensemble.nodes.iter().enumerate().filter(|(_, node)| node.needs_archive());
     for (i, node) in installed() {
         // zkctl trusts the files in `conf`, also as root, so the server's user may not write there.
         if let Some(user) = node.service.user.as_ref().filter(|user| node.ssh.user.as_ref() != Some(user))
-            && writes_zoo_cfg(node)
+            && user != "root"
+            && node.writes_conf()
         {
             place(i, "config").problem(
                 format!("with reconfigEnabled, Apache's server writes into the directory of zoo.cfg, but `{user}` may not write there"),

@@ -8,7 +8,7 @@ use thiserror::Error;
 
 use super::destination::Destination;
 use super::draft::quoted;
-use super::ensemble::{Ensemble, Node};
+use super::ensemble::{Ensemble, Node, Service};
 use super::layout::{append_item, place_in, remove_item, remove_key};
 use super::parse::{PORTS, parse};
 use super::problem::InventoryProblem;
@@ -86,12 +86,23 @@ pub fn set_engine(
         }
     }
     let after = read(&edited)?;
+    take_default_users(&mut wanted, &after);
     // The engine also determines the log directory and the lines that `tls` adds.
     for (node, after) in wanted.nodes.iter_mut().zip(&after.nodes) {
         node.paths.logs.clone_from(&after.paths.logs);
         node.config.clone_from(&after.config);
     }
     (after == wanted).then_some(edited).ok_or_else(refuse)
+}
+
+/// Whether a node has the default account follows from its other keys, so an edit of these may change it.
+fn take_default_users(wanted: &mut Ensemble, after: &Ensemble) {
+    for (node, after) in wanted.nodes.iter_mut().zip(&after.nodes) {
+        if node.named_user().is_none() && after.named_user().is_none() {
+            let Service { user, has_default_user, creates_user, .. } = after.service.clone();
+            node.service = Service { user, has_default_user, creates_user, ..node.service.clone() };
+        }
+    }
 }
 
 /// Gives all nodes these settings.
@@ -171,6 +182,26 @@ pub(crate) fn forget_apache(file: &str, text: &str, base: &Path) -> Result<Strin
             edited = remove_key(&edited, &at, key).ok_or_else(refuse)?;
         }
     }
+    let after = reread(file, &edited, base)?;
+    take_default_users(&mut wanted, &after);
+    (after == wanted).then_some(edited).ok_or_else(refuse)
+}
+
+/// Names root as the user of these nodes.
+pub(crate) fn keep_root(file: &str, text: &str, base: &Path, names: &[&str]) -> Result<String, EditError> {
+    let by_hand = format!("`service: {{ user: root }}` for {}", names.join(", "));
+    let refuse = || EditError::Unplaced { file: file.into(), by_hand: by_hand.clone() };
+    let (mut wanted, _) = parse(file, text, base).map_err(|_| refuse())?;
+    let mut edited = text.to_owned();
+    for (index, node) in
+        wanted.nodes.iter_mut().enumerate().filter(|(_, it)| names.contains(&it.name.as_str()))
+    {
+        node.service.user = Some("root".into());
+        let at = [path(&["nodes"], Some(index)), path(&["service"], None)].concat();
+        edited = place_in(&edited, &at, &[], "user", "root")
+            .or_else(|| place(&edited, index, "service", "{ user: root }"))
+            .ok_or_else(refuse)?;
+    }
     (reread(file, &edited, base)? == wanted).then_some(edited).ok_or_else(refuse)
 }
 
@@ -241,6 +272,7 @@ pub fn set_host(
     // The old host's user and port, if it had any, go with it.
     let (ssh, new) = (&mut wanted.nodes[index].ssh, &after.nodes[index].ssh);
     (ssh.user, ssh.port) = (new.user.clone(), new.port);
+    take_default_users(&mut wanted, &after);
     (after == wanted).then_some(edited).ok_or_else(refuse)
 }
 

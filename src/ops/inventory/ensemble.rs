@@ -209,6 +209,8 @@ pub struct Service {
     pub scope: Scope,
     /// The user it runs as; `None` for the user that starts it.
     pub user: Option<String>,
+    /// Whether the inventory leaves `user` to the default. The node of a `NodeView` then has the user that the facts call for.
+    pub has_default_user: bool,
     /// `service.create_user`: whether `deploy` may create `user`.
     pub creates_user: bool,
     /// How a foreign Apache ZooKeeper is started.

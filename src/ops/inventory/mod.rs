@@ -2,6 +2,7 @@
 //!
 //! serde_yaml parses the values (`yaml`), and `spans` finds their positions in the text. Nothing here contacts a host.
 
+mod account;
 pub mod ansible;
 mod check;
 mod deployed;
@@ -42,6 +43,7 @@ use std::path::Path;
 
 pub(crate) use crate::engine::APACHE_RELEASE;
 pub use crate::engine::Engine;
+pub(crate) use account::ACCOUNT;
 pub(crate) use check::SETTINGS;
 pub(crate) use deployed::{
     deployed_host, deployed_hosts, earlier_deploy, forget_nodes, has_other_deployed_nodes,
@@ -52,7 +54,7 @@ pub(crate) use draft::quoted;
 pub use draft::{Draft, DraftOptions, Login, refuse_host, refuse_name, refuse_path, refuse_user};
 pub(crate) use earlier::Rereading;
 pub use edit::{EditError, NewNode, add_node, remove_node, set_config, set_engine, set_host, set_role};
-pub(crate) use edit::{forget_apache, remove_config, reset_logs, set_joined, set_node_config};
+pub(crate) use edit::{forget_apache, keep_root, remove_config, reset_logs, set_joined, set_node_config};
 pub(crate) use ensemble::{
     Apache, HostKeys, LISTEN_ON_ALL, Manager, Paths, Scope, Service, Ssh, is_wildcard, may_clash, one_address,
 };

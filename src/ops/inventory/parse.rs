@@ -256,6 +256,7 @@ fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
     let name = name?;
     let tls = tls::read(top, &name, base, &mut nodes);
     kerberos::read(top, connection, base, &mut nodes);
+    super::account::read(top, connection, &mut nodes);
     let (file, leaving, removed) = (PathBuf::new(), Vec::new(), Vec::new());
     let reconfig_auth = top.get("reconfig_auth").and_then(|at| at.text().filter(|text| is_auth(&at, text)));
     let has_secret = top.word_of("ensemble_secret", &[("true", true), ("false", false)]).unwrap_or(true);

@@ -218,7 +218,7 @@ fn all_settings(nodes: &[Node]) -> BTreeMap<String, BTreeSet<String>> {
         let others = [
             ("client_port", Some(node.client_port.to_string())),
             ("bind", bind),
-            ("service.user", service.user.clone()),
+            ("service.user", node.named_user().cloned()),
             ("service.manager", Some(manager.to_owned())),
             ("service.scope", Some(scope.to_owned())),
             ("paths.data", Some(path(&paths.data))),

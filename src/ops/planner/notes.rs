@@ -5,7 +5,7 @@ use super::goal::Goal;
 use super::membership::Change;
 use super::model::Effect;
 use super::render::{STANDALONE, needs_ensemble_mode};
-use super::{Plan, Step, arithmetic, differences, listening, split};
+use super::{Plan, Step, arithmetic, differences, listening, service_user, split};
 use crate::base::claim::Claim;
 use crate::hosts::facts::{NodeView, Service, live_members};
 use crate::identity::{DeployedList, MemberHistory};
@@ -217,6 +217,7 @@ pub(super) fn add_consequences(goal: &Goal, views: &[NodeView], members: &Member
     stranded_clients(goal, views, plan);
     plan.notes.extend(shut_out(views));
     plan.notes.extend(listening::notes(goal, views, plan));
+    plan.notes.extend(service_user::note(views, plan));
     plan.notes.extend(standalone_mode_off(goal, plan));
     let runs = views.iter().any(NodeView::is_running);
     let together = |step: &Step| step.nodes.len() > 1 && step.starts();

@@ -577,7 +577,7 @@ mod tests {
         let exec = "ExecStart=/data/server/zk1/bin/zkctl serve -c /data/server/zk1/conf/zoo.cfg --log-dir \
                     /data/server/zk1/logs --state-file /data/server/zk1/run/server.json --unit zkctl-prod-zk1.service\n";
         assert!(unit.contains(exec), "{unit}");
-        assert!(!unit.contains("\nUser=") && unit.contains("\nPrivateTmp=yes\n"));
+        assert!(unit.contains("\nUser=zookeeper\n") && unit.contains("\nPrivateTmp=yes\n"));
         assert_eq!(unit_word("/a%b \"c\"$d"), "\"/a%%b \\\"c\\\"$d\"");
         let unit = rendered(&PROD.replace("/data/server ", "/data/$x "), "zk1").unit;
         let exec = "ExecStart=\"/data/$x/zk1/bin/zkctl\" serve -c \"/data/$$x/zk1/conf/zoo.cfg\" --log-dir ";

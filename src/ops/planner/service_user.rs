@@ -1,16 +1,16 @@
-//! Plans the creation of the `service.user` for an inventory that has `service.create_user`.
+//! Plans the creation of the `service.user` for an inventory that has `service.create_user`, and of the default account.
 
 use std::collections::BTreeMap;
 
-use super::{Action, Step};
-use crate::hosts::agent::protocol::NodeFacts;
+use super::{Action, Plan, Step};
 use crate::hosts::facts::NodeView;
-use crate::inventory::Node;
+use crate::inventory::{ACCOUNT, Node};
 
 /// Whether the node's user is missing, and may be created.
 fn gets_user(view: &NodeView) -> bool {
     view.in_inventory
-        && view.facts.as_deref().is_ok_and(NodeFacts::lacks_user)
+        && view.facts.as_ref().is_ok_and(|facts| facts.lacks_user() || facts.lacks_account)
+        && view.node.service.user.is_some()
         && view.node.service.creates_user
 }
 
@@ -26,7 +26,7 @@ pub(crate) fn as_if_created(views: &[NodeView]) -> Vec<NodeView> {
         if gets_user(view)
             && let Ok(facts) = &mut view.facts
         {
-            facts.problem = None;
+            (facts.problem, facts.lacks_account) = (None, false);
         }
     }
     views
@@ -45,4 +45,21 @@ pub(crate) fn step(nodes: &[Node]) -> Option<Step> {
     }
     let names = nodes.iter().map(|node| node.name.clone()).collect();
     Some(Step::new(Action::CreateUsers(users), names))
+}
+
+/// Says which servers the plan moves from root to the default account, and how to keep them from it.
+pub(super) fn note(views: &[NodeView], plan: &Plan) -> Option<String> {
+    let moves = |view: &&NodeView| {
+        let service = &view.node.service;
+        let was_root = view.node_file().is_some_and(|deployed| deployed.user.is_none());
+        was_root && service.has_default_user && service.user.is_some()
+    };
+    let touched = plan.touched();
+    let names = views.iter().filter(moves).map(|view| view.node.name.as_str());
+    let names = Vec::from_iter(names.filter(|name| touched.contains(name))).join(", ");
+    (!names.is_empty()).then(|| {
+        format!(
+            "{names} will run as the user `{ACCOUNT}`, which gets their data and logs; to keep root, set `service.user: root`"
+        )
+    })
 }

@@ -149,6 +149,7 @@ fn what_needs_root_is_refused_before_anything_is_done() {
     let as_user = |goal: &Goal, systemd: bool| {
         let mut views = fresh(goal);
         (views[1].host.uid, views[1].host.systemd) = (1000, systemd);
+        views[1].settle_user();
         views
     };
     assert_eq!(refused(&converge(&own_user, &fresh(&own_user))), "");
@@ -262,6 +263,7 @@ fn what_several_nodes_have_in_common_is_said_once() {
     let mut views = fresh(&goal);
     views.iter_mut().for_each(|view| (view.host.uid, view.host.systemd) = (1000, true));
     views[2].host.uid = 1001;
+    views.iter_mut().for_each(NodeView::settle_user);
     let text = refused(&converge(&goal, &views));
     let expected = "8 zk1, zk2: commands there run as user 1000, but root is needed to write a system unit\n\
                     8 zk3: commands there run as user 1001, but root is needed to write a system unit; set ssh.become: sudo";
@@ -284,7 +286,7 @@ fn a_secret_stays_one_when_it_leaves_the_inventory() {
 
 #[test]
 fn hosts_that_cannot_work_are_refused_before_anything_is_sent() {
-    let goal = goal(PROD);
+    let goal = goal(&format!("{PROD}service: {{ user: zoo }}\n"));
     let mut views = fresh(&goal);
     facts_mut(&mut views, "zk1").problem = Some("there is no user `zoo` on this host".into());
     facts_mut(&mut views, "zk2").taken_ports =

@@ -1,5 +1,5 @@
 //! Refuses a plan that would run a file of an untrusted user, or write through such a user's link. Warns of directories that other
-//! users can change.
+//! users can change, and refuses them for a new server that would run as root.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -122,7 +122,9 @@ fn judge(view: &NodeView, work: &Work, found: &OtherUsers, extent: Extent) -> Ve
     report(needs_root(found, paths), work.starts);
     report(unknown_program(found), false);
     if found.untrusted_files.is_empty() && found.needs_root.is_empty() {
-        report(weak_spots(found, paths), false);
+        // A deployed server goes on, because refusing its start would be an outage.
+        let is_new = work.starts && !view.is_deployed() && !view.node.is_foreign();
+        report(weak_spots(found, paths), is_new && found.runs_as == "root");
     }
     verdict
 }
@@ -189,7 +191,7 @@ fn weak_spots(found: &OtherUsers, paths: &Paths) -> Option<Finding> {
         "root" => "and can become root through the server, which runs as root",
         _ => "and with it the files of the server",
     };
-    Some(Finding::warning(
+    Some(Finding::error(
         format!("{who} can change {what}, {risk}"),
         format!("run `{}` on the host{unless}; or move the node's files", protection(found, paths)),
     ))

@@ -1,6 +1,6 @@
 //! What the agent of a modelled host reports, and how it carries out requests.
 
-use super::machine::{Machine, ServerProcess, State, pid_file, unit_file, working_directory};
+use super::machine::{Machine, ServerProcess, State, owner_file, pid_file, unit_file, working_directory};
 use super::network::Network;
 use super::scripts::INDEX;
 use crate::base::pem::certificates_in;
@@ -98,6 +98,7 @@ pub(super) fn node_facts(network: &Network, at: usize, spec: &NodeSpec, opens_se
         answer,
         storage: Some(storage(machine, spec)),
         secret: Some(network.secret_facts(at, spec)),
+        problem: machine.require_user(spec).err(),
         ..NodeFacts::default()
     };
     for name in machine.names_in(&format!("{dir}/conf")) {
@@ -179,6 +180,7 @@ fn storage(machine: &Machine, spec: &NodeSpec) -> Storage {
             .and_then(|all| all.last()?.as_str())
             .map(str::to_owned),
         told_joined: told.collect(),
+        has_account: machine.text(&owner_file(&spec.dir)).is_some(),
         moved: machine.text(&format!("{}/conf/zkctl-moved", spec.dir)).unwrap_or_default().to_owned(),
     }
 }
@@ -318,6 +320,14 @@ fn give(network: &mut Network, at: usize, node: &NodeSpec, order: Order) -> Resu
 
 fn start(network: &mut Network, at: usize, node: &NodeSpec) -> Result<Response, String> {
     let machine = &mut network.machines[at];
+    // The agent would give the files to the request's user, and the unit would start the server as the deployed one.
+    if let Some(deployed) = machine.node_file(&node.dir).filter(|_| !node.is_foreign()) {
+        assert_eq!(
+            deployed.user, node.user,
+            "{} is started as another user than it is deployed with",
+            node.name
+        );
+    }
     if let Some(attempt) = machine.attempt_of(node) {
         return Ok(Response::Started(Started { pid: attempt.pid, already: true }));
     }
@@ -349,6 +359,10 @@ fn apply(machine: &mut Machine, wanted: &ApplyRequest) -> Result<(), String> {
         return Err("no space is left on the device".into());
     }
     require_access(machine, node)?;
+    machine.require_user(node)?;
+    if let Some(user) = &node.user {
+        machine.write(&owner_file(&node.dir), user);
+    }
     if has_stale_data(machine, wanted) {
         machine.directory_mut(&node.data).is_untrusted = true;
     }

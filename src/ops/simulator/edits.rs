@@ -62,7 +62,7 @@ pub(super) const SETTINGS: &[(Edit, Nature)] = {
         (Edit::Set(Top, "ssh/become", "sudo"), Harmless),
         (Edit::Set(Top, "ssh/jump", "bastion.test"), Harmless),
         (Edit::Set(Top, "service/manager", "process"), Harmless),
-        (Edit::Set(Top, "service/user", "zookeeper"), Harmless),
+        (Edit::Set(Top, "service/user", "zoo"), Harmless),
         (Edit::Set(Top, "paths/base", "/srv/zk"), Solvable),
         (Edit::Set(Top, "paths/data", "/big/{name}"), Solvable),
         (Edit::Set(Top, "paths/txlog", "/fast/{name}"), Solvable),

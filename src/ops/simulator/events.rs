@@ -1,10 +1,12 @@
 //! What happens to the hosts, and what people do there by hand.
 
-use super::machine::{Directory, Entry, Machine};
+use std::sync::Arc;
+
+use super::machine::{Directory, Entry, Machine, owner_file, unit_file};
 use super::network::{CLUSTER, Network};
 use super::world::Nature;
 use crate::hosts::agent::protocol::NodeSpec;
-use crate::inventory::{Ensemble, Paths};
+use crate::inventory::{ACCOUNT, Ensemble, Paths};
 
 /// Hosts by their numbers. The ensemble begins on 1 to 3, another cluster has its `zk3` on 4, and the others are spares.
 pub(super) type Hosts = &'static [usize];
@@ -214,12 +216,38 @@ pub(super) fn switch_on(network: &mut Network, hosts: impl IntoIterator<Item = u
     was_off
 }
 
+/// Makes the hosts look as a release without the default account has left them: the servers run as root, and no host has that user.
+pub(super) fn deploy_as_root(network: &mut Network) {
+    let user = format!("\"user\": \"{ACCOUNT}\"");
+    for machine in &mut network.machines {
+        let dirs = machine.node_dirs();
+        let is_ours = |dir: &&String| machine.cluster_file(dir).is_some_and(|file| file.name == CLUSTER);
+        let ours = Vec::from_iter(dirs.iter().filter(is_ours).filter_map(|dir| machine.node_file(dir)));
+        machine.lacks_account = ours.len() == dirs.len();
+        for spec in ours {
+            for (path, old, new) in [
+                (spec.node_file(), user.as_str(), "\"user\": null"),
+                (unit_file(&spec), &format!("User={ACCOUNT}\n"), ""),
+            ] {
+                if let Some(text) = machine.text(&path).map(|text| text.replace(old, new)) {
+                    machine.files.insert(path, Entry::Text(text.into()));
+                }
+            }
+            machine.take_below(&owner_file(&spec.dir));
+            for server in machine.servers.iter_mut().filter(|server| server.spec.dir == spec.dir) {
+                Arc::make_mut(&mut server.spec).user = None;
+            }
+        }
+    }
+}
+
 /// Gives a machine the disks and the units of another.
 fn take_image(image: &Machine, machine: &mut Machine) {
     machine.files.clone_from(&image.files);
     machine.unmounted.clone_from(&image.unmounted);
     machine.enabled.clone_from(&image.enabled);
     machine.closed.clone_from(&image.closed);
+    machine.lacks_account = image.lacks_account;
 }
 
 /// Whether a database below `top` has writes that its counterpart below `other` lacks.

@@ -43,8 +43,7 @@ fn a_server_that_has_not_finished_joining_can_be_declared_lost() {
 
 #[test]
 fn an_interrupted_restore_can_be_finished_with_an_edited_inventory() {
-    let (user, txlog) =
-        (set("service/user", "zookeeper"), Edit::Set(Level::Node(2), "paths/txlog", "/fast/zk3"));
+    let (user, txlog) = (set("service/user", "zoo"), Edit::Set(Level::Node(2), "paths/txlog", "/fast/zk3"));
     keeps_the_rules(Start::Healthy, &[Edits(Edit::Pin), Interrupts("restore backup", 10), Deploys(user)]);
     keeps_the_rules(Start::Healthy, &[Edits(txlog), Interrupts("restore backup", 19)]);
 }

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, MutexGuard};
 
-use super::agent;
 use super::faults::{Distortion, Fault, Faults};
 use super::formats::encode_snapshot;
 use super::locks::Locks;
 use super::machine::{Machine, ServerProcess, State, unit_file};
 use super::network::Network;
 use super::transport::{Session, SimulatedSsh};
+use super::{agent, events};
 use crate::base::support::locked;
 use crate::hosts::agent::protocol::{NodeFacts, NodeSpec};
 use crate::hosts::transport::{Command, Output, Transport};
@@ -71,6 +71,13 @@ impl Hosts {
         let network = self.network();
         let zoo_cfg = |(at, spec): (usize, NodeSpec)| network.machines[at].text(&spec.zoo_cfg());
         deployed_nodes(&network).filter_map(zoo_cfg).map(str::to_owned).collect()
+    }
+
+    /// The nodes whose servers run as root.
+    pub(crate) fn run_as_root(&self) -> String {
+        let network = self.network();
+        let servers = network.servers().filter(|(_, server)| server.runs_as_root());
+        Vec::from_iter(servers.map(|(_, server)| server.spec.name.as_str())).join(" ")
     }
 
     /// Whether two servers run with one id.
@@ -149,6 +156,16 @@ impl Hosts {
     /// zkctl's servers change their members with restarts only.
     pub(crate) fn use_earlier_release(&self) {
         self.on_all_machines(|machine| machine.has_earlier_release = true);
+    }
+
+    /// The servers run as root, as an earlier release has deployed them, and no host has the default account.
+    pub(crate) fn deploy_as_root(&self) {
+        events::deploy_as_root(&mut self.network());
+    }
+
+    /// From now on only root can read these files of a host.
+    pub(crate) fn keep_for_root(&self, host: &str, files: &[&str]) {
+        self.on_machine(host, |machine| machine.root_only = files.iter().map(|&file| file.into()).collect());
     }
 
     pub(crate) fn set_arch(&self, host: &str, arch: &'static str) {

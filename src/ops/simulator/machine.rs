@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::secret::Credentials;
+use crate::hosts::agent::earlier_wording::missing_user;
 use crate::hosts::agent::protocol::NodeSpec;
 use crate::hosts::agent::{Owner, allows_reconfig, members_in, settings_sha256, sha256, static_settings};
 use crate::hosts::facts::ClusterFile;
-use crate::inventory::Engine;
+use crate::inventory::{ACCOUNT, Engine};
 use zkctl_proto::config::{Member, MemberList, names_members, without};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Zxid;
@@ -108,6 +109,10 @@ impl ServerProcess {
         self.members.get(self.sid).is_some_and(Member::votes)
     }
 
+    pub(super) fn runs_as_root(&self) -> bool {
+        self.spec.user.as_ref().is_none_or(|user| user == "root")
+    }
+
     pub(super) fn is_apache(&self) -> bool {
         self.spec.engine == Engine::Apache
     }
@@ -122,6 +127,10 @@ pub(super) struct Machine {
     pub(super) blocks_ssh: bool,
     pub(super) is_full: bool,
     pub(super) lacks_systemd: bool,
+    /// It has no user of the name of the default account.
+    pub(super) lacks_account: bool,
+    /// The files that no other user than root can read.
+    pub(super) root_only: BTreeSet<String>,
     /// Its architecture, if that is not the operator's.
     pub(super) arch: Option<&'static str>,
     /// zkctl's servers are of a release that cannot reconfig.
@@ -171,6 +180,11 @@ fn find_process<'a>(processes: &'a [ServerProcess], node: &NodeSpec) -> Option<&
 /// The node directory in which a unit of zkctl runs its server.
 pub(super) fn working_directory(unit: &str) -> Option<&str> {
     unit.lines().find_map(|line| line.strip_prefix("WorkingDirectory="))
+}
+
+/// Stands for the owner of `run`, if that is not root.
+pub(super) fn owner_file(dir: &str) -> String {
+    format!("{dir}/run/owner")
 }
 
 /// Stands for the pid in `run/server.json`, which a copy of the directory keeps.
@@ -381,6 +395,11 @@ impl Machine {
         if server.release.is_some() && server.release == self.broken_release {
             return Err("the server exited at once".into());
         }
+        self.require_user(&server.spec)?;
+        let zoo_cfg = self.text(&server.spec.zoo_cfg()).unwrap_or_default();
+        if !server.runs_as_root() && self.root_only.iter().any(|file| zoo_cfg.contains(file)) {
+            return Err("permission denied".into());
+        }
         let own = server.members.get(server.sid);
         let lacks_address = own.is_some_and(|own| !self.has_address(&own.address().host));
         let is_own_port = |port: &u16| server.spec.ports.contains(port);
@@ -402,6 +421,12 @@ impl Machine {
         self.write_state_file(&server);
         self.servers.push(server);
         Ok(())
+    }
+
+    /// Every user exists, except perhaps the default account.
+    pub(super) fn require_user(&self, spec: &NodeSpec) -> Result<(), String> {
+        let is_missing = self.lacks_account && spec.user.as_deref() == Some(ACCOUNT);
+        if is_missing { Err(missing_user(ACCOUNT).what) } else { Ok(()) }
     }
 
     fn write_state_file(&mut self, server: &ServerProcess) {

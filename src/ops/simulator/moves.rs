@@ -175,8 +175,8 @@ pub(super) enum Start {
     Recovered,
     /// zk3 runs Apache ZooKeeper.
     Mixed,
-    /// As an earlier release has left it.
-    WithoutSecret,
+    /// An earlier release has deployed the servers as root, and without the secret.
+    Earlier,
 }
 
 impl Start {
@@ -186,7 +186,7 @@ impl Start {
         Start::HalfReplaced,
         Start::Recovered,
         Start::Mixed,
-        Start::WithoutSecret,
+        Start::Earlier,
     ];
 
     pub(super) fn world(self) -> World {
@@ -200,15 +200,11 @@ impl Start {
             let apache = ", engine: apache, service: { unit: zookeeper }, paths: { zoo_cfg: /etc/zookeeper/zoo.cfg } }";
             text = text.replace("10.0.0.3 }", &format!("10.0.0.3{apache}"));
         }
-        let is_earlier = self == Start::WithoutSecret;
+        let is_earlier = self == Start::Earlier;
         let mut world =
             World::deployed(&format!("{}{text}", if is_earlier { "ensemble_secret: false\n" } else { "" }));
         match self {
             Start::Healthy => {}
-            Start::WithoutSecret => {
-                world.checkout.replace_text(&text);
-                world.checkout.commit();
-            }
             Start::HalfMoved => world.interrupt_before(MOVE, "stop "),
             Start::HalfReplaced => world.interrupt_before(REPLACE, "start "),
             Start::Recovered => {
@@ -218,6 +214,12 @@ impl Start {
             }
             // A change of members or ports restarts all servers, and takes further steps by hand.
             Start::Mixed => world.nature = Nature::Unknown,
+            Start::Earlier => {
+                world.checkout.replace_text(&text);
+                world.checkout.commit();
+                events::deploy_as_root(&mut world.network);
+                world.morning = Arc::new(world.network.clone());
+            }
         }
         world.tell(format!("=== {self:?}"));
         world

@@ -35,6 +35,8 @@ pub(super) enum Rule {
     NoChangeIsUndone,
     /// After no change on a host does a server refuse a session, or the password of another server.
     SecretIsSeamless,
+    /// Unless the inventory names a user, no node goes back to root, and only a plain `deploy` takes one away from root.
+    UserIsKept,
     SuccessMeansTheGoal,
     HealthyMeansAllWrites,
     HealthyMeansOneEnsemble,
@@ -274,6 +276,7 @@ pub(super) fn check(before: &World, line: &Line, ran: &Ran, after: &mut World) -
         "`stop` of some nodes has ended the quorum".into()
     })?;
     undone_changes(&run, &after.network)?;
+    users(&run, &after.network)?;
     if ran.code == Some(0) {
         goal(&run, &after.network)?;
     }
@@ -425,6 +428,26 @@ fn undone_changes(run: &Run<'_>, network: &Network) -> Checked {
         && !is_asked
         && !is_warned;
     require(!is_undone, Rule::NoChangeIsUndone, || "an older inventory has removed voters".into())
+}
+
+fn users(run: &Run<'_>, network: &Network) -> Checked {
+    let is_plain_deploy = run.line.verb == "deploy" && !run.line.has("--gone");
+    for (at, server) in network.servers() {
+        let node = run.ensemble.node(&server.spec.name).filter(|node| node.service.has_default_user);
+        let before = &run.before.network.machines[at];
+        let deployed = before.node_file(&server.spec.dir).filter(|_| node.is_some());
+        let is_new = before.servers.iter().all(|old| old.pid != server.pid);
+        let Some(deployed) = deployed.filter(|_| is_new) else { continue };
+        let is_kept = if deployed.user.is_some() {
+            !server.runs_as_root()
+        } else {
+            server.runs_as_root() || is_plain_deploy
+        };
+        require(is_kept, Rule::UserIsKept, || {
+            format!("{} runs as {:?}", server.spec.name, server.spec.user)
+        })?;
+    }
+    Ok(())
 }
 
 fn goal(run: &Run<'_>, network: &Network) -> Checked {

@@ -13,6 +13,7 @@ use super::network::Network;
 use crate::hosts::agent::Owner;
 use crate::hosts::facts::start_files;
 use crate::hosts::transport::{Command, Input};
+use crate::inventory::ACCOUNT;
 use zkctl_proto::format::snapshot::END_MARK;
 use zkctl_proto::zxid::Zxid;
 
@@ -53,12 +54,14 @@ const SCRIPTS: &[(&str, Script)] = &[
     (r#"replace_file "$1" "$2""#, Script::ReceivesFile),
     (include_str!("../runner/launcher.sh"), Script::Reads(find_launcher)),
     (include_str!("../features/check/other_engine/host_files.sh"), Script::Reads(read_file)),
+    (include_str!("../features/check/account.sh"), Script::Reads(try_account)),
+    (include_str!("../runner/executor/service_user.sh"), Script::Changes(create_user)),
+    (include_str!("../hosts/facts/named_files.sh"), Script::Reads(try_named_files)),
     (include_str!("../features/certificates/addresses.sh"), Script::FindsNothing),
     (include_str!("../features/check/kerberos.sh"), Script::FindsNothing),
     (include_str!("../features/check/readable_secrets.sh"), Script::FindsNothing),
     (include_str!("../features/migrate/installations.sh"), Script::FindsNothing),
     (include_str!("../hosts/facts/launcher.sh"), Script::FindsNothing),
-    (include_str!("../hosts/facts/named_files.sh"), Script::FindsNothing),
     (include_str!("../hosts/facts/other_users.sh"), Script::FindsNothing),
     (include_str!("../hosts/facts/surface.sh"), Script::FindsNothing),
     (include_str!("../features/lifecycle/downgrade.sh"), Script::FindsNothing),
@@ -148,6 +151,24 @@ fn changed_files(network: &Network, at: usize, values: &[String]) -> Printed {
         writeln!(out, "file {index} {}", if server.rewritten.contains(path) { 150 } else { 50 }).unwrap();
     }
     Ok(out)
+}
+
+fn create_user(machine: &mut Machine, values: &[String]) -> Result<(), String> {
+    machine.lacks_account &= values[0] != ACCOUNT;
+    Ok(())
+}
+
+fn try_account(network: &Network, at: usize, values: &[String]) -> Printed {
+    let unreadable = values.iter().filter(|path| network.machines[at].root_only.contains(*path));
+    Ok(unreadable.map(|path| format!("unreadable {path}\n")).collect::<String>() + "end\n")
+}
+
+fn try_named_files(network: &Network, at: usize, values: &[String]) -> Printed {
+    let is_unreadable = |(_, [user, path]): &(usize, &[String; 2])| {
+        !["", "root"].contains(&user.as_str()) && network.machines[at].root_only.contains(path)
+    };
+    let files = values.as_chunks::<2>().0.iter().enumerate().filter(is_unreadable);
+    Ok(files.map(|(index, _)| format!("unreadable {index}\n")).collect())
 }
 
 fn find_launcher(network: &Network, at: usize, values: &[String]) -> Printed {

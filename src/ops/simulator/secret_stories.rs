@@ -67,7 +67,7 @@ impl World {
 
 #[test]
 fn an_ensemble_gets_the_secret_in_three_rolling_restarts_after_any_interruption() {
-    let start = Start::WithoutSecret.world();
+    let start = Start::Earlier.world();
     assert!(start.is_open());
     start.deploy_with_every_interruption(World::is_protected);
     let mut world = start.clone();
@@ -89,11 +89,11 @@ fn the_secret_is_turned_off_after_any_interruption_and_comes_back_with_the_same_
 #[test]
 fn other_commands_and_a_deploy_in_an_emergency_keep_each_stage() {
     for command in ["restart", "add zk6 --host 10.0.0.6", "remove zk2", "add-observer zk2", REPLACE, MOVE] {
-        assert!(after(Start::WithoutSecret, &[Runs(command)]).is_open(), "{command}");
+        assert!(after(Start::Earlier, &[Runs(command)]).is_open(), "{command}");
     }
-    assert!(after(Start::WithoutSecret, &[Happens(Event::Lag(1)), Runs("deploy")]).is_open());
+    assert!(after(Start::Earlier, &[Happens(Event::Lag(1)), Runs("deploy")]).is_open());
     let mut world =
-        after(Start::WithoutSecret, &[Happens(Event::BlockSsh(1)), Edits(set("config/syncLimit", "7"))]);
+        after(Start::Earlier, &[Happens(Event::BlockSsh(1)), Edits(set("config/syncLimit", "7"))]);
     world.expect("deploy", 4);
     assert!(world.is_open());
 }
@@ -155,7 +155,7 @@ fn values_that_differ_are_refused_and_a_missing_one_is_copied() {
 
 #[test]
 fn a_server_with_a_slow_clock_is_restarted_when_its_time_has_come() {
-    let mut world = Start::WithoutSecret.world();
+    let mut world = Start::Earlier.world();
     world.network.host(2).clock_offset_ms = -3_600_000;
     assert!(world.expect("deploy", 0).contains("so zk2 may need one more restart"));
     assert!(!world.is_protected() && world.most_restarts() == 0);
@@ -165,7 +165,7 @@ fn a_server_with_a_slow_clock_is_restarted_when_its_time_has_come() {
 
 #[test]
 fn a_key_in_the_inventory_needs_no_time_and_stays_when_it_is_removed() {
-    let mut world = after(Start::WithoutSecret, &[Edits(OWN_KEY)]);
+    let mut world = after(Start::Earlier, &[Edits(OWN_KEY)]);
     world.deploy_with_every_interruption(World::is_protected);
     world.expect("deploy", 0);
     let values = world.values();

@@ -193,6 +193,7 @@ impl World {
                 machine.blocks_ssh,
                 machine.is_full,
                 machine.shows_attempts,
+                machine.lacks_account,
                 &machine.closed,
             );
             hash_text(&format!("{} {flags:?} {:?} {:?}", machine.ip, machine.enabled, machine.active));

@@ -163,7 +163,8 @@ fn init_with_safe_enables_tls_and_names_a_service_user_where_there_is_root() {
         project.expect(&format!("init {name} {flags}"), 0);
         let file = project.path.join(format!("inventories/{name}.yaml"));
         let node = zkctl_ops::inventory::load(&file).unwrap().ensemble.nodes.remove(0);
-        assert_eq!(node.service.user.as_deref(), user, "{name}");
+        let named = node.service.user.as_deref().filter(|_| !node.service.has_default_user);
+        assert_eq!(named, user, "{name}");
         assert_eq!(read(&format!("{name}.yaml")).contains("create_user: true"), user.is_some(), "{name}");
         assert_eq!(node.config.contains_key("sslQuorum"), has_tls, "{name}");
     }

@@ -34,15 +34,33 @@ DEBIAN_FRONTEND=noninteractive dpkg -i /files/zkctl_*_"$(dpkg --print-architectu
 test -s /usr/share/man/man1/zkctl-deploy.1.gz
 test -s /lib/systemd/system/zkctl.service
 bash -n /usr/share/bash-completion/completions/zkctl
-mkdir -p /etc/zkctl /var/lib/zookeeper
+grep -qx User=zookeeper /lib/systemd/system/zkctl.service
+mkdir -p /etc/zkctl
 printf '%s\n' dataDir=/var/lib/zookeeper clientPort=2181 >/etc/zkctl/zoo.cfg
-zkctl serve /etc/zkctl/zoo.cfg & server=$!
+setpriv --reuid zookeeper --regid zookeeper --clear-groups zkctl serve /etc/zkctl/zoo.cfg & server=$!
 for try in $(seq 600); do
   if (exec 9<>/dev/tcp/127.0.0.1/2181 && printf srvr >&9 && grep Mode <&9) 2>/dev/null; then break; fi
   sleep 0.1
 done
 zkctl shell --server 127.0.0.1:2181 create /a hello
 kill $server && wait $server
+"#;
+
+/// The server of `INSTALL_DEB` keeps its user. So does one from an earlier package, which is installed or was removed.
+const UPGRADE_DEB: &str = r#"
+keeps_root() {
+  rm -rf /etc/systemd/system/zkctl.service.d
+  dpkg -i /files/zkctl_*_"$(dpkg --print-architecture)".deb >/dev/null || exit
+  grep -qx User=root /etc/systemd/system/zkctl.service.d/*.conf
+}
+if keeps_root; then exit 1; fi
+sed -i /^User=/d /lib/systemd/system/zkctl.service
+keeps_root
+dpkg -r zkctl >/dev/null
+if keeps_root; then exit 1; fi
+dpkg -r zkctl >/dev/null
+chown -R root /var/lib/zookeeper
+keeps_root
 "#;
 
 const REMOVE_DEB: &str = "dpkg -r zkctl >/dev/null\ntest ! -e /usr/bin/zkctl\n";
@@ -64,7 +82,7 @@ fn run_on(system: &str, files: &Path, script: &str) -> Finished {
 
 /// Tries the Debian package and the tarball that lie in `files`.
 fn packages_work_on(system: &str, files: &Path) {
-    let deb = run_on(system, files, &[INSTALL_DEB, LOCAL_ENSEMBLE, REMOVE_DEB].concat());
+    let deb = run_on(system, files, &[INSTALL_DEB, UPGRADE_DEB, LOCAL_ENSEMBLE, REMOVE_DEB].concat());
     deb.says("Mode: standalone").says("Created /a");
     run_on(system, files, &[UNPACK_TARBALL, LOCAL_ENSEMBLE].concat());
 }
@@ -74,7 +92,8 @@ const INSTALL_RPM: &str = r#"
 root=$(mktemp -d) && trap 'rm -rf "$root"' EXIT
 [ "$(rpm --root "$root" -qp --qf '%{NAME} %{ARCH}' "$1"/zkctl-*."$2".rpm)" = "zkctl $2" ]
 rpm --root "$root" -qp --requires "$1"/zkctl-*."$2".rpm | grep -q '^libc.so.6(GLIBC_2'
-rpm --root "$root" -i --nodeps --ignorearch "$1"/zkctl-*."$2".rpm
+rpm --root "$root" -qp --qf '%{PREIN}\n' "$1"/zkctl-*."$2".rpm | cmp - "$3/packaging/before-install"
+rpm --root "$root" -i --noscripts --nodeps --ignorearch "$1"/zkctl-*."$2".rpm
 tar -xzOf "$1"/zkctl-*-"$2".tar.gz --wildcards '*/zkctl' | cmp - "$root/usr/bin/zkctl"
 test -x "$root/usr/bin/zkctl"
 test -s "$root/usr/lib/systemd/system/zkctl.service"
@@ -85,7 +104,10 @@ test ! -e "$root/usr/bin/zkctl"
 
 fn rpm_installs_the_tarball_s_binary(files: &Path, arch: &str) {
     require_root_and(&["rpm"]);
-    must("bash", &["-euxc", INSTALL_RPM, "try", files.to_str().unwrap(), arch]);
+    must(
+        "bash",
+        &["-euxc", INSTALL_RPM, "try", files.to_str().unwrap(), arch, paths::root().to_str().unwrap()],
+    );
 }
 
 /// The directory with what `make dist` ships. It is built, unless ZKCTL_PACKAGES names one.

@@ -1,7 +1,7 @@
 //! Findings about what a server may do on its host: execute its binary, enter and write its directories as the service's user,
 //! read its files from within the unit, and open its ports.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::Findings;
@@ -22,6 +22,15 @@ struct Condition {
     /// Which directory it concerns: `programs`, `dir`, `data`, `txlog` or `logs`.
     role: String,
     value: String,
+}
+
+/// A directory of a node that is the target of a link, or holds unrelated files.
+pub(super) struct SharedDirectory<'a> {
+    /// Its key below `paths`.
+    role: &'static str,
+    pub(super) path: &'a str,
+    /// Whether it has the entry that a server would create first.
+    has_server_file: bool,
 }
 
 /// The conditions on all hosts, by node.
@@ -86,7 +95,11 @@ impl Conditions {
         let creates_user = self.new_users.iter().any(|new| new.name == node.name);
         if creates_user && self.has(node, "read_only_users") {
             let what = "/etc/passwd is read-only, so service.user cannot be created".to_owned();
-            out.blocks_files(node, what, "name a user that exists there, or make /etc writable");
+            out.blocks_files(
+                node,
+                what,
+                "set service.user to a user that exists there, or make /etc writable",
+            );
         } else if creates_user && self.has(node, "no_useradd") {
             let what = "there is no `useradd`, so service.user cannot be created".to_owned();
             out.blocks_files(node, what, "install passwd or shadow-utils, or create the user");
@@ -140,28 +153,75 @@ impl Conditions {
         }
     }
 
+    /// The node's ports that only root may open, each with the first port that any user may open.
+    pub(super) fn privileged_ports(&self, node: &Node) -> impl Iterator<Item = (u16, u16)> + use<> {
+        let first =
+            self.all(node, "open_ports").next().map_or(0, |it| it.value.parse().unwrap_or(OPEN_PORTS));
+        let of_setting = |key| node.config.get(key)?.trim().parse().ok().filter(|port| *port > 0);
+        let others = ["secureClientPort", "observerMasterPort", "metricsProvider.httpsPort"].map(of_setting);
+        let others = others.into_iter().chain([node.metrics_port(), node.admin_port()]).flatten();
+        let all = BTreeSet::from_iter(
+            [node.client_port, node.quorum_port, node.election_port].into_iter().chain(others),
+        );
+        all.into_iter().filter(move |port| *port < first).map(move |port| (port, first))
+    }
+
     fn ports(&self, out: &mut Findings<'_>, view: &NodeView) {
         let node = &view.node;
         let is_root = node.service.user.as_ref().map_or(view.host.uid == 0, |user| user == "root");
-        let Some(first) = self.all(node, "open_ports").next().filter(|_| !is_root) else { return };
-        let first = first.value.parse().unwrap_or(OPEN_PORTS);
-        // A running server may have the capability from a drop-in.
-        let listens =
-            view.process().and_then(|process| process.client.as_ref()).is_some_and(|(_, port)| *port < first);
-        for port in [node.client_port, node.quorum_port, node.election_port] {
-            if port < first && !listens && !(view.under_systemd() && view.is_deployed()) {
+        for (port, first) in self.privileged_ports(node).filter(|_| !is_root) {
+            // A running server may have the capability from a drop-in.
+            let listens = view
+                .process()
+                .and_then(|process| process.client.as_ref())
+                .is_some_and(|(_, port)| *port < first);
+            let may_have_drop_in =
+                view.under_systemd() && view.is_deployed() && !node.service.has_default_user;
+            if !listens && !may_have_drop_in {
                 let what = format!("only root may open port {port}, and the server does not run as root");
-                out.blocks_start(node, what, format!("give the node a port of {first} or higher"));
+                let or_root =
+                    if node.service.has_default_user { ", or set `service.user: root`" } else { "" };
+                out.blocks_start(node, what, format!("give the node a port of {first} or higher{or_root}"));
             }
         }
     }
 
+    /// The directories above the node's own that the service's user may not enter.
+    pub(super) fn closed_directories<'a>(&'a self, node: &'a Node) -> impl Iterator<Item = &'a str> {
+        let paths = &node.paths;
+        let own = [&paths.dir, &paths.data, &paths.txlog, &paths.logs];
+        let closed = self.all(node, "closed").map(|closed| &closed.value);
+        closed.filter(move |path| !own.contains(path)).map(String::as_str)
+    }
+
+    /// The node's directories that the service's user may not write, and that `deploy` does not hand over to it.
+    pub(super) fn shared_directories<'a>(&self, node: &'a Node) -> Vec<SharedDirectory<'a>> {
+        let paths = &node.paths;
+        let directories = [
+            ("data", PathRole::Data, &paths.data, "version-2"),
+            ("txlog", PathRole::TxnLogs, &paths.txlog, "version-2"),
+            ("logs", PathRole::TextLogs, &paths.logs, "zkctl.log"),
+        ];
+        let if_shared = |(role, _, path, needed): (&'static str, PathRole, &'a String, &str)| {
+            let is_server_file =
+                |name: &str| directories.iter().any(|(_, role, own, _)| *own == path && role.has(name));
+            let entries = || {
+                self.all(node, "holds").filter(|entry| entry.role == role).map(|entry| entry.value.as_str())
+            };
+            let is_shared = entries().any(|name| !is_server_file(name) && name != "lost+found");
+            is_shared.then(|| SharedDirectory {
+                role,
+                path,
+                has_server_file: entries().any(|name| name == needed),
+            })
+        };
+        directories.into_iter().filter_map(if_shared).collect()
+    }
+
     /// What the service's user cannot use, and `deploy` does not hand over to it.
     fn directories(&self, out: &mut Findings<'_>, node: &Node) {
-        let (Some(user), paths) = (&node.service.user, &node.paths) else { return };
-        let own = [&paths.dir, &paths.data, &paths.txlog, &paths.logs];
-        for Condition { value, .. } in self.all(node, "closed").filter(|closed| !own.contains(&&closed.value))
-        {
+        let Some(user) = &node.service.user else { return };
+        for value in self.closed_directories(node) {
             let what = format!("the user `{user}` may not enter {value}, which contains the node's files");
             out.blocks_start(
                 node,
@@ -169,20 +229,9 @@ impl Conditions {
                 format!("give the user access, for example with `chmod o+x {value}`, or change `paths`"),
             );
         }
-        let directories = [
-            ("data", PathRole::Data, &paths.data, "version-2"),
-            ("txlog", PathRole::TxnLogs, &paths.txlog, "version-2"),
-            ("logs", PathRole::TextLogs, &paths.logs, "zkctl.log"),
-        ];
-        for (role, _, path, needed) in directories {
-            let is_server_file =
-                |name: &str| directories.iter().any(|(_, role, own, _)| *own == path && role.has(name));
-            let entries = || {
-                self.all(node, "holds").filter(|entry| entry.role == role).map(|entry| entry.value.as_str())
-            };
-            let is_shared = entries().any(|name| !is_server_file(name) && name != "lost+found");
+        for SharedDirectory { role, path, has_server_file } in self.shared_directories(node) {
             let is_fatal = role != "logs" || !node.engine.profile().runs_on_jvm;
-            if is_shared && is_fatal && !entries().any(|name| name == needed) {
+            if is_fatal && !has_server_file {
                 let what = format!(
                     "the user `{user}` may not write to {path}. Deploy does not change the owner of a directory that is \
                      the target of a symlink or contains unrelated files"

@@ -2,6 +2,7 @@
 //!
 //! `check`, `--dry-run` and the run itself get their findings from `preflight`.
 
+mod account;
 mod admin_port;
 mod conditions;
 mod hardening;
@@ -21,6 +22,7 @@ use std::path::Path;
 
 pub use crate::hosts::facts::host_report::read;
 pub(crate) use crate::hosts::facts::host_report::{CheckedDirectory, Dial, HostReport, Reach, clock, ways};
+pub(crate) use account::AccountMove;
 pub(crate) use preflight::{Preflight, name_port_holders};
 pub use run::{Checked, check};
 

@@ -81,7 +81,7 @@ impl Preflight<'_> {
     async fn ask(&self, views: &[NodeView]) -> (Vec<CheckedHost>, super::Conditions) {
         let Job { fleet, ensemble, .. } = self.job;
         if self.is_check {
-            return ask_all(fleet, ensemble, true).await;
+            return ask_all(fleet, &Arc::new(with_users(ensemble, views)), true).await;
         }
         // The scripts are for Linux.
         if !cfg!(target_os = "linux") && ensemble.connection == Connection::Local {
@@ -93,9 +93,20 @@ impl Preflight<'_> {
     }
 }
 
-/// The ensemble without the nodes whose facts are unknown.
+/// The ensemble with the users that its servers have or get.
+fn with_users(ensemble: &Ensemble, views: &[NodeView]) -> Ensemble {
+    let mut ensemble = ensemble.clone();
+    for node in &mut ensemble.nodes {
+        if let Some(view) = views.iter().find(|view| view.in_inventory && view.node.name == node.name) {
+            node.service.user.clone_from(&view.node.service.user);
+        }
+    }
+    ensemble
+}
+
+/// As `with_users`, without the nodes whose facts are unknown.
 fn reachable(ensemble: &Ensemble, views: &[NodeView]) -> Ensemble {
-    let mut reachable = ensemble.clone();
+    let mut reachable = with_users(ensemble, views);
     reachable.nodes.retain(|node| views.iter().any(|view| view.node.name == node.name && view.facts.is_ok()));
     reachable
 }

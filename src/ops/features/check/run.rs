@@ -9,8 +9,8 @@ use tokio::task::JoinSet;
 use super::conditions::Conditions;
 use super::kerberos_script::{self, KerberosReport};
 use super::{
-    CheckedHost, HostReport, Preflight, Reach, Trouble, admin_port, clock, lacks_quorum, name_port_holders,
-    read, readable_secrets, watchdogs, ways,
+    AccountMove, CheckedHost, HostReport, Preflight, Reach, Trouble, admin_port, clock, lacks_quorum,
+    name_port_holders, read, readable_secrets, watchdogs, ways,
 };
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::{Finding, Severity};
@@ -58,6 +58,8 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     name_port_holders(job, &mut views).await;
     context.report_all(start_files::add(&job.fleet, &job.ensemble, &mut views).await, Event::Warning);
     let goal = inputs.goal(&views);
+    let account = AccountMove::examine(job, &views).await;
+    account.apply(&goal.state, &mut views);
     let mut findings = Vec::from_iter(goal.certificate_failure.as_ref().map(Finding::of_ensemble));
     let situation = goal.trial(job.inquiry(), &inventory, &views).with_files(job);
     let preflight = Preflight { job, goal: &goal.state, is_check: true };
@@ -77,6 +79,7 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
         watchdogs::warnings(job, &views)
     );
     verdict.warn(ports.into_iter().chain(secrets).chain(jobs));
+    verdict.warn(account.warnings(&job.ensemble, &views));
     verdict.warn(readable_secrets::on_this_machine(&inventory.ensemble));
     job.fleet.close().await;
     context.reporter.report(&Event::Done { node: cluster.clone(), text: String::new() });

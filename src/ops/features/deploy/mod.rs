@@ -16,13 +16,14 @@ use crate::base::advice::advice;
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Verdict;
 use crate::features::certificates::{self, RetiredKeys};
-use crate::features::check::{Preflight, name_port_holders};
+use crate::features::check::{AccountMove, Preflight, name_port_holders};
 use crate::features::deploy_goal::{DeployGoal, GoalInputs};
 use crate::hosts::agent::Mode;
 use crate::hosts::facts::{NodeView, Service, start_files};
 use crate::hosts::transport::unoptimized;
 use crate::identity::{DeployRequest, founding, unfinished_move};
 use crate::inventory::{Engine, Inventory, Node, deployed_host, remember, replace_file};
+use crate::planner::new_defaults::may_adopt_defaults;
 use crate::planner::preparation::prepare;
 use crate::planner::{Action, Plan, Step};
 use crate::rules::{Deploy, Situation};
@@ -93,7 +94,7 @@ pub(super) async fn converge(
         cluster_id.clone_from(&goal.state.cluster_id);
         let replaced = on_new_hosts(job, &deployment, request);
         retired = Some(RetiredKeys::of(&job.ensemble, views, replaced, request.keep_old));
-        Ok(Converge { job, deployment, goal, has_begun: false })
+        Ok(Converge { job, deployment, goal, account: AccountMove::default(), has_begun: false })
     });
     let outcome = outcome.await;
     // After a failure too: the next run may not know the nodes that have left.
@@ -171,12 +172,13 @@ struct Converge<'a> {
     job: &'a Job<'a>,
     deployment: Deployment,
     goal: DeployGoal,
+    account: AccountMove,
     has_begun: bool,
 }
 
 impl Converge<'_> {
     async fn find_changed_files(&self, views: &mut [NodeView]) {
-        let unknown = start_files::add(&self.job.fleet, &self.ensemble, views).await;
+        let unknown = start_files::add(&self.job.fleet, &self.job.ensemble, views).await;
         self.job.context.report_all(unknown, Event::Warning);
     }
 
@@ -252,6 +254,7 @@ impl Operation for Converge<'_> {
             }
         }
         let mut views = executor.facts().await;
+        self.account.apply(&self.goal.state, &mut views);
         self.find_changed_files(&mut views).await;
         self.read_histories(&views).await;
         views
@@ -259,6 +262,10 @@ impl Operation for Converge<'_> {
 
     async fn look_closer(&mut self, views: &mut Vec<NodeView>) {
         name_port_holders(self.job, views).await;
+        if may_adopt_defaults(&self.goal.state, views) {
+            self.account = AccountMove::examine(self.job, views).await;
+            self.account.apply(&self.goal.state, views);
+        }
         self.find_changed_files(views).await;
         self.read_histories(views).await;
     }
@@ -279,6 +286,7 @@ impl Operation for Converge<'_> {
         }
         let preflight = Preflight { job, goal: &self.goal.state, is_check: false };
         let mut verdict = preflight.verdict(plan, views).await;
+        verdict.warn(self.account.obstacles.iter().cloned());
         if let Some(old_server) = old_server {
             verdict.append(old_server.check(job).await);
         }

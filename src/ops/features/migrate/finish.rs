@@ -16,7 +16,10 @@ use crate::identity::DeployRequest;
 use crate::inventory::edited::edited;
 use crate::inventory::kerberos::{JAAS, KEYTAB};
 use crate::inventory::session_key::{KEY_FROM, KEY_OPTIONAL, NEVER};
-use crate::inventory::{Engine, Inventory, Node, StartMethod, forget_apache, remove_config, reset_logs};
+use crate::inventory::{
+    ACCOUNT, Connection, Engine, Inventory, Node, StartMethod, forget_apache, keep_root, remove_config,
+    reset_logs,
+};
 use crate::runner::job::{Context, Job, Outcome};
 
 /// The data directory of Debian's package.
@@ -43,7 +46,15 @@ pub async fn finish_migration(
             .state("nothing was changed"));
     }
     let survey = Survey::of(context, &inventory).await?;
-    let mut finished = edited(&path, &inventory.text, forget_apache)?;
+    let mut finished =
+        edited(&path, &inventory.text, |file, text, base| keep_root(file, text, base, &survey.with_root))?;
+    finished = edited(&path, &finished.text, forget_apache)?;
+    if !survey.with_root.is_empty() {
+        context.note(format!(
+            "the inventory gets `service.user: root` for {}; without that line, a deploy moves them to the user `{ACCOUNT}`",
+            survey.with_root.join(", ")
+        ));
+    }
     if !survey.logging_inside.is_empty() {
         let names = Vec::from_iter(survey.logging_inside.iter().map(|node| node.name.as_str()));
         finished = edited(&path, &finished.text, |file, text, base| reset_logs(file, text, base, &names))?;
@@ -99,6 +110,8 @@ struct Survey<'a> {
     obstacles: Vec<Finding>,
     /// The nodes whose text logs lie there.
     logging_inside: Vec<&'a Node>,
+    /// The imported nodes that run as root, and would otherwise get the default account.
+    with_root: Vec<&'a str>,
     /// A sentence about each database or server there that is not the cluster's.
     reasons_to_keep: BTreeSet<String>,
     /// Why a host could not be asked.
@@ -117,6 +130,17 @@ impl<'a> Survey<'a> {
                     "{name}: cannot tell whether its server needs files of Apache ZooKeeper: {why}"
                 ));
             }
+        }
+        let is_unnamed = |node: &&Node| node.paths.zoo_cfg.is_some() && node.service.user.is_none();
+        let unnamed = Vec::from_iter(inventory.ensemble.nodes.iter().filter(is_unnamed));
+        if inventory.ensemble.connection == Connection::Ssh && !unnamed.is_empty() {
+            // `import` names every other user than root.
+            let views = job.facts().await;
+            let lacks_root =
+                |node: &Node| views.iter().any(|it| it.node.name == node.name && it.host.uid != 0);
+            survey
+                .with_root
+                .extend(unnamed.into_iter().filter(|it| !lacks_root(it)).map(|it| it.name.as_str()));
         }
         let verdict = Verdict::refusing(exit::PREFLIGHT, survey.obstacles.clone());
         job.end(verdict.result().map(|()| survey)).await

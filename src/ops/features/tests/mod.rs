@@ -1,5 +1,6 @@
 //! Every command on simulated hosts: without faults, and with a fault at each of its calls in turn, followed by a rerun.
 
+mod account;
 mod advice;
 mod apache;
 mod architectures;

@@ -6,7 +6,7 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
 use std::path::Path;
 
 use super::destroy::remove_own_tree;
-use super::earlier_wording::missing_user;
+use super::earlier_wording::{NEEDS_ROOT, missing_user};
 use super::probe::{is_protected_release, is_whole, linked, own_uploads};
 use super::protocol::{ApplyRequest, FileSpec, NodeSpec};
 use super::{accounts, apache, launcher, marks, owner, read_config, secret, selinux, units};
@@ -41,7 +41,7 @@ pub(super) fn account_of(node: &NodeSpec) -> Result<Option<Account>, Box<Finding
     let me = rustix::process::geteuid();
     if !me.is_root() && me.as_raw() != user.uid() {
         let me = me.as_raw();
-        let what = format!("service.user is `{name}`, but commands run here as user {me} without root");
+        let what = format!("{NEEDS_ROOT}{name}`, but commands run here as user {me} without root");
         return Err(Finding::error(what, "set ssh.become: sudo, or leave service.user out").into());
     }
     Ok(Some(Account { uid: user.uid(), gid: user.primary_group_id() }))

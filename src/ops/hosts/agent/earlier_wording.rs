@@ -6,6 +6,9 @@ use crate::base::finding::Finding;
 /// How `NodeFacts::problem` begins if the service's user does not exist.
 const NO_USER: &str = "there is no user `";
 
+/// How it begins if commands cannot run the server as that user.
+pub(super) const NEEDS_ROOT: &str = "service.user is `";
+
 /// The finding that `NodeFacts::lacks_user` recognises, in every release.
 pub(crate) fn missing_user(name: &str) -> Finding {
     Finding::error(format!("{NO_USER}{name}` on this host"), "create it, or change service.user")
@@ -14,6 +17,10 @@ pub(crate) fn missing_user(name: &str) -> Finding {
 impl NodeFacts {
     pub(crate) fn lacks_user(&self) -> bool {
         self.problem.as_ref().is_some_and(|problem| problem.starts_with(NO_USER))
+    }
+
+    pub(crate) fn has_problem_with_user(&self) -> bool {
+        self.lacks_user() || self.problem.as_ref().is_some_and(|problem| problem.starts_with(NEEDS_ROOT))
     }
 }
 

@@ -10,7 +10,7 @@ use std::process::{Child, Command};
 use super::accounts::is_behind_untrusted_link;
 use super::apply::{Account, Done, account_of, at};
 use super::protocol::NodeSpec;
-use super::roles::PathRole;
+use super::roles::{PathRole, is_apache_log};
 use crate::base::pinned;
 use crate::base::support::{is_same_file, names_in};
 use crate::base::walk::Entry;
@@ -50,9 +50,12 @@ fn chown_directory(node: &NodeSpec, path: &Path, dir: &Entry, account: Account) 
     let roles =
         [(PathRole::Data, &node.data), (PathRole::TxnLogs, &node.txlog), (PathRole::TextLogs, &node.logs)];
     let roles = Vec::from_iter(roles.into_iter().filter(|(_, own)| is_same_file(own, path)));
-    let is_server_file = |name: &str| roles.iter().any(|(role, _)| role.has(name));
-    let has_other_files = names.iter().any(|name| !is_server_file(name) && name != "lost+found");
     let inside = path.starts_with(&node.dir) && path != Path::new(&node.dir);
+    // Elsewhere, such a log may be another Apache server's.
+    let has_own_logs = inside && path == Path::new(&node.logs);
+    let is_server_file =
+        |name: &str| roles.iter().any(|(role, _)| role.has(name)) || (has_own_logs && is_apache_log(name));
+    let has_other_files = names.iter().any(|name| !is_server_file(name) && name != "lost+found");
     let mut given = 0;
     if (inside || !has_other_files) && !path.is_symlink() {
         given += usize::from(chown_entry(dir, account)?);

@@ -332,6 +332,9 @@ pub struct NodeFacts {
     /// `None` if it is unknown which values of the ensemble's secret the node has.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) secret: Option<SecretFacts>,
+    /// The host lacks the default account, which is no `problem` for this node.
+    #[serde(skip)]
+    pub(crate) lacks_account: bool,
     /// The files that the server reads only at its start, and that have changed since. Only a deploy asks for them.
     #[serde(skip)]
     pub(crate) changed_files: BTreeSet<String>,

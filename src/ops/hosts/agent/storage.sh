@@ -193,6 +193,7 @@ print_storage() {
     print_presence "$1 zoo_cfg" "${7:-$2/conf/zoo.cfg}"
     print_presence "$1 my_id" "$3/myid"
     subject="storage $1 data"
+    [ ! -d "$2/run" ] || [ -O "$2/run" ] || echo "$subject has_account"
     is_record "$2/conf/zkctl-marked" && read -r marked <"$2/conf/zkctl-marked" && echo "$subject marked_as $marked"
     if is_record "$2/conf/zkctl-moved"; then
       while IFS= read -r line; do echo "$subject moved $line"; done <"$2/conf/zkctl-moved"

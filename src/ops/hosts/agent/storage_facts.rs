@@ -122,6 +122,9 @@ pub(crate) struct Storage {
     /// The text of `conf/zkctl-moved`.
     #[serde(default)]
     pub(crate) moved: String,
+    /// Whether `run` belongs to another user than the one who asks. Without the node file, only this shows a server's account.
+    #[serde(default)]
+    pub(crate) has_account: bool,
 }
 
 impl Storage {
@@ -143,6 +146,7 @@ impl Storage {
             };
             match key {
                 "unreadable" => found.unreadable = Some(value.to_owned()),
+                "has_account" => found.has_account = true,
                 "marked_as" => found.marked_as = Some(value.to_owned()),
                 "left_cluster" => found.left_cluster = Some(value.to_owned()),
                 "left_after" => {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::hosts::agent::protocol::NodeSpec;
-use crate::inventory::{Become, Ensemble, Node, Service};
+use crate::inventory::{Become, Connection, Ensemble, Node, Service};
 use zkctl_proto::ids::Sid;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,7 +74,7 @@ impl Contact {
             port: node.ssh.port,
             jump: node.ssh.jump.clone(),
             sudo: node.ssh.become_root == Become::Sudo,
-            spec: NodeSpec::of(ensemble, node),
+            spec: NodeSpec { user: node.named_user().cloned(), ..NodeSpec::of(ensemble, node) },
         }
     }
 
@@ -88,7 +88,12 @@ impl Contact {
         // Commands are taken from the inventory only: one host's file must not decide what runs as root on another.
         let has_commands = spec.commands().is_some();
         let apache = if has_commands { like.service.apache.clone() } else { spec.apache.clone() };
-        Some(Node {
+        let has_default_user = ensemble.connection == Connection::Ssh
+            && spec.user.is_none()
+            && spec.zoo_cfg.is_none()
+            && !spec.user_unit;
+        let user = like.named_user().filter(|_| !has_default_user).cloned();
+        let node = Node {
             name: spec.name.clone(),
             sid,
             engine: spec.engine,
@@ -100,9 +105,10 @@ impl Contact {
             election_port,
             paths: spec.paths(),
             ssh,
-            service: Service { apache, ..like.service },
+            service: Service { apache, user, has_default_user, ..like.service },
             ..like
-        })
+        };
+        Some(node.with_account())
     }
 }
 

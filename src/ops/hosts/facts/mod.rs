@@ -2,6 +2,7 @@
 //!
 //! A fact is known, or unknown with a reason. Nothing is concluded from an unknown fact.
 
+mod account;
 mod client_ports;
 mod cluster_file;
 pub(crate) mod content_record;
@@ -139,7 +140,9 @@ impl NodeView {
             None => facts.map(Facts::from),
         };
         let (whereabouts, judgement) = Default::default();
-        NodeView { node, in_inventory: true, host, facts, whereabouts, judgement }
+        let mut view = NodeView { node, in_inventory: true, host, facts, whereabouts, judgement };
+        view.settle_user();
+        view
     }
 
     /// Makes the facts unknown, because the search for the node's directory has had no result.

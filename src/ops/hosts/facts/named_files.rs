@@ -80,6 +80,13 @@ fn problems(nodes: &[Node], said: &[u8]) -> Vec<Finding> {
         let host = &node.host;
         let (what, fix) = match (word, &node.service.user) {
             ("missing", _) => ("is not there", format!("copy it to {host}, or change `{key}`")),
+            ("unreadable", Some(user)) if node.service.has_default_user => (
+                "is not readable by its server",
+                format!(
+                    "give the user `{user}` read access to the file and search access to its parent directories; `useradd -r {user}` \
+                     creates that user. Or set `service.user: root`"
+                ),
+            ),
             ("unreadable", Some(user)) => (
                 "is not readable by its server",
                 format!(

@@ -114,6 +114,22 @@ fn a_node_below_another_users_directory_is_operated_with_a_private_agent() {
 }
 
 #[test]
+#[ignore = "deploys over ssh: make gate-slow"]
+fn no_server_is_founded_as_root_below_another_users_directory() {
+    let world = shared_host("service: { user: root }\n");
+    world.on("zk1", "chown hdfs /data && chmod 755 /data");
+    let why = "the user hdfs can change /data, and can become root";
+    world.zkctl("check").expect(8).says(why);
+    world.zkctl("deploy --yes").expect(8).says(why).says("nothing was changed");
+
+    // Nothing there is protected, so no record of zkctl's can name the default account.
+    world.write("inventories/prod.yaml", ONE_NODE);
+    world.zkctl("deploy --yes").expect(0).says("healthy");
+    world.zkctl("restart --yes").expect(0).says("healthy");
+    world.zkctl("words srvr").expect(0).says("leader");
+}
+
+#[test]
 #[ignore = "restarts a server over ssh many times: make gate-slow"]
 fn old_habits_with_owners_and_modes_need_no_manual_step() {
     let world = shared_host("service: { user: zookeeper }\n");
@@ -152,7 +168,7 @@ fn old_habits_with_owners_and_modes_need_no_manual_step() {
 
     // The previous account still runs the server, and owns the database.
     world.on("zk1", "chown root /data/server/zk1/conf /data/server/zk1/conf/*");
-    for service in ["service: { user: hdfs }\n", ""] {
+    for service in ["service: { user: hdfs }\n", "", "service: { user: root }\n"] {
         world.write("inventories/prod.yaml", &format!("{ONE_NODE}{service}"));
         world.on("zk1", "chown -hR root /data/server/zk1/{bin,releases}");
         world.zkctl("deploy --yes").expect(0).says("healthy");

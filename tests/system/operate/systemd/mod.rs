@@ -1,5 +1,6 @@
 //! The life of an ensemble on hosts that boot systemd: deployed, rebooted, crashed, and operated by hand beside zkctl.
 
+mod account;
 mod guide;
 mod installations;
 mod unit_file;
