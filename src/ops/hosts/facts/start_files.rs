@@ -3,6 +3,7 @@
 //! The host's time stamps decide. So this works for both engines and every release, and nothing about a secret leaves its file.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
 
 use tokio::task::JoinSet;
@@ -11,6 +12,7 @@ use super::NodeView;
 use super::named_files::{KEY_FILE, names_file, path_in};
 use super::surface::in_effect;
 use crate::base::support::keyed_lines;
+use crate::hosts::agent::secret::{CLIENTS_JAAS, DIRECTORY};
 use crate::hosts::command::without_comments;
 use crate::hosts::transport::{Command, Fleet, Output};
 use crate::inventory::kerberos::{JAAS, KRB5_CONF};
@@ -86,6 +88,9 @@ fn files(ensemble: &Ensemble, view: &NodeView) -> Vec<(String, Stamp)> {
     let keys = keys.filter(|key| names_file(key)).filter(is_read_once);
     let setting = |key: &str| in_effect(view, key);
     let mut paths: BTreeSet<String> = keys.filter_map(|key| path_in(key, &setting(key)?, &setting)).collect();
+    paths.extend(setting(CLIENTS_JAAS));
+    // zoo.cfg shows each change of the ensemble's secret, whose files are renewed at each start.
+    paths.retain(|path| !Path::new(path).parent().is_some_and(|dir| dir.ends_with(DIRECTORY)));
     if node.principal().is_some() && setting(KRB5_CONF).is_none() {
         paths.insert("/etc/krb5.conf".into());
     }
@@ -139,8 +144,6 @@ fn start_and_now(line: &str) -> Option<(f64, f64)> {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use super::*;
     use crate::hosts::agent::protocol::{NodeFacts, ProcessFacts};
     use crate::inventory::{Engine, parse};
