@@ -419,6 +419,11 @@ impl<'a> Znode<'a> {
     }
 
     /// The data; `None` if it was set to null.
+    /// `None` for the root.
+    pub fn parent(self) -> Option<Znode<'a>> {
+        (self.index != ROOT).then(|| self.tree.znode(self.node.parent()))
+    }
+
     pub fn data(self) -> Option<&'a [u8]> {
         self.node.data()
     }

@@ -21,12 +21,14 @@ impl Anonymous {
         Anonymous { is_admitted: !needs_certificate && rules.admits(&[]), rules }
     }
 
-    /// Whether the client may list every znode above `of`. Otherwise the path would reveal a protected name.
+    /// Whether the parent of `of` exists, and the client may list every znode above `of`. Otherwise the path could reveal a
+    /// protected name.
     pub(super) fn may_know(&self, server: &Server, of: &str) -> bool {
-        let parents = successors(path::split(of), |(parent, _)| path::split(parent));
-        let may_list = |path: &str| {
-            server.tree().find(path).is_some_and(|node| self.rules.allows(node.acl(), perms::READ, &[]))
-        };
-        self.is_admitted && parents.map(|(parent, _)| parent).all(may_list)
+        let Some((parent, _)) = path::split(of) else { return self.is_admitted };
+        let parent = server.tree().find(parent);
+        let mut above = successors(parent, |znode| znode.parent());
+        self.is_admitted
+            && parent.is_some()
+            && above.all(|znode| self.rules.allows(znode.acl(), perms::READ, &[]))
     }
 }
