@@ -1,5 +1,7 @@
 //! TLS for a client that has no certificate, as in a checkout without the CA's key. It needs only the CA's certificate.
 
+use std::fs::File;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::{allows_weak, base};
@@ -14,8 +16,10 @@ use zkctl_proto::text::Kind;
 /// Verifies the servers with the inventory's `tls.ca`, or else with the CA certificate of the first host that has one. The
 /// error says why there is none.
 pub(crate) async fn anonymous_tls(context: &Context, ensemble: &Ensemble) -> Result<Tls, String> {
-    if let Some(tls) = given_authority(ensemble).and_then(|pem| trusting(ensemble, "tls.ca", &pem).ok()) {
-        return Ok(tls);
+    if let Some(path) = given_authority(ensemble).filter(|path| path.exists()) {
+        let name = format!("tls.ca: {}", path.display());
+        let pem = File::open(&path).and_then(|file| Kind::KeyStore.read_bytes(file));
+        return trusting(ensemble, &name, &pem.map_err(|e| format!("{name}: {e}"))?);
     }
     let (fleet, mut causes) = (Fleet::new(Arc::clone(&context.transport)), Vec::new());
     let mut found = None;
@@ -37,10 +41,9 @@ pub(crate) async fn anonymous_tls(context: &Context, ensemble: &Ensemble) -> Res
     found.ok_or_else(|| format!("no host gave the CA's certificate ({})", causes.join("; ")))
 }
 
-fn given_authority(ensemble: &Ensemble) -> Option<Vec<u8>> {
+fn given_authority(ensemble: &Ensemble) -> Option<PathBuf> {
     let Certificates::Given { ca, .. } = &ensemble.tls.as_ref()?.certificates else { return None };
-    let file = std::fs::File::open(for_node(ca, &ensemble.nodes.first()?.name, &base(ensemble))).ok()?;
-    Kind::KeyStore.read_bytes(file).ok()
+    Some(for_node(ca, &ensemble.nodes.first()?.name, &base(ensemble)))
 }
 
 async fn of_host(fleet: &Fleet, ensemble: &Ensemble, node: &Node) -> Result<String, String> {
