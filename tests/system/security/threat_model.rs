@@ -173,24 +173,26 @@ fn apache_has_the_same_open_root_and_names_protected_znodes_on_all_addresses() {
     assert_root_is_open_until_its_acl_is_set(server);
 }
 
-/// Forwards one connection to a server. Returns the address for the client, and the bytes that have passed in either direction.
-fn record_one_connection(server: SocketAddr) -> (SocketAddr, Arc<Mutex<Vec<u8>>>) {
+/// Forwards connections to a server. Returns the address for the client, and the bytes that have passed in either direction.
+fn record_connections(server: SocketAddr) -> (SocketAddr, Arc<Mutex<Vec<u8>>>) {
     let (listener, record) = (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::new(Mutex::new(Vec::new())));
     let result = (listener.local_addr().unwrap(), Arc::clone(&record));
+    let forward = move |mut from: &TcpStream, mut to: &TcpStream| {
+        let mut buffer = [0; 4096];
+        while let Ok(length @ 1..) = from.read(&mut buffer) {
+            record.lock().unwrap().extend_from_slice(&buffer[..length]);
+            let _ = to.write_all(&buffer[..length]);
+        }
+        let _ = to.shutdown(Shutdown::Write);
+    };
     thread::spawn(move || {
-        let (client, server) = (listener.accept().unwrap().0, TcpStream::connect(server).unwrap());
-        let forward = |mut from: &TcpStream, mut to: &TcpStream| {
-            let mut buffer = [0; 4096];
-            while let Ok(length @ 1..) = from.read(&mut buffer) {
-                record.lock().unwrap().extend_from_slice(&buffer[..length]);
-                let _ = to.write_all(&buffer[..length]);
-            }
-            let _ = to.shutdown(Shutdown::Write);
-        };
-        thread::scope(|scope| {
-            scope.spawn(|| forward(&client, &server));
-            forward(&server, &client);
-        });
+        for client in listener.incoming() {
+            let (client, server) = (client.unwrap(), TcpStream::connect(server).unwrap());
+            thread::scope(|scope| {
+                scope.spawn(|| forward(&client, &server));
+                forward(&server, &client);
+            });
+        }
     });
     result
 }
@@ -204,7 +206,7 @@ fn tls_hides_values_and_passwords_from_the_network() {
     create_protected(&mut authenticated(server, BOB), "/protected", PERSISTENT);
     let tls = "--ca certificates/ca.pem --cert certificates/client.pem ";
     for (flags, is_visible) in [("", true), (tls, false)] {
-        let (address, record) = record_one_connection(server.address());
+        let (address, record) = record_connections(server.address());
         let said =
             project.expect(&format!("shell --server {address} {flags}--auth digest:{BOB} get /protected"), 0);
         assert!(said.contains(VALUE), "{said}");
