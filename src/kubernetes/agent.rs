@@ -11,6 +11,7 @@ use serde_json::json;
 use super::history;
 use super::names::check_own_name;
 use super::release::Release;
+use super::secret::{self, EnsembleSecret, Stage};
 use super::volume::{Content, Snapshot, Ticket, Volume, stage};
 use zkctl_ops::hosts::agent::{Mode, State, give_in};
 use zkctl_proto::config::MemberList;
@@ -38,6 +39,10 @@ pub(super) enum PodRequest {
     Admit,
     /// The volume of a held member counts as another chart's from now on.
     Disown,
+    /// For a pod that awaits the secret.
+    KeepSecret(EnsembleSecret),
+    /// The answer is the pod's `EnsembleSecret`, if it has one.
+    ReadSecret,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -55,6 +60,12 @@ pub(super) struct PodStatus {
     /// The ticket that an earlier pod has left unused beside a database.
     #[serde(default)]
     pub(super) stale_ticket: Option<Ticket>,
+    /// The stage in the pod's copy of the ensemble's secret.
+    #[serde(default)]
+    pub(super) secret: Option<Stage>,
+    /// The pod has no such copy, and its server does not start without one.
+    #[serde(default)]
+    pub(super) awaits_secret: bool,
 }
 
 impl PodStatus {
@@ -85,9 +96,24 @@ pub(super) fn status(release: &Release) -> io::Result<PodStatus> {
     let volume = Volume::lock(release)?;
     let (content, ticket) = (volume.content()?, volume.ticket()?.map(|ticket| ticket.id));
     let stale_ticket = volume.stale_ticket()?;
-    if volume.is_held()? {
-        let members = volume.stored_members().map(|list| list.to_dynamic_text());
-        return Ok(PodStatus { content, ticket, mode: None, members, is_held: true, stale_ticket });
+    let (secret, awaits_secret) =
+        (secret::pods_copy(release)?.map(|copy| copy.stage), secret::is_awaited(release)?);
+    let is_held = volume.is_held()?;
+    let status = PodStatus {
+        content,
+        ticket,
+        mode: None,
+        members: None,
+        is_held,
+        stale_ticket,
+        secret,
+        awaits_secret,
+    };
+    if is_held {
+        return Ok(PodStatus {
+            members: volume.stored_members().map(|list| list.to_dynamic_text()),
+            ..status
+        });
     }
     drop(volume);
     // Until the server has read its database, its state file has the first members. The control socket opens after that.
@@ -96,7 +122,7 @@ pub(super) fn status(release: &Release) -> io::Result<PodStatus> {
     let state =
         fs::read(release.state_file()).ok().and_then(|bytes| serde_json::from_slice::<State>(&bytes).ok());
     let members = state.filter(|_| is_loaded).map(|state| state.members);
-    Ok(PodStatus { content, ticket, mode, members, is_held: false, stale_ticket })
+    Ok(PodStatus { mode, members, ..status })
 }
 
 /// Reads a request and executes it. Returns the answer.
@@ -117,6 +143,8 @@ pub fn answer(release: &Release, input: &mut dyn BufRead) -> Result<String, Stri
         PodRequest::Disown => {
             Volume::lock(release).and_then(|volume| volume.disown()).map(|()| "disowned".into())
         }
+        PodRequest::KeepSecret(given) => secret::keep(release, &given).map(|()| "kept".into()),
+        PodRequest::ReadSecret => secret::pods_copy(release).map(|copy| json!(copy).to_string()),
         PodRequest::CheckName => return check_own_name(release).map(|()| "resolved".into()),
         PodRequest::HistoryEnd => Ok(json!(history::end(release).map_err(|e| e.to_string())).to_string()),
         PodRequest::TxnUpTo(zxid) => {

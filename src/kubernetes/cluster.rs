@@ -6,6 +6,7 @@ use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -13,6 +14,7 @@ use super::agent::{PodRequest, PodStatus};
 use super::api::{Api, SILENCE_TIMEOUT};
 use super::exec;
 use super::release::Release;
+use super::secret::{EnsembleSecret, SECRET_FILE};
 use super::volume::{COMPARED, Ticket};
 use zkctl_ops::hosts::agent::time_for;
 use zkctl_proto::wire::order::Order;
@@ -40,9 +42,20 @@ pub(super) struct Record {
 impl Record {
     pub(super) fn of(config_map: &Value) -> serde_json::Result<Record> {
         let record = serde_json::from_str(config_map["data"]["ensemble.json"].as_str().unwrap_or("{}"))?;
-        let version = config_map["metadata"]["resourceVersion"].as_str().unwrap_or_default().to_owned();
-        Ok(Record { version, ..record })
+        Ok(Record { version: resource_version(config_map), ..record })
     }
+}
+
+fn resource_version(object: &Value) -> String {
+    object["metadata"]["resourceVersion"].as_str().unwrap_or_default().to_owned()
+}
+
+/// The Secret `NAME-ensemble`, as it was read.
+#[derive(Clone, Debug, Default)]
+pub(super) struct StoredSecret {
+    pub(super) content: Option<EnsembleSecret>,
+    /// Its resourceVersion.
+    pub(super) version: String,
 }
 
 /// The status of pods by ordinal, or why it is unknown.
@@ -74,6 +87,12 @@ pub(super) trait Cluster: Sync {
 
     /// Fails if the record has changed since it was read.
     fn replace_record(&self, record: &Record) -> Result<(), String>;
+
+    /// Reads the Secret, which is created empty if it is missing.
+    fn secret(&self) -> Result<StoredSecret, String>;
+
+    /// Fails unless the Secret still has this resourceVersion.
+    fn replace_secret(&self, secret: &EnsembleSecret, version: &str) -> Result<(), String>;
 
     /// Creates the ConfigMap `NAME-compared`, which an uninstall deletes. Pods that mount it start their members at once.
     fn mark_compared(&self) -> Result<(), String>;
@@ -117,9 +136,34 @@ impl Kubernetes {
         format!("{}-ensemble", self.release.name)
     }
 
-    fn record_object(&self) -> Value {
+    /// An empty object with the record's name. `kind` is `ConfigMap` or `Secret`.
+    fn own_object(&self, kind: &str) -> Value {
         let labels = json!({ "app.kubernetes.io/managed-by": "zkctl" });
-        json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": self.record_name(), "labels": labels } })
+        json!({ "apiVersion": "v1", "kind": kind, "metadata": { "name": self.record_name(), "labels": labels } })
+    }
+
+    fn own_path(&self, kind: &str) -> String {
+        self.path(&format!("{}s", kind.to_lowercase()), &self.record_name())
+    }
+
+    fn read_or_create(&self, kind: &str) -> Result<Value, String> {
+        let path = self.own_path(kind);
+        let object = match self.api.call("GET", &path, None)? {
+            // A Role can limit creation to one name only if that is in the URL, as with server-side apply.
+            None => {
+                self.api.call("PATCH", &format!("{path}?fieldManager=zkctl"), Some(&self.own_object(kind)))?
+            }
+            found => found,
+        };
+        object.ok_or_else(|| format!("{kind} {} cannot be created", self.record_name()))
+    }
+
+    fn replace(&self, kind: &str, version: &str, data: Value) -> Result<(), String> {
+        let mut object = self.own_object(kind);
+        object["metadata"]["resourceVersion"] = json!(version);
+        object["data"] = data;
+        let replaced = self.api.call("PUT", &self.own_path(kind), Some(&object))?;
+        replaced.map(drop).ok_or_else(|| format!("{kind} {} was deleted", self.record_name()))
     }
 
     /// Runs `zkctl ARGUMENTS` in a server's pod.
@@ -158,33 +202,36 @@ impl Cluster for Kubernetes {
 
     fn record(&self) -> Result<Record, String> {
         let name = self.record_name();
-        let path = self.path("configmaps", &name);
-        let object = match self.api.call("GET", &path, None)? {
-            // A Role can limit creation to one name only if that is in the URL, as with server-side apply.
-            None => {
-                self.api.call("PATCH", &format!("{path}?fieldManager=zkctl"), Some(&self.record_object()))?
-            }
-            found => found,
-        };
-        let object = object.ok_or_else(|| format!("ConfigMap {name} cannot be created"))?;
-        Record::of(&object)
+        Record::of(&self.read_or_create("ConfigMap")?)
             .map_err(|e| format!("ConfigMap {name}: ensemble.json: {e}; undo the changes to this ConfigMap"))
     }
 
     fn replace_record(&self, record: &Record) -> Result<(), String> {
-        let mut object = self.record_object();
-        object["metadata"]["resourceVersion"] = json!(record.version);
-        object["data"] = json!({ "ensemble.json": json!(record).to_string() });
-        let name = self.record_name();
-        let replaced = self.api.call("PUT", &self.path("configmaps", &name), Some(&object))?;
-        replaced.map(drop).ok_or_else(|| format!("ConfigMap {name} was deleted"))
+        self.replace("ConfigMap", &record.version, json!({ "ensemble.json": json!(record).to_string() }))
+    }
+
+    fn secret(&self) -> Result<StoredSecret, String> {
+        let object = self.read_or_create("Secret")?;
+        let decode = |text: &str| serde_json::from_slice(&BASE64_STANDARD.decode(text).ok()?).ok();
+        let corrupt =
+            || format!("Secret {}: {SECRET_FILE} is corrupt; delete this Secret", self.record_name());
+        let content = object["data"][SECRET_FILE].as_str().map(|text| decode(text).ok_or_else(corrupt));
+        Ok(StoredSecret { content: content.transpose()?, version: resource_version(&object) })
+    }
+
+    fn replace_secret(&self, secret: &EnsembleSecret, version: &str) -> Result<(), String> {
+        self.replace(
+            "Secret",
+            version,
+            json!({ SECRET_FILE: BASE64_STANDARD.encode(json!(secret).to_string()) }),
+        )
     }
 
     fn mark_compared(&self) -> Result<(), String> {
         let [owner, name] = ["config", COMPARED].map(|suffix| format!("{}-{suffix}", self.release.name));
         let found = self.object("configmaps", &owner)?;
         let uid = &found.ok_or_else(|| format!("ConfigMap {owner} does not exist"))?["metadata"]["uid"];
-        let mut object = self.record_object();
+        let mut object = self.own_object("ConfigMap");
         object["metadata"]["name"] = json!(name);
         object["metadata"]["ownerReferences"] =
             json!([{ "apiVersion": "v1", "kind": "ConfigMap", "name": owner, "uid": uid }]);

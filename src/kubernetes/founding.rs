@@ -10,8 +10,9 @@ use super::admission::{admit, withdraw_interrupted};
 use super::agent::{PodRequest, PodStatus};
 use super::cluster::{Cluster, Kubernetes, Pods, Record};
 use super::release::{REPLICAS_MAX, Release};
+use super::secret_rollout;
 use super::steps::{Halt, Log, Progress, repeat};
-use super::takeover::{self, chosen_volume};
+use super::takeover::{self, TakeoverValues};
 use super::volume::{Content, Origin, Snapshot, Takeover, Ticket};
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::base::finding::Finding;
@@ -34,11 +35,10 @@ pub(super) struct Founding<'a> {
     pub(super) replicas: usize,
     pub(super) generation: u32,
     pub(super) restore: Option<Restore<'a>>,
-    /// The value `takeOverFrom`.
-    pub(super) choice: Option<String>,
+    pub(super) takeover: TakeoverValues,
 }
 
-/// Runs until an ensemble of this generation has existed.
+/// Runs until an ensemble of this generation has existed, and its servers use the secret as the values say.
 pub fn found(
     release: &Release,
     (replicas, generation): (usize, u32),
@@ -46,9 +46,13 @@ pub fn found(
     log: Log,
 ) -> Result<(), Failure> {
     let cluster = Kubernetes::of_this_pod(release).map_err(|why| Failure::new(exit::FAILED, why))?;
-    let founding = Founding { replicas, generation, restore, choice: chosen_volume() };
-    repeat(Duration::MAX, log, || founding.step(&cluster))
-        .map_err(|failure| failure.state("no ensemble was founded"))
+    let founding = Founding { replicas, generation, restore, takeover: TakeoverValues::of_this_pod() };
+    let step = || {
+        secret_rollout::provide(&cluster)?;
+        founding.step(&cluster)
+    };
+    repeat(Duration::MAX, log, step).map_err(|failure| failure.state("no ensemble was founded"))?;
+    repeat(Duration::MAX, log, || secret_rollout::step(&cluster))
 }
 
 /// The pods that could not be asked, each with the reason.
@@ -95,7 +99,7 @@ fn replace_outdated(cluster: &dyn Cluster, pods: &Pods) -> Result<(), Halt> {
 pub(super) fn beginning(
     cluster: &dyn Cluster,
     pods: &Pods,
-    choice: Option<&str>,
+    values: &TakeoverValues,
 ) -> Result<(Origin, Option<Takeover>), Halt> {
     let release = cluster.release();
     if let Some(why) = unknown(release, pods) {
@@ -133,7 +137,7 @@ pub(super) fn beginning(
         let resolved = cluster.ask(ordinal, &PodRequest::CheckName, None);
         resolved.map_err(|why| format!("{}: {why}", release.pod(ordinal)))?;
     }
-    match (contents.iter().all(|content| *content == Content::Empty), choice) {
+    match (contents.iter().all(|content| *content == Content::Empty), &values.choice) {
         (true, None) => Ok((Origin::Empty, None)),
         (true, Some(_)) => Err(Halt::wait(
             "takeOverFrom is set, but all volumes are empty",
@@ -143,8 +147,13 @@ pub(super) fn beginning(
             "the volumes hold snapshots but no transaction log",
             "if the logs have claims of their own, set persistence.logClaimName; if nothing was ever written, delete the claims",
         )),
-        _ if contents.len() == 1 => Ok((Origin::Volumes, None)),
-        _ => Ok((Origin::Volumes, Some(takeover::decide(cluster, &contents, choice)?))),
+        (false, choice) => {
+            let decided =
+                (contents.len() > 1).then(|| takeover::decide(cluster, &contents, choice.as_deref()));
+            let decided = decided.transpose()?;
+            values.refuse_unconfirmed()?;
+            Ok((Origin::Volumes, decided))
+        }
     }
 }
 
@@ -173,7 +182,7 @@ impl Founding<'_> {
             let fix = "delete the data and log claims of these volumes, or unset restoreFrom";
             return Err(Halt::wait("restoreFrom is set, but the volumes are not empty", fix));
         }
-        let (origin, takeover) = beginning(cluster, &pods, self.choice.as_deref()).map_err(Halt::patient)?;
+        let (origin, takeover) = beginning(cluster, &pods, &self.takeover).map_err(Halt::patient)?;
         let origin = self
             .restore
             .as_ref()

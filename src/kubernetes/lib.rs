@@ -2,8 +2,8 @@
 //!
 //! | runs in | modules |
 //! |---|---|
-//! | a server's pod, without an API token | `startup`: from which members the server starts; `names`: DNS; `agent`: answers the Jobs; `volume`, `history`, `settings`: their files |
-//! | Jobs and hooks | `founding` with `takeover` and `admission`, `scaling` with `fixed`, `controller`, `backups`: each a series of `steps` on a `cluster` |
+//! | a server's pod, without an API token | `startup`: from which members the server starts; `names`: DNS; `agent`: answers the Jobs; `volume`, `history`, `settings`, `secret`: their files |
+//! | Jobs and hooks | `founding` with `takeover` and `admission`, `secret_rollout`, `scaling` with `fixed`, `controller`, `backups`: each a series of `steps` on a `cluster` |
 //! | the way from a Job to a pod | `api`, `exec` |
 //!
 //! docs/internals/kubernetes.md says why every prefix of a Job is safe.
@@ -21,6 +21,8 @@ mod history;
 mod names;
 mod release;
 mod scaling;
+mod secret;
+mod secret_rollout;
 mod settings;
 mod startup;
 mod steps;

@@ -28,13 +28,16 @@ pub struct Release {
     pub(super) volume: PathBuf,
     pub(super) data_dir: PathBuf,
     pub(super) log_dir: PathBuf,
-    /// Holds the chart's zoo.cfg, and its Secrets in `tls` and `sasl`.
+    /// Holds the chart's zoo.cfg, and its Secrets in `tls`, `sasl` and `ensemble`.
     pub(super) mounts: PathBuf,
     /// In memory, and kept while the pod exists.
     pub run_dir: PathBuf,
     /// Whether members wait for the ConfigMap `NAME-compared`. The first release of the chart does not mount it.
     #[serde(default)]
     pub(super) holds_members: bool,
+    /// Whether the hooks may read the Secret `NAME-ensemble`.
+    #[serde(default)]
+    pub(super) has_secret: bool,
 }
 
 impl Release {

@@ -13,8 +13,9 @@ use super::cluster::{Cluster, Kubernetes, Pods, Record};
 use super::fixed::{self, FixedField};
 use super::founding::{beginning, unknown};
 use super::release::{REPLICAS_MAX, Release, own_pod};
+use super::secret_rollout::prepare_upgrade;
 use super::steps::{Halt, Log, Progress, repeat};
-use super::takeover::chosen_volume;
+use super::takeover::TakeoverValues;
 use super::volume::Content;
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::planner::arithmetic;
@@ -39,8 +40,7 @@ pub(super) struct Scaling {
     pub(super) name: String,
     /// Whether that name has been put into the record.
     pub(super) is_recorded: bool,
-    /// The value `takeOverFrom`.
-    pub(super) choice: Option<String>,
+    pub(super) takeover: TakeoverValues,
     pub(super) fixed: Vec<FixedField>,
 }
 
@@ -102,6 +102,7 @@ fn not_serving(release: &Release, pods: &Pods) -> String {
         let pod = pod.as_ref().ok().filter(|pod| !pod.serves())?;
         let why = match pod.content {
             Content::Member if pod.is_held => "waits until the volumes of all pods are compared",
+            Content::Member if pod.awaits_secret => "waits for the ensemble's secret",
             Content::Member => "has no leader",
             Content::Empty | Content::Foreign { .. } => "has not joined",
         };
@@ -117,8 +118,8 @@ fn not_serving(release: &Release, pods: &Pods) -> String {
 
 impl Scaling {
     pub(super) fn of_this_pod(hook: Hook, replicas: usize, generation: u32) -> Scaling {
-        let (choice, fixed) = (chosen_volume(), fixed::of_this_pod());
-        Scaling { hook, replicas, generation, name: own_pod(), is_recorded: false, choice, fixed }
+        let (takeover, fixed) = (TakeoverValues::of_this_pod(), fixed::of_this_pod());
+        Scaling { hook, replicas, generation, name: own_pod(), is_recorded: false, takeover, fixed }
     }
 
     pub(super) fn step(&mut self, cluster: &dyn Cluster) -> Result<Progress, Halt> {
@@ -129,6 +130,9 @@ impl Scaling {
             cluster.pods(REPLICAS_MAX).iter().rposition(Result::is_ok).map_or(0, |last| last + 1)
         });
         let pods = cluster.pods(running.min(REPLICAS_MAX));
+        if self.hook == Hook::Shrink {
+            prepare_upgrade(cluster, &pods)?;
+        }
         let Some((leader, now)) = leader(&pods) else { return self.without_leader(cluster, &record, &pods) };
         if let Some(member) = release.foreign_member(&now) {
             let what = format!("server {} of the ensemble is {}", member.sid, member.address().host);
@@ -219,7 +223,7 @@ impl Scaling {
             return Err(Halt::fail(exit::QUORUM, what, next));
         }
         if record.generation < self.generation && self.hook == Hook::Grow {
-            let begins = beginning(cluster, pods, self.choice.as_deref());
+            let begins = beginning(cluster, pods, &self.takeover);
             // A founding that was decided meanwhile has changed the volumes while they were compared.
             if cluster.record()?.generation < self.generation {
                 begins?;

@@ -10,16 +10,21 @@ use zkctl_ops::hosts::agent::read_config;
 use zkctl_proto::config::{MemberList, escaped};
 use zkctl_proto::text::Kind;
 
-fn at<T>(path: &Path, result: io::Result<T>) -> Result<T, String> {
+pub(super) fn at<T>(path: &Path, result: io::Result<T>) -> Result<T, String> {
     result.map_err(|e| format!("{}: {e}", path.display()))
 }
 
 /// Replaces a file in one step, unless it has this content already. Only its owner can read it.
-fn replace(path: &Path, bytes: &[u8]) -> Result<(), String> {
+pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), String> {
     if fs::read(path).is_ok_and(|old| old == bytes) {
         return Ok(());
     }
     at(path, durable::replace(path, bytes, Access::PRIVATE))
+}
+
+/// A line of zoo.cfg whose value is a path.
+pub(super) fn line(key: &str, path: &Path) -> String {
+    format!("{key}={}\n", escaped(&path.to_string_lossy()))
 }
 
 /// Joins `tls.key` and `tls.crt`, since a PEM key store is one file. The server notices when that changes.
@@ -76,7 +81,6 @@ fn jaas(secret: &Path) -> Result<String, String> {
 pub(super) fn prepare(release: &Release) -> Result<String, String> {
     let path = release.mounts.join("config/zoo.cfg");
     let mut text = at(&path, read_config(&path))? + "\n";
-    let line = |key: &str, path: &Path| format!("{key}={}\n", escaped(&path.to_string_lossy()));
     text += &line("dataDir", &release.data_dir);
     if release.log_dir != release.data_dir {
         text += &line("dataLogDir", &release.log_dir);

@@ -7,18 +7,24 @@ use std::path::PathBuf;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use rustix::process::{Signal, getpid, kill_process};
+
 use super::agent::{PodStatus, block_on, status};
 use super::names::{await_own_name, check_own_name, look_up};
 use super::release::{Release, own_pod};
+use super::secret::{self, Start};
 use super::settings;
 use super::steps::Log;
 use super::volume::{Content, Volume};
 use zkctl_ops::hosts::agent::{ClientPort, Mode, configuration};
+use zkctl_ops::planner::connections::Adoption;
 use zkctl_proto::config::{MemberList, Role};
 use zkctl_proto::wire::words::ServerReport;
 
 /// How long another pod may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often a waiting pod looks for what a Job has written.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a pod is without a leader before its log says what to do, and how often that is repeated.
 const ADVICE: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(60));
 
@@ -65,7 +71,7 @@ pub fn prepare_server(release: &Release, log: Log) -> Result<ServerFiles, String
             let (release, settings) = (release.clone(), settings.clone());
             thread::spawn(move || find_leader(&release, &settings).or_else(|| pause(ANSWER_TIMEOUT / 4)))
         });
-        thread::sleep(Duration::from_millis(50));
+        thread::sleep(POLL_INTERVAL);
     };
     if let Some(member) = release.foreign_member(&members) {
         return Err(format!(
@@ -78,6 +84,16 @@ pub fn prepare_server(release: &Release, log: Log) -> Result<ServerFiles, String
         ));
     }
     await_own_name(release, log);
+    let settings = loop {
+        match secret::for_start(release)? {
+            Start::With(secret) => {
+                secret.await_key_from();
+                break secret.add_to(release, &settings)?;
+            }
+            Start::Without => break settings,
+            Start::Later => thread::sleep(POLL_INTERVAL),
+        }
+    };
     let role = members.get(release.sid(ordinal)).map(|own| own.role).unwrap_or_default();
     let zoo_cfg = settings::write_zoo_cfg(release, &format!("{settings}peerType={role}\n"), &members)?;
     Ok(ServerFiles { zoo_cfg, state_file: release.state_file() })
@@ -168,6 +184,15 @@ fn watch(release: &Release, ordinal: usize, log: Log) {
             problem = now;
         }
         let Ok(status) = status(release) else { continue };
+        if status.secret.is_some_and(|stage| stage.password >= Adoption::Used)
+            && secret::is_abandoned(release)
+        {
+            log(
+                "the release was rolled back to one without the ensemble's secret; restarting without the password",
+            );
+            let _ = kill_process(getpid(), Signal::TERM);
+            return;
+        }
         let members = status.members();
         let votes =
             members.iter().flat_map(MemberList::voters).any(|voter| voter.sid == release.sid(ordinal));
@@ -221,6 +246,11 @@ fn advice(release: &Release, status: &PodStatus) -> Option<String> {
             "this server waits until the volumes of all pods are compared, which happens after each install; `{job}` \
              says what is missing. If that Job is complete, run `helm upgrade`, or delete the Job and apply the chart \
              again"
+        ),
+        Content::Member if status.awaits_secret => format!(
+            "this server waits for the Secret {}-ensemble; `{job}` says what is missing. If that Job is complete, run \
+             `helm upgrade`, or delete the Job and apply the chart again",
+            release.name
         ),
         Content::Member => {
             let members = status.members()?;

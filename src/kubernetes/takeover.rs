@@ -18,9 +18,35 @@ use zkctl_proto::zxid::Zxid;
 /// What is known of a volume: nothing if it is empty, or why it cannot be read.
 type Found = Option<Result<HistoryEnd, String>>;
 
-/// The value `takeOverFrom`, which the chart gives to the Jobs.
-pub(super) fn chosen_volume() -> Option<String> {
-    std::env::var("ZKCTL_HELM_TAKE_OVER_FROM").ok()
+/// What the Helm values say about a takeover. The chart gives it to the Jobs.
+#[derive(Default)]
+pub(super) struct TakeoverValues {
+    /// The value `takeOverFrom`.
+    pub(super) choice: Option<String>,
+    /// Those of `tls` and `authentication` that the values neither enable nor list in `takeOverWithout`, joined by commas.
+    pub(super) unconfirmed: Option<String>,
+}
+
+impl TakeoverValues {
+    pub(super) fn of_this_pod() -> TakeoverValues {
+        let [choice, unconfirmed] =
+            ["ZKCTL_HELM_TAKE_OVER_FROM", "ZKCTL_HELM_UNCONFIRMED"].map(|name| std::env::var(name).ok());
+        TakeoverValues { choice, unconfirmed }
+    }
+
+    /// The volumes do not show how the other chart has protected their data, so only the user can tell that nothing is dropped.
+    pub(super) fn refuse_unconfirmed(&self) -> Result<(), Halt> {
+        let Some(unconfirmed) = &self.unconfirmed else { return Ok(()) };
+        let what = format!(
+            "the volumes hold another chart's data, which these values would serve without {}",
+            unconfirmed.replace("tls", "TLS").replace(',', " and ")
+        );
+        let fix = format!(
+            "if that chart had TLS, set tls.secretName; if its clients authenticated, set sasl.secretName or \
+             kerberos.secretName. List what you do not want in takeOverWithout, as in --set 'takeOverWithout={{{unconfirmed}}}'"
+        );
+        Err(Halt::fail(exit::INVALID, what, fix))
+    }
 }
 
 /// The inner error is the pod's own: its files cannot be read.

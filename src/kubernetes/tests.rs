@@ -10,18 +10,21 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::agent::{PodRequest, PodStatus, answer};
-use super::cluster::{Cluster, Record};
+use super::cluster::{Cluster, Record, StoredSecret};
 use super::controller;
 use super::founding::{Founding, Restore};
 use super::release::Release;
 use super::scaling::{Hook, Scaling};
+use super::secret::EnsembleSecret;
 use super::startup::{joining, open_volume};
 use super::steps::{Halt, Progress};
+use super::takeover::TakeoverValues;
 use super::volume::{Content, Volume};
 use zkctl_proto::config::MemberList;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
 mod admission;
+mod secret;
 mod takeover;
 
 const PODS: usize = 5;
@@ -140,8 +143,12 @@ impl Simulated {
     }
 
     fn found(&self, generation: u32, restore: Option<Restore<'_>>) -> Result<(), String> {
-        let founding =
-            Founding { replicas: self.with(|state| state.replicas), generation, restore, choice: None };
+        let founding = Founding {
+            replicas: self.with(|state| state.replicas),
+            generation,
+            restore,
+            takeover: TakeoverValues::default(),
+        };
         self.run(|cluster| founding.step(cluster))
     }
 
@@ -225,6 +232,14 @@ impl Cluster for Simulated {
         })
     }
 
+    fn secret(&self) -> Result<StoredSecret, String> {
+        unreachable!("this release has no secret")
+    }
+
+    fn replace_secret(&self, _: &EnsembleSecret, _: &str) -> Result<(), String> {
+        unreachable!("this release has no secret")
+    }
+
     fn mark_compared(&self) -> Result<(), String> {
         let dir = self.pods[0].mounts.join("compared");
         self.call(|_| {
@@ -252,6 +267,8 @@ impl Cluster for Simulated {
                     members,
                     is_held: false,
                     stale_ticket: None,
+                    secret: None,
+                    awaits_secret: false,
                 };
                 Ok(json!(status).to_string())
             }

@@ -8,6 +8,12 @@ generation: 1
 restoreFrom: ""
 # POD:ZXID of the volume whose data a takeover keeps. It is needed only if the Job cannot tell which is the newest, and lists them.
 takeOverFrom: ""
+# Another chart's volumes are taken over only with TLS and with authentication of clients, except for what is listed here:
+# tls, authentication.
+takeOverWithout: []
+
+# A password between the servers, and a key for session passwords. A Job makes both, in the Secret NAME-ensemble.
+ensembleSecret: true
 
 # false: only for `helm template` and GitOps. The chart then has no hooks and no `helm test`. A Deployment changes the members, and
 # sets the StatefulSet's replicas. To change this value on a running ensemble, replace the StatefulSet as the manual says.
@@ -111,8 +117,10 @@ metrics:
 
 networkPolicy:
   # A NetworkPolicy that lets only the servers reach the ports 2888 and 3888.
-  enabled: false
+  # auto: it leaves all other ports as they are. true: it opens the client ports and the metrics port, and closes the rest.
+  enabled: auto
   # Who may reach the client ports, and the metrics port, as the `from` of a NetworkPolicy. Empty: everyone.
+  # With either list, auto means true.
   clientsFrom: []
   metricsFrom: []
 

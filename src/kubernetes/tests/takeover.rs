@@ -4,6 +4,7 @@ use std::fs;
 
 use super::super::founding::Founding;
 use super::super::startup::joining;
+use super::super::takeover::TakeoverValues;
 use super::super::volume::{Content, Volume, names_in};
 use super::{Simulated, with_every_kill};
 use zkctl_proto::format::snapshot::END_MARK;
@@ -48,9 +49,25 @@ pub(super) fn with_volumes(volumes: &[&str]) -> Simulated {
 }
 
 fn take_over(cluster: &Simulated, choice: Option<&str>) -> Result<(), String> {
+    take_over_with(cluster, TakeoverValues { choice: choice.map(str::to_owned), unconfirmed: None })
+}
+
+fn take_over_with(cluster: &Simulated, takeover: TakeoverValues) -> Result<(), String> {
     let replicas = cluster.with(|state| state.replicas);
-    let founding = Founding { replicas, generation: 1, restore: None, choice: choice.map(str::to_owned) };
+    let founding = Founding { replicas, generation: 1, restore: None, takeover };
     cluster.run(|cluster| founding.step(cluster))
+}
+
+#[test]
+fn only_a_takeover_needs_the_users_word_to_go_without_tls_or_authentication() {
+    let values = || TakeoverValues { choice: None, unconfirmed: Some("tls,authentication".into()) };
+    for volumes in [&["1-5@1"][..], &["1-5@1"; 3]] {
+        let cluster = with_volumes(volumes);
+        let refused = take_over_with(&cluster, values()).unwrap_err();
+        assert!(refused.contains("without TLS and authentication"), "{refused}");
+        assert_eq!(cluster.started(), [0; 0]);
+    }
+    take_over_with(&with_volumes(&[""; 3]), values()).unwrap();
 }
 
 /// The pods that start, each of which must have exactly these as its voters.

@@ -27,7 +27,7 @@ pub(super) const NODE_KEYS: &[&str] = &["keytab", "principal", "krb5_conf"];
 
 /// The name of the JAAS file in a node's `conf`.
 pub(crate) const JAAS_FILE: &str = "zkctl-jaas.conf";
-pub(crate) const JAAS: &str = "java.security.auth.login.config";
+pub const JAAS: &str = "java.security.auth.login.config";
 pub(crate) const KRB5_CONF: &str = "java.security.krb5.conf";
 /// The start of the settings that the JAAS file is made of. The zoo.cfg of either engine has them.
 pub(crate) const OF_JAAS: &str = "zkctl.jaas.";

@@ -7,15 +7,15 @@ use super::{Inventory, Node, set_config};
 use crate::base::failure::Failure;
 
 /// The secret from which passwords are derived.
-pub(crate) const KEY: &str = "zkctl.session.key";
+pub const KEY: &str = "zkctl.session.key";
 /// A file on the server's host that holds the secret.
-pub(crate) const KEY_FILE: &str = "zkctl.session.keyFile";
+pub const KEY_FILE: &str = "zkctl.session.keyFile";
 /// Servers that start at or after this time issue passwords that need the key.
-pub(crate) const KEY_FROM: &str = "zkctl.session.keyFrom";
+pub const KEY_FROM: &str = "zkctl.session.keyFrom";
 /// Whether Apache ZooKeeper's passwords are accepted too.
-pub(crate) const KEY_OPTIONAL: &str = "zkctl.session.keyOptional";
+pub const KEY_OPTIONAL: &str = "zkctl.session.keyOptional";
 /// The value of `KEY_FROM` with which servers issue Apache ZooKeeper's passwords.
-pub(crate) const NEVER: &str = "never";
+pub const NEVER: &str = "never";
 
 /// Whether a node's `config` has a session key. The key of the ensemble's secret is in no inventory.
 pub(crate) fn has_key(node: &Node) -> bool {

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 use super::Plan;
 use super::goal::{Certificate, Goal};
 use super::secret::Rollout;
@@ -18,8 +20,9 @@ use zkctl_proto::ids::Sid;
 use zkctl_security::check_chain;
 
 /// A server's stage in the rollout of TLS or authentication. Two servers can connect if at most one stage apart.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Adoption {
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Adoption {
     #[default]
     Off,
     /// Accepts protected and unprotected connections, and opens unprotected ones.
@@ -41,7 +44,7 @@ impl Adoption {
     }
 
     /// The stage nearest to this one that is at most one stage away from all `others`.
-    pub(super) fn nearest_that_fits(self, others: impl Iterator<Item = Adoption>) -> Option<Adoption> {
+    pub fn nearest_that_fits(self, others: impl Iterator<Item = Adoption>) -> Option<Adoption> {
         let (mut low, mut high) = (Adoption::Off, Adoption::Required);
         for other in others {
             (low, high) = (low.max(other.lower()), high.min(other.higher()));
@@ -52,7 +55,7 @@ impl Adoption {
 
 /// A way to protect connections between servers: TLS or SASL authentication.
 #[derive(Debug)]
-pub(crate) struct Protection {
+pub struct Protection {
     name: &'static str,
     /// The zoo.cfg keys that select the stage, each with its value at the four stages.
     switches: &'static [(&'static str, [bool; 4])],
@@ -60,13 +63,13 @@ pub(crate) struct Protection {
     needs: &'static [&'static str],
 }
 
-pub(crate) const TLS: Protection = Protection {
+pub const TLS: Protection = Protection {
     name: "TLS",
     switches: &[("sslQuorum", [false, false, true, true]), ("portUnification", [false, true, true, false])],
     needs: &["ssl.quorum."],
 };
 
-pub(super) const SASL: Protection = Protection {
+pub const SASL: Protection = Protection {
     name: "logins",
     switches: &[
         ("quorum.auth.enableSasl", [false, true, true, true]),
@@ -85,10 +88,16 @@ const OF_SASL: usize = 1;
 pub(crate) type Adopted = [Adoption; PROTECTIONS.len()];
 
 impl Protection {
-    pub(super) fn of<'a>(&self, value: impl Fn(&str) -> Option<&'a str>) -> Adoption {
+    /// The stage of a server whose settings have these values.
+    pub fn of<'a>(&self, value: impl Fn(&str) -> Option<&'a str>) -> Adoption {
         let is_on = |key| value(key).is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let is_at = |step: &Adoption| self.switches.iter().all(|(key, on)| is_on(key) == on[*step as usize]);
         STEPS.into_iter().find(is_at).unwrap_or(Adoption::Off)
+    }
+
+    /// The keys that are `true` at a stage.
+    pub fn switched_on(&self, step: Adoption) -> impl Iterator<Item = &'static str> {
+        self.switches.iter().filter(move |(_, is_on)| is_on[step as usize]).map(|(key, _)| *key)
     }
 
     pub(crate) fn of_node(&self, node: &Node) -> Adoption {
@@ -111,16 +120,12 @@ impl Protection {
     /// Sets a node's config for a stage. Needed keys that the inventory no longer has come from the deployed zoo.cfg,
     /// `found`.
     pub(super) fn set(&self, node: &mut Node, step: Adoption, found: Option<&str>) {
-        for (key, is_on) in self.switches {
-            node.config.remove(*key);
-            if is_on[step as usize] {
-                node.config.insert((*key).into(), "true".into());
-            }
-        }
+        let is_switch = |key: &str| self.switches.iter().any(|(switch, _)| *switch == key);
+        node.config.retain(|key, _| !is_switch(key));
+        node.config.extend(self.switched_on(step).map(|key| (key.into(), "true".into())));
         if step == Adoption::Off {
             return;
         }
-        let is_switch = |key: &str| self.switches.iter().any(|(switch, _)| *switch == key);
         let found = lines(&without_secret(found.unwrap_or_default()));
         for start in self.needs {
             let is_needed = |key: &str| key.starts_with(start) && !is_switch(key);

@@ -166,7 +166,7 @@ fn storage_classes_and_registries_mean_what_they_do_in_bitnami_s_chart() {
         assert_eq!(values_of(&objects, "storageClassName"), classes);
         assert_eq!(values_of(&objects, "image"), [image]);
         assert_eq!(values_of(&objects, "imagePullSecrets"), ["[{'name':'a'},{'name':'b'}]"]);
-        assert!(objects.contains("maxClientCnxns=0\n") && !objects.contains("kind: NetworkPolicy"));
+        assert!(objects.contains("maxClientCnxns=0\n"));
     }
 }
 
@@ -189,6 +189,32 @@ fn the_network_policy_admits_only_servers_to_the_servers_ports() {
             "-ports:[{port:7000}]",
         ]
     );
+}
+
+#[test]
+fn the_defaults_protect_the_servers_ports_and_render_no_secret() {
+    let objects = render("replicas=3");
+    assert!(object(&objects, "kind: NetworkPolicy").contains("{port: 2889, endPort: 3887}"));
+    assert!(objects.contains("\n  ensembleSecret: \"true\"\n") && !objects.contains("kind: Secret"));
+    assert!(!render("networkPolicy.enabled=false").contains("kind: NetworkPolicy"));
+    assert!(!render("image.tag=0.6.0-minimal").contains("ensembleSecret"));
+}
+
+#[test]
+fn the_jobs_learn_what_a_takeover_would_drop() {
+    for (values, unconfirmed) in [
+        ("replicas=3", Some("tls,authentication")),
+        ("sasl.secretName=s", Some("tls")),
+        ("tls.secretName=t", Some("authentication")),
+        ("tls.secretName=t,tls.clientAuth=need", None),
+        ("kerberos.secretName=k,takeOverWithout={tls}", None),
+    ] {
+        let objects = render(values);
+        let found = objects
+            .split_once("ZKCTL_HELM_UNCONFIRMED, value: \"")
+            .and_then(|(_, rest)| rest.split('"').next());
+        assert_eq!(found, unconfirmed, "{values}");
+    }
 }
 
 #[test]

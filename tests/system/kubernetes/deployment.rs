@@ -192,7 +192,7 @@ fn hooks_are_switched_only_by_replacing_the_stateful_set() {
     cluster.run("helm uninstall zk");
     let kinds = "pod,job,statefulset,serviceaccount,role,rolebinding,pvc";
     cluster.run(&format!("kubectl delete {kinds} -l app.kubernetes.io/instance=zk"));
-    cluster.run("kubectl delete configmap zk-ensemble");
+    cluster.run("kubectl delete configmap,secret zk-ensemble");
     eventually("nothing is left", || {
         !cluster.run(&format!("kubectl get {kinds},all,configmap,secret,pdb -o name")).stdout.contains("zk")
     });

@@ -4,4 +4,5 @@ mod chart;
 mod deployment;
 mod pod_writer;
 mod scenarios;
+mod secret;
 mod takeover;

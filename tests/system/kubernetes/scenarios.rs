@@ -318,6 +318,7 @@ fn tls_and_sasl_come_from_secrets_and_certificates_are_renewed() {
         ("create pods/zk-1 --subresource exec", "yes"),
         ("create pods/other-0 --subresource exec", "no"),
         ("get secrets", "no"),
+        ("get secrets/users", "no"),
         ("create configmaps", "no"),
     ] {
         cluster

@@ -16,6 +16,7 @@ use super::pod_writer::PodWriter;
 use super::scenarios::{firewall, install, is_whole, service, upgrade};
 use crate::rigs::kubernetes::Cluster;
 
+const BITNAMI: &str = "uid=1001,replicas=3,takeOverWithout={tls,authentication}";
 /// The znodes that the server writes after it is left alone, in thousands.
 const THOUSANDS: usize = 300;
 
@@ -66,7 +67,10 @@ fn volumes_in_the_layout_of_bitnami_s_chart_are_taken_over() {
     // One of three servers may lack acknowledged writes.
     let too_few = Cluster::helm("install", "uid=1001,replicas=1,jobs.timeoutSeconds=30");
     cluster.try_to(&too_few).expect(1).says("more claims than replicas");
-    upgrade(&cluster, "replicas=3,jobs.timeoutSeconds=240");
+    let unconfirmed = Cluster::helm("upgrade", "replicas=3,jobs.timeoutSeconds=240");
+    cluster.try_to(&unconfirmed).expect(1).says("would serve without TLS and authentication");
+    assert!(cluster.ready().is_empty());
+    upgrade(&cluster, BITNAMI);
     cluster.await_voters(3).values().for_each(|pod| earlier.check(*pod, count));
     let writer = PodWriter::at(service());
     upgrade(&cluster, "replicas=1");
@@ -117,12 +121,12 @@ fn an_interrupted_takeover_is_compared_again_by_the_next_install() {
     // The other pods do not find the leader, so they keep their databases.
     let clients = "-p tcp --dport 2181";
     firewall("-A", clients);
-    cluster.run(&Cluster::helm("install --no-hooks", "uid=1001,replicas=3"));
+    cluster.run(&Cluster::helm("install --no-hooks", BITNAMI));
     cluster.await_log("-l zkctl/founds=zk", "generation 1 is founded");
     cluster.await_log("zk-0", "leading epoch");
     cluster.uninstall();
     firewall("-D", clients);
-    cluster.run(&Cluster::helm("install --wait", "uid=1001,replicas=3"));
+    cluster.run(&Cluster::helm("install --wait", BITNAMI));
     cluster.await_log("-l zkctl/founds=zk", "the volumes are compared again");
     for pod in cluster.await_voters(3).into_values() {
         earlier.check(pod, count);
@@ -160,7 +164,7 @@ fn stale_claims_never_outvote_the_server_that_went_on_alone() {
         let volumes = [0, 1, 2].map(|n| cluster.dir.join(format!("volumes/v{}", first_volume + n)));
         assert_eq!(volumes.map(|volume| has_superseded_files(&volume)), [false, true, true]);
     };
-    let install = Cluster::helm("install", "uid=1001,replicas=3");
+    let install = Cluster::helm("install", BITNAMI);
     claim(&cluster, 0, &prefixes);
     cluster.run(&format!("{install} --wait"));
     has_every_write(0);
@@ -190,7 +194,7 @@ fn stale_claims_never_outvote_the_server_that_went_on_alone() {
 #[ignore = "needs Kubernetes: make platform-kubernetes"]
 fn nor_do_the_chart_s_own_members_after_zkctl_went_on_alone() {
     let cluster = Cluster::start("alone", None);
-    let writer = install(&cluster, "uid=1001,replicas=3");
+    let writer = install(&cluster, BITNAMI);
     is_whole(&cluster, 3, &writer);
     writer.writer.abandon();
     cluster.uninstall();
@@ -213,7 +217,7 @@ fn returns_and_is_taken_over(cluster: &Cluster, alone: &mut Server, volume: &Pat
     alone.kill();
     replace(&alone.data(), volume);
     must("chown", &["-R", "1001:1001", volume.to_str().unwrap()]);
-    let refused = cluster.try_to(&Cluster::helm("install", "uid=1001,replicas=3")).expect(1);
+    let refused = cluster.try_to(&Cluster::helm("install", BITNAMI)).expect(1);
     refused.says("the volumes of zk-0 were written independently of").says("generation=2");
     cluster.await_log("zk-1", "waits until the volumes of all pods are compared");
     assert!(cluster.ready().is_empty());
@@ -222,7 +226,7 @@ fn returns_and_is_taken_over(cluster: &Cluster, alone: &mut Server, volume: &Pat
     }
     cluster.uninstall();
     cluster.run("kubectl delete pvc data-zk-1 data-zk-2");
-    cluster.run(&Cluster::helm("install --wait", "uid=1001,replicas=1,generation=2"));
+    cluster.run(&Cluster::helm("install --wait", &format!("{BITNAMI},replicas=1,generation=2")));
     upgrade(cluster, "replicas=3");
     for pod in cluster.await_voters(3).into_values() {
         assert_eq!(Client::of(pod).get("/returned").0, b"newest");

@@ -138,6 +138,7 @@ env:
       "logDir" (ternary $data "/var/lib/zkctl-log" (empty .Values.persistence.logClaimName))
       "mounts" "/etc/zkctl"
       "holdsMembers" true
+      "hasSecret" true
       "runDir" "/run/zkctl" | toJson | quote }}
 {{- end }}
 
@@ -166,6 +167,18 @@ env:
 {{- end }}
 {{- end }}
 
+{{/* What a takeover would drop without the user's word. */}}
+{{- define "zkctl.unconfirmed" -}}
+{{- $tls := .Values.tls -}}
+{{- $lacking := list -}}
+{{- if not $tls.secretName }}{{ $lacking = append $lacking "tls" }}{{ end -}}
+{{- if not (or .Values.sasl.secretName .Values.kerberos.secretName (and $tls.secretName (ne $tls.clientAuth "none"))) -}}
+  {{- $lacking = append $lacking "authentication" -}}
+{{- end -}}
+{{- range .Values.takeOverWithout }}{{ $lacking = without $lacking . }}{{ end -}}
+{{ join "," $lacking }}
+{{- end }}
+
 {{- define "zkctl.goal" -}}
 --replicas={{ int .Values.replicas }}, --generation={{ int .Values.generation }}
 {{- end }}
@@ -187,6 +200,9 @@ spec:
       {{- include "zkctl.container" .root | nindent 6 }}
         {{- with .root.Values.takeOverFrom }}
         - {name: ZKCTL_HELM_TAKE_OVER_FROM, value: {{ quote . }}}
+        {{- end }}
+        {{- with include "zkctl.unconfirmed" .root }}
+        - {name: ZKCTL_HELM_UNCONFIRMED, value: {{ quote . }}}
         {{- end }}
         {{- with .fixed }}
         - {name: ZKCTL_HELM_FIXED, value: {{ toJson . | quote }}}

@@ -71,8 +71,10 @@
             {{- with .Values.persistence.logClaimName }}
             - {name: {{ . }}, mountPath: /var/lib/zkctl-log}
             {{- end }}
+            - {name: zkctl-ensemble, mountPath: /etc/zkctl/ensemble, readOnly: true}
             {{- include "zkctl.mounts" . | nindent 12 }}
       volumes:
+        - {name: zkctl-ensemble, secret: {secretName: {{ $name }}-ensemble, optional: true, defaultMode: 288}}
         {{- include "zkctl.volumes" . | nindent 8 }}
   volumeClaimTemplates:
     {{- range list .Values.persistence.claimName .Values.persistence.logClaimName | compact }}

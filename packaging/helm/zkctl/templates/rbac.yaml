@@ -24,7 +24,7 @@ metadata:
 rules:
   - {apiGroups: [""], resources: [pods/exec], verbs: [get, create], resourceNames: {{ toJson $pods }}}
   - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get], resourceNames: {{ toJson $claims }}}
-  - {apiGroups: [""], resources: [configmaps], verbs: [get, create, patch, update], resourceNames: [{{ $name }}-ensemble]}
+  - {apiGroups: [""], resources: [configmaps, secrets], verbs: [get, create, patch, update], resourceNames: [{{ $name }}-ensemble]}
   - {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [{{ quote $name }}]}
   {{- if eq $account "hooks" }}
   - {apiGroups: [""], resources: [services], verbs: [get], resourceNames: [{{ quote $name }}]}

@@ -35,7 +35,7 @@ mod removed_server;
 mod roles;
 pub(crate) mod saved_flags;
 pub(crate) mod script_facts;
-pub(crate) mod secret;
+pub mod secret;
 mod selinux;
 mod server_login;
 pub(crate) mod server_release;

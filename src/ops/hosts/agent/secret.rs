@@ -32,7 +32,7 @@ pub(crate) const USED_SECTION: (&str, &str) = ("quorum.auth.learner.saslLoginCon
 pub(crate) const ACCEPTED_SECTION: (&str, &str) = ("quorum.auth.server.saslLoginContext", "ZkctlServer");
 /// The inventory's JAAS file, while zoo.cfg names the secret's. The secret's file includes a copy, because Apache ZooKeeper and
 /// earlier releases read only one file.
-pub(crate) const CLIENTS_JAAS: &str = "zkctl.jaas.clientFile";
+pub const CLIENTS_JAAS: &str = "zkctl.jaas.clientFile";
 
 /// 64 hexadecimal digits.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,8 +48,12 @@ impl fmt::Debug for SecretValue {
 }
 
 impl SecretValue {
-    pub(crate) fn draw() -> std::io::Result<SecretValue> {
+    pub fn draw() -> std::io::Result<SecretValue> {
         random_digits().map(SecretValue)
+    }
+
+    pub fn digits(&self) -> &str {
+        &self.0
     }
 
     pub(crate) fn fingerprint(&self) -> String {

@@ -23,7 +23,7 @@ use zkctl_proto::config::{
 };
 
 pub(crate) const KDC: &str = "java.security.krb5.kdc";
-pub(crate) const FIPS_MODE: &str = "fips-mode";
+pub const FIPS_MODE: &str = "fips-mode";
 pub(crate) const WHITELIST: &str = "4lw.commands.whitelist";
 /// A setting that Apache ZooKeeper has from 3.10 on, without any flag.
 pub(crate) const DEFAULT_FROM_3_10: (&str, &str) = ("znode.container.maxNeverUsedIntervalMs", "300000");
