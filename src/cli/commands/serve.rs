@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::prelude::*;
 use zkctl_ops::hosts::agent::protocol::Answer;
+use zkctl_ops::hosts::agent::secret::clients_jaas_of;
 use zkctl_ops::hosts::agent::{Unit, ask, foreign_database, note_members, script_settings, write_state};
 use zkctl_proto::config::{MemberList, escaped};
 use zkctl_proto::ids::Sid;
@@ -90,7 +91,7 @@ impl Run for Serve {
         let unit = self.unit.map(|name| Unit { name, of_user: self.user_unit });
         let record = StateFile { file: self.state_file.clone().zip(config.clone()), unit };
         let run_dir = self.state_file.as_ref().and_then(|file| file.parent()).map(Path::to_path_buf);
-        let defines = match script_settings(self.state_file.as_deref()) {
+        let mut defines: Vec<(String, String)> = match script_settings(self.state_file.as_deref()) {
             Ok(of_script) => {
                 for (name, _) in of_script.iter().filter(|_| run_dir.is_some()) {
                     err(&format!("zkctl serve: {name} keeps its value from the last `zkServer.sh start`\n"));
@@ -101,6 +102,7 @@ impl Run for Serve {
             }
             Err(why) => return refuse(zkctl_runtime::exit_code::CONFIG, &why),
         };
+        defines.extend(config.as_deref().and_then(|zoo_cfg| clients_jaas_of(&defines, zoo_cfg)));
         exit_code(serve(&ServeOptions { config, log_dir: self.log_dir, defines, run_dir }, Arc::new(record)))
     }
 }

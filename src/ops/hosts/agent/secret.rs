@@ -130,6 +130,13 @@ pub(crate) fn without_secret(zoo_cfg: &str) -> String {
     own_file.unwrap_or_default() + &without(zoo_cfg, is_of_secret)
 }
 
+/// The setting that keeps the JAAS file of a flag in use, since the secret's line in `zoo_cfg` overrides that flag.
+pub fn clients_jaas_of(flags: &[(String, String)], zoo_cfg: &Path) -> Option<(String, String)> {
+    let (_, file) = flags.iter().rfind(|(name, _)| name == JAAS)?;
+    let lines = Properties::parse("zoo.cfg", &read_config(zoo_cfg).ok()?).ok()?;
+    is_file(&lines.get(JAAS)?.value, SERVERS_JAAS).then(|| (CLIENTS_JAAS.to_owned(), file.clone()))
+}
+
 /// The values that a node has. A file with anything else in it counts as missing, so that a deploy replaces it.
 pub(super) fn read(node: &NodeSpec) -> Done<SecretValues> {
     let dir = path(&node.dir, "");
