@@ -427,6 +427,7 @@ const LOG_READS_ALLOWED: &[(&str, &str)] = &[
     ("system/operate/layouts.rs", "&layout.logs"),
     ("system/operate/service_user.rs", "zk1/run"),
     ("system/rigs/ssh_hosts.rs", "let (config, log)"),
+    ("system/security/advisories.rs", "--log-dir"),
     ("system/security/sasl.rs", "--log-dir"),
     ("system/security/sasl.rs", "own.contains"),
     // These wait in another way.

@@ -131,6 +131,9 @@ fn a_stopped_ensemble_is_taken_over_with_all_its_znodes() {
         assert_eq!(deployed["done"], true, "{}: {deployed}", record.commit);
         project.wait_until_healthy();
         assert_recorded_znodes(&project, &record);
+        // Only a healthy ensemble gets the new defaults.
+        project.expect("deploy --yes", 0);
+        assert_recorded_znodes(&project, &record);
         project.expect("deploy --dry-run --exit-code", 0);
         for (file, text) in before {
             assert!(fs::read_to_string(&file).unwrap().starts_with(&text), "{} has changed", file.display());

@@ -22,6 +22,10 @@ fn upgrade_through_all_stages(cluster: &Cluster, values: &str) {
     println!("measured: all stages with {values} take {} s", begun.elapsed().as_secs());
 }
 
+fn logs(cluster: &Cluster) -> Log<'_> {
+    Log::of(|| cluster.ask("kubectl logs --tail=-1 -l app.kubernetes.io/instance=zk"))
+}
+
 #[track_caller]
 fn assert_is_protected(cluster: &Cluster) {
     let pods = cluster.await_voters(3);
@@ -29,8 +33,7 @@ fn assert_is_protected(cluster: &Cluster) {
     let lines = (1..).zip(pods.values()).map(|(id, pod)| format!("server.{id}={}:2888:3888\n", pod.ip()));
     // The cluster's network does not enforce the NetworkPolicy.
     let observer = unlisted_observer(fresh_dir("observer"), "10.244.0.1", &lines.collect::<String>());
-    let logs = || cluster.ask("kubectl logs --tail=-1 -l app.kubernetes.io/component=server");
-    Log::of(logs).wait_for("it does not authenticate");
+    logs(cluster).wait_for("it does not authenticate");
     assert_eq!(observer.mode(), None);
 }
 
@@ -52,8 +55,8 @@ fn a_new_release_is_protected_from_its_first_start() {
     assert_is_protected(&cluster);
     let stored = || cluster.run("kubectl get secret zk-ensemble -o jsonpath={.data}").stdout;
     let key = cluster.run("kubectl exec zk-0 -- cat /run/zkctl/session.key").stdout;
-    for line in ["helm get all zk", "kubectl logs --tail=-1 -l app.kubernetes.io/instance=zk"] {
-        assert!(key.len() == 64 && !cluster.run(line).stdout.contains(&key), "{line}");
+    for shown in [cluster.run("helm get all zk").stdout, logs(&cluster).wait_for("all servers require")] {
+        assert!(key.len() == 64 && !shown.contains(&key));
     }
     let opens_other_ports = || cluster.run("kubectl get networkpolicy zk -o yaml").stdout.contains("endPort");
     assert!(opens_other_ports());

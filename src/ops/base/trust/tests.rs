@@ -76,7 +76,8 @@ fn under_busybox(mut command: Command, place: &Path) -> Option<Command> {
         r#"[ -d "$1" ] || { b=$(command -v busybox) && mkdir "$1" && "$b" --install -s "$1"; }"#;
     let bin = place.join("busybox").display().to_string();
     run_here(&Command::script(INSTALL, [&bin])).into_text().ok()?;
-    command.words.splice(..0, ["env".to_owned(), format!("PATH={bin}")]);
+    command.words[0] = format!("{bin}/sh");
+    command.words[2].insert_str(0, &format!("PATH={}\n", shell_words::quote(&bin)));
     Some(command)
 }
 

@@ -51,12 +51,18 @@ func words(servers []string) {
 	for _, fine := range zk.FLWRuok(servers, patience) {
 		check(fine, "ruok is answered")
 	}
+	// The library reads only the lines of IPv4 clients.
+	own, _, err := zk.Connect([]string{strings.Replace(servers[0], "localhost", "127.0.0.1", 1)}, patience, zk.WithLogger(quiet{}))
+	check(err == nil, "connected over IPv4", err)
+	defer own.Close()
+	_, _, err = own.Exists("/")
+	check(err == nil, "it has a session", err)
 	// It calls the line of its own connection an error, which has no session: of Apache's servers too.
 	clients, _ := zk.FLWCons(servers, patience)
 	sessions := 0
 	for _, of := range clients {
 		for _, client := range of.Clients {
-			if client.SessionID != 0 {
+			if client.SessionID == own.SessionID() {
 				sessions++
 			}
 		}

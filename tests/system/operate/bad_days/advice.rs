@@ -136,7 +136,6 @@ const PHRASES: &[(Reading, &[&str])] = &[
             "run the command again to see the new plan",
             "bring that voter back, then run the command again",
             "show why; then run the command again",
-            "Run the command again when all servers are available",
             "Bring these hosts back first",
             "a CA rotation needs every host",
             "zkctl can verify that none of its nodes has data",

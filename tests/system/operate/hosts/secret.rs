@@ -25,9 +25,8 @@ fn at_the_client_port(world: &SshHosts) {
 
 fn at_the_peers_ports(world: &SshHosts) {
     let members = world.on("zk1", "grep ^server /data/server/zk1/conf/zoo.cfg").trim().to_owned() + "\n";
-    let refusals = || world.zkctl("logs -n 1000").both();
     let observer = unlisted_observer(fresh_dir("observer"), OWN_ADDRESS, &members);
-    Log::of(refusals).wait_for("it does not authenticate");
+    Log::of(|| world.zkctl("logs -n 1000").both()).wait_for("it does not authenticate");
     assert_eq!(observer.mode(), None);
     drop(observer);
 
@@ -71,8 +70,9 @@ fn as_another_user_of_a_host(world: &SshHosts) {
 
 fn on_the_operators_machine(world: &SshHosts) {
     world.zkctl("backup --to backups").expect(0);
-    let shown = ["render zk1", "deploy --dry-run -o json", "status -o json", "logs -n 1000", "audit"];
-    let shown = shown.map(|line| world.zkctl(line).expect(0).both()).concat();
+    let shown = ["render zk1", "deploy --dry-run -o json", "status -o json", "audit"];
+    let log = Log::of(|| world.zkctl("logs -n 1000").both()).wait_for("leading epoch");
+    let shown = shown.map(|line| world.zkctl(line).expect(0).both()).concat() + &log;
     for value in world.on("zk1", VALUES).lines() {
         assert!(value.len() == 64 && !shown.contains(value));
         world.shell(&format!("grep -rF {value} . || zcat backups/*.tar.gz | grep -aF {value}")).expect(1);
