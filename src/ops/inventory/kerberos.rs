@@ -28,6 +28,9 @@ pub(super) const NODE_KEYS: &[&str] = &["keytab", "principal", "krb5_conf"];
 /// The name of the JAAS file in a node's `conf`.
 pub(crate) const JAAS_FILE: &str = "zkctl-jaas.conf";
 pub const JAAS: &str = "java.security.auth.login.config";
+/// The inventory's JAAS file, while zoo.cfg names that of the ensemble's secret. The secret's file includes a copy, because Apache
+/// ZooKeeper and earlier releases read only one file.
+pub const CLIENTS_JAAS: &str = "zkctl.jaas.clientFile";
 pub(crate) const KRB5_CONF: &str = "java.security.krb5.conf";
 /// The start of the settings that the JAAS file is made of. The zoo.cfg of either engine has them.
 pub(crate) const OF_JAAS: &str = "zkctl.jaas.";
@@ -63,7 +66,8 @@ impl Paths {
 impl Node {
     /// The principal of its server, if zkctl writes its JAAS file.
     pub(crate) fn principal(&self) -> Option<String> {
-        let is_ours = self.config.get(JAAS).is_some_and(|file| *file == self.paths.jaas_file());
+        let file = self.config.get(CLIENTS_JAAS).or(self.config.get(JAAS));
+        let is_ours = file.is_some_and(|file| *file == self.paths.jaas_file());
         let principal = self.config.get(PRINCIPAL).filter(|_| is_ours)?;
         Some(match Principal::parse(principal) {
             Some(Principal { host: Some("_HOST"), .. }) => {

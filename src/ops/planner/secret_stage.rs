@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::hosts::agent::secret::{self, ACCEPTED_SECTION, CLIENTS_JAAS, SERVERS_JAAS, USED_SECTION};
+use crate::hosts::agent::secret::{self, ACCEPTED_SECTION, SERVERS_JAAS, USED_SECTION};
 use crate::hosts::facts::NodeView;
 use crate::inventory::Node;
 use crate::inventory::jvm_settings::{self, FIPS_MODE};
-use crate::inventory::kerberos::JAAS;
+use crate::inventory::kerberos::{CLIENTS_JAAS, JAAS};
 use crate::inventory::session_key::{KEY, KEY_FILE, KEY_FROM, KEY_OPTIONAL, NEVER};
 use crate::planner::connections::{Adoption, SASL};
 use zkctl_proto::config::Properties;

@@ -95,9 +95,13 @@ fn kerberos_is_enabled_and_disabled_in_a_running_ensemble() {
     let said = project.expect("deploy --yes", 8);
     assert!(said.contains("would change from zookeeper/_HOST to zk/_HOST"), "{said}");
 
+    deploy(&section(&kdc, &keytab, &format!("{users}, quorum: false")));
+    assert!(zoo_cfg().contains("ZkctlServer"), "the servers have the password in its place: {}", zoo_cfg());
+    answers(&alice, "get /hers", "secret");
+
     deploy("");
     assert!(
-        !zoo_cfg().contains("auth") && !project.node("zk1").join("conf/zkctl-jaas.conf").exists(),
+        !zoo_cfg().contains("authProvider") && !project.node("zk1").join("conf/zkctl-jaas.conf").exists(),
         "{}",
         zoo_cfg()
     );

@@ -15,7 +15,7 @@ use super::protocol::NodeSpec;
 use super::{accounts, read_config, sha256};
 use crate::base::pinned;
 use crate::base::support::names_in;
-use crate::inventory::kerberos::JAAS;
+use crate::inventory::kerberos::{CLIENTS_JAAS, JAAS};
 use crate::inventory::session_key::{KEY_FILE, KEY_FROM, KEY_OPTIONAL};
 use zkctl_proto::config::{Properties, escaped, without};
 use zkctl_proto::text::Kind;
@@ -30,9 +30,6 @@ pub(crate) const SERVERS_JAAS: &str = "jaas.conf";
 /// The settings that name the JAAS sections. A section's name holds the numbers of its passwords, so zoo.cfg changes with them.
 pub(crate) const USED_SECTION: (&str, &str) = ("quorum.auth.learner.saslLoginContext", "ZkctlLearner");
 pub(crate) const ACCEPTED_SECTION: (&str, &str) = ("quorum.auth.server.saslLoginContext", "ZkctlServer");
-/// The inventory's JAAS file, while zoo.cfg names the secret's. The secret's file includes a copy, because Apache ZooKeeper and
-/// earlier releases read only one file.
-pub const CLIENTS_JAAS: &str = "zkctl.jaas.clientFile";
 
 /// 64 hexadecimal digits.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -12,10 +12,10 @@ use super::NodeView;
 use super::named_files::{KEY_FILE, names_file, path_in};
 use super::surface::in_effect;
 use crate::base::support::keyed_lines;
-use crate::hosts::agent::secret::{CLIENTS_JAAS, DIRECTORY};
+use crate::hosts::agent::secret::DIRECTORY;
 use crate::hosts::command::without_comments;
 use crate::hosts::transport::{Command, Fleet, Output};
-use crate::inventory::kerberos::{JAAS, KRB5_CONF};
+use crate::inventory::kerberos::{CLIENTS_JAAS, JAAS, KRB5_CONF};
 use crate::inventory::{Ensemble, Scope};
 
 /// The start of a process is known to a tick of the kernel, and so is the time of a file.
