@@ -11,6 +11,8 @@ use super::connections::{Adoption, TLS, has_read};
 use super::goal::Goal;
 use super::new_defaults::may_adopt_defaults;
 use super::secret_stage::{Stage, deployed_zoo_cfg, forbids_passwords};
+use crate::base::advice::{advice, zkctl};
+use crate::base::finding::Finding;
 use crate::hosts::agent::secret::{self, SESSION_KEY, SecretFacts};
 use crate::hosts::agent::server_release::precedes;
 use crate::hosts::facts::{NodeView, Service};
@@ -78,6 +80,15 @@ pub(super) fn settings(view: &NodeView) -> Option<Properties> {
     let zoo_cfg = deployed_zoo_cfg(view).or(view.is_running().then_some(""))?;
     let is_own = identity::permits(Intent::Deploy, view);
     is_own.then(|| Properties::parse("zoo.cfg", zoo_cfg).unwrap_or_default())
+}
+
+const INCOMPLETE: &str = "its copy of the ensemble's secret is incomplete";
+
+/// Whether a node is known to lack a value that its zoo.cfg names.
+fn has_incomplete_copy(view: &NodeView) -> bool {
+    secret_facts(view).zip(settings(view)).is_some_and(|(facts, lines)| {
+        secret::named_values(&lines).iter().any(|name| !facts.fingerprints.contains_key(name))
+    })
 }
 
 fn deployed(view: &NodeView) -> Option<Deployed> {
@@ -319,10 +330,10 @@ impl Rollout {
 
     /// Why a running server must restart although its settings stay.
     pub(super) fn reason_to_restart(&self, view: &NodeView) -> Option<&'static str> {
-        let (facts, lines) = (secret_facts(view)?, settings(view)?);
-        if secret::named_values(&lines).iter().any(|name| !facts.fingerprints.contains_key(name)) {
-            return Some("its copy of the ensemble's secret is incomplete");
+        if has_incomplete_copy(view) {
+            return Some(INCOMPLETE);
         }
+        let (facts, lines) = (secret_facts(view)?, settings(view)?);
         let from = lines.get(KEY_FROM)?.value.parse::<Timestamp>().ok()?.as_millisecond();
         let is_early = facts.started_ms? < from && from < facts.now_ms;
         (is_early && !self.is_unfinished() && self.key_goal >= Some(Adoption::Used))
@@ -353,6 +364,19 @@ impl Rollout {
         })
     }
 
+    fn admits_lost_host(&self) -> bool {
+        self.any(|it| it.accepted.iter().any(|number| *number != self.newest))
+    }
+
+    /// What only a plain `deploy` mends, and what should not wait for the next change of the inventory.
+    pub(crate) fn warnings(&self, views: &[NodeView]) -> Vec<Finding> {
+        let warning = |what: &str| Finding::warning(what, advice!("run `{}`", zkctl!("deploy")));
+        let incomplete = views.iter().filter(|view| view.in_inventory && has_incomplete_copy(view));
+        let incomplete = incomplete.map(|view| warning(INCOMPLETE).on(&view.node.name));
+        let lost = "a host that was declared lost has a password that the servers still accept";
+        incomplete.chain(self.admits_lost_host().then(|| warning(lost))).collect()
+    }
+
     /// Explains the restarts that the inventory's changes do not.
     pub(super) fn notes(&self, goal: &Goal, views: &[NodeView]) -> Vec<String> {
         let mut notes = Vec::new();
@@ -370,8 +394,7 @@ impl Rollout {
         let is_above = |goal: Option<Adoption>, of: fn(&Stage) -> Adoption| {
             goal.is_some_and(|goal| self.any(|it| of(it) > goal))
         };
-        let rotates = self.password_goal == Some(Adoption::Required)
-            && self.any(|it| it.accepted.iter().any(|number| *number != self.newest));
+        let rotates = self.password_goal == Some(Adoption::Required) && self.admits_lost_host();
         let gets_key = is_below(self.key_goal.filter(|goal| *goal >= Adoption::Used), |it| it.key);
         let changes = [
             (

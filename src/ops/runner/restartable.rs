@@ -12,6 +12,7 @@ use crate::base::failure::exit;
 use crate::base::finding::{Finding, Severity, Verdict};
 use crate::base::support::keyed_lines;
 use crate::engine::Installation;
+use crate::hosts::agent::secret;
 use crate::hosts::facts::{NodeView, named_files};
 use crate::hosts::transport::{Command, Output};
 use crate::identity::attributes::other_id;
@@ -127,7 +128,8 @@ impl Stopped<'_> {
         };
         let paths = &self.view.node.paths;
         let is_named = |path: &String| facts.zoo_cfg.as_ref().is_some_and(|text| text.contains(path));
-        let files = [paths.certificate(), paths.authority()].into_iter().filter(is_named);
+        let session_key = secret::path(&paths.dir, secret::SESSION_KEY);
+        let files = [paths.certificate(), paths.authority(), session_key].into_iter().filter(is_named);
         let logs = (!self.view.node.is_foreign()).then_some(&paths.logs);
         let directories = [&paths.data, &paths.txlog].into_iter().chain(logs);
         let directories = directories.map(|path| ["directory".into(), path.clone()]);

@@ -127,10 +127,17 @@ fn the_password_changes_under_load_after_a_loss_and_a_removed_node_keeps_nothing
 
     project.expect("stop zk3 --yes", 0);
     fs::remove_dir_all(project.node("zk3")).unwrap();
-    project.expect("remove zk3 --gone --yes", 0);
+    for line in ["remove zk3 --gone --yes", "check"] {
+        assert!(project.expect(line, 0).contains("a password that the servers still accept"), "{line}");
+    }
     assert!(project.expect("deploy --yes", 0).contains("the servers' password changes"));
     assert!(file(&project, "zk4", "password.1").exists() && !file(&project, "zk4", "password.0").exists());
     assert_eq!(value(&project, "session.key"), key);
+
+    fs::remove_file(file(&project, "zk2", "session.key")).unwrap();
+    assert!(project.expect("check", 0).contains("its copy of the ensemble's secret is incomplete"));
+    assert!(project.expect("restart zk2 --yes", 8).contains("session.key"));
+    project.expect("deploy --yes", 0);
 
     project.expect("remove zk4 --yes", 0);
     assert!(!file(&project, "zk4", "").exists());

@@ -3,13 +3,14 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use harness::client::Client;
+use harness::client::{Client, delete_body};
 use harness::command::must;
 use harness::log::Log;
 use harness::paths::root;
 use harness::run_dir::fresh_dir;
 use harness::secret::{accepts_a_forged_password, unlisted_observer};
 use harness::writer::{Writer, Znodes};
+use zkctl::wire::opcode::OpCode;
 
 use super::pod_writer::PodWriter;
 use super::scenarios::{install, is_whole, service, upgrade};
@@ -39,6 +40,8 @@ fn assert_is_protected(cluster: &Cluster) {
 
 /// A writer that fails if its session expires.
 fn writer_in_one_session(parent: &'static str) -> Writer {
+    // An earlier writer has left its ephemeral.
+    Client::of(service()).insist(OpCode::Delete, &delete_body("/session"));
     let session = || Client::with_session(&[service()], Duration::from_secs(40));
     let writer = Writer::start(Duration::from_millis(25), move || Znodes::in_one_session(parent, session()));
     writer.wait_for(1);
@@ -103,10 +106,10 @@ fn a_release_without_the_secret_gets_it_in_stages_and_can_be_rolled_back() {
     // As the manual goes back without the loss of a session.
     let second_session = writer_in_one_session("/second");
     upgrade_through_all_stages(&cluster, "image.tag=latest");
+    second_session.end();
     let keyed_session = writer_in_one_session("/keyed");
     upgrade_through_all_stages(&cluster, "ensembleSecret=false");
     cluster.run("helm rollback zk 1 --wait");
     is_whole(&cluster, 3, &writer);
-    second_session.end();
     keyed_session.end();
 }

@@ -1,4 +1,4 @@
-//! Warns of an admin port that listens beyond loopback. Its commands need no authentication, and no ACL applies to them.
+//! Warns of an admin port that listens beyond loopback. Its commands need no authentication, and no ACL applies to Apache's.
 //!
 //! zkctl's admin server is off by default, and listens on loopback unless it is given an address. Apache ZooKeeper's is on by
 //! default, on all addresses, but only in an installation that has Jetty. A server that zkctl installs gets a loopback address.
@@ -64,9 +64,12 @@ fn warning(view: &NodeView, open: &Ports) -> Option<Finding> {
     };
     let is_all = |address: &String| ["0.0.0.0", "::", "[::]"].contains(&address.as_str());
     let address = address.filter(|address| !is_all(address)).unwrap_or_else(|| "all addresses".into());
+    let shown = match node.engine.profile().runs_on_jvm {
+        true => "session ids and the paths of protected znodes",
+        false => "session ids and the addresses of clients",
+    };
     let what = format!(
-        "the admin port {port} listens on {address}: without authentication, its commands `dump`, `wchc` and `wchp` show session \
-         ids and the paths of protected znodes"
+        "the admin port {port} listens on {address}: without authentication, its commands show {shown}"
     );
     let fix = advice!(
         "set `{ADDRESS}: 127.0.0.1` in `config` and run `{}`, or let a firewall admit only trusted hosts to that port",

@@ -2,14 +2,14 @@
 
 use crate::hosts::facts::NodeView;
 use crate::identity::older::protections;
-use crate::planner::goal::Goal;
+use crate::inventory::Ensemble;
 use crate::planner::secret::Rollout;
 
-pub(super) fn lacking(goal: &Goal, views: &[NodeView]) -> Vec<&'static str> {
-    let (enabled, nodes) = (protections(&goal.ensemble), &goal.ensemble.nodes);
+pub(super) fn lacking(ensemble: &Ensemble, rollout: &Rollout, views: &[NodeView]) -> Vec<&'static str> {
+    let (enabled, nodes) = (protections(ensemble), &ensemble.nodes);
     let has = |name: &str| enabled.contains(name);
     let has_client_tls = has("client-tls-required");
-    let [has_password, has_key] = Rollout::new(goal, views).protections();
+    let [has_password, has_key] = rollout.protections();
     let is_unknown = !views.iter().any(NodeView::is_deployed) && views.iter().any(|view| view.facts.is_err());
     let authenticates_servers = has_password || has("quorum-tls-required") || has("quorum-sasl-required");
     let items = [

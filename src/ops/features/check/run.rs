@@ -21,6 +21,7 @@ use crate::hosts::transport::{Command, Fleet, Output, by_host};
 use crate::identity::DeployRequest;
 use crate::inventory::{Ensemble, Node};
 use crate::planner::Plan;
+use crate::planner::secret::Rollout;
 use crate::runner::checked_plan;
 use crate::runner::event::Event;
 use crate::runner::job::{Context, chosen, in_order};
@@ -80,6 +81,8 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     );
     verdict.warn(ports.into_iter().chain(secrets).chain(jobs));
     verdict.warn(account.warnings(&job.ensemble, &views));
+    let rollout = Rollout::new(&goal.state, &views);
+    verdict.warn(rollout.warnings(&views));
     verdict.warn(readable_secrets::on_this_machine(&inventory.ensemble));
     job.fleet.close().await;
     context.reporter.report(&Event::Done { node: cluster.clone(), text: String::new() });
@@ -97,7 +100,7 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     for finding in &mut findings {
         finding.name_hosts(|name| Some(&job.ensemble.node(name)?.host));
     }
-    let lacks = super::hardening::lacking(&goal.state, &views);
+    let lacks = super::hardening::lacking(&goal.state.ensemble, &rollout, &views);
     Ok(Checked { cluster, hosts: by_host(&job.ensemble, &job.ensemble.nodes).len(), findings, lacks })
 }
 

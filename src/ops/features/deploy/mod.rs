@@ -25,6 +25,7 @@ use crate::identity::{DeployRequest, founding, unfinished_move};
 use crate::inventory::{Engine, Inventory, Node, deployed_host, remember, replace_file};
 use crate::planner::new_defaults::may_adopt_defaults;
 use crate::planner::preparation::prepare;
+use crate::planner::secret::Rollout;
 use crate::planner::{Action, Plan, Step};
 use crate::rules::{Deploy, Situation};
 use crate::runner::event::{Event, Question};
@@ -389,6 +390,9 @@ impl Operation for Converge<'_> {
                     failure.advise(next)
                 })?;
             }
+        }
+        for warning in Rollout::new(&self.goal.state, views).warnings(views) {
+            self.job.context.warning(warning.to_string());
         }
         Ok(())
     }
