@@ -29,6 +29,7 @@ fn an_operated_ensemble_of_the_last_release_gets_the_secret_and_keeps_it() {
     old.wait_for(1);
     assert!(servers.iter().all(|server| accepts_a_forged_password(*server)));
 
+    assert!(project.expect("check", 0).contains("the servers do not require the ensemble's secret yet"));
     let said = project.expect("deploy --yes", 0);
     assert!(said.contains("That takes up to three restarts of each server"), "{said}");
     let mut keyed = session();

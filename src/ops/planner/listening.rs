@@ -103,12 +103,14 @@ fn restrictions(ensemble: &Ensemble, view: &NodeView) -> Vec<&'static str> {
 pub(super) fn withheld(goal: &Goal, views: &[NodeView]) -> BTreeMap<Sid, Vec<&'static str>> {
     let may_restrict = may_adopt_defaults(goal, views);
     // A server refuses a zoo.cfg that contradicts the client address which a reconfig has given it.
-    let lists_clients =
-        live_members(views).is_some_and(|list| list.members.iter().any(|it| it.client.is_some()));
+    let with_clients = live_members(views).filter(|list| list.members.iter().any(|it| it.client.is_some()));
     let of_node = |view: &NodeView| {
         let mut keys = if may_restrict { Vec::new() } else { restrictions(&goal.ensemble, view) };
-        if lists_clients && view.setting(CLIENT).is_none() {
-            keys.extend(defaults(&goal.ensemble, &view.node).into_keys().filter(|key| *key == CLIENT));
+        if let Some(list) = with_clients.as_ref().filter(|_| view.setting(CLIENT).is_none())
+            && let Some(default) = defaults(&goal.ensemble, &view.node).remove(CLIENT)
+            && list.get(view.node.sid).and_then(|own| own.client.as_ref()).is_none_or(|at| at.host != default)
+        {
+            keys.push(CLIENT);
         }
         if keys.contains(&client_key(&view.node)) && !view.node.config.contains_key(DUAL_STACK) {
             keys.push(DUAL_STACK);

@@ -352,13 +352,18 @@ impl Rollout {
         self.deployed.iter().any(|(sid, it)| self.nodes.contains_key(sid) && self.is_short(&it.stage, *sid))
     }
 
+    /// The rollout with the goals of a plain `deploy` on a healthy ensemble.
+    fn if_healthy(&self, goal: &Goal, views: &[NodeView]) -> Rollout {
+        let mut healthy = self.clone();
+        healthy.choose_goals(goal, views, true);
+        healthy
+    }
+
     /// What the run has to leave undone.
     pub(super) fn later(&self, goal: &Goal, views: &[NodeView]) -> Option<String> {
-        let is_interrupted = goal.request.adopts_defaults && !may_adopt_defaults(goal, views) && {
-            let mut healthy = self.clone();
-            healthy.choose_goals(goal, views, true);
-            healthy.is_unfinished()
-        };
+        let is_interrupted = goal.request.adopts_defaults
+            && !may_adopt_defaults(goal, views)
+            && self.if_healthy(goal, views).is_unfinished();
         (is_interrupted || (self.is_unknown && self.is_unfinished())).then(|| {
             "the next stage of the ensemble's secret, once all hosts answer and all servers serve".into()
         })
@@ -369,12 +374,18 @@ impl Rollout {
     }
 
     /// What only a plain `deploy` mends, and what should not wait for the next change of the inventory.
-    pub(crate) fn warnings(&self, views: &[NodeView]) -> Vec<Finding> {
+    pub(crate) fn warnings(&self, goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
         let warning = |what: &str| Finding::warning(what, advice!("run `{}`", zkctl!("deploy")));
         let incomplete = views.iter().filter(|view| view.in_inventory && has_incomplete_copy(view));
         let incomplete = incomplete.map(|view| warning(INCOMPLETE).on(&view.node.name));
-        let lost = "a host that was declared lost has a password that the servers still accept";
-        incomplete.chain(self.admits_lost_host().then(|| warning(lost))).collect()
+        let healthy = self.if_healthy(goal, views);
+        let pending = match self.admits_lost_host() {
+            true => Some("a host that was declared lost has a password that the servers still accept"),
+            false => (healthy
+                .any(|it| Some(it.password) < healthy.password_goal || Some(it.key) < healthy.key_goal))
+            .then_some("the servers do not require the ensemble's secret yet"),
+        };
+        incomplete.chain(pending.map(warning)).collect()
     }
 
     /// Explains the restarts that the inventory's changes do not.

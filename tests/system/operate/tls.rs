@@ -150,7 +150,7 @@ fn a_line_of_the_inventory_locks_an_ensemble_and_opens_it_again() {
     under_load(&project, Some(tls_of(&project, "anna.pem")), "deploy --yes");
     lock("");
     under_load(&project, None, "deploy --yes");
-    assert_eq!(settings(&project, "zk1"), [format!("clientPort={zk1}")]);
+    assert_eq!(settings(&project, "zk1"), [&format!("clientPort={zk1}"), "clientPortAddress=127.0.0.1"]);
     assert!(!project.path.join(".zkctl/local/zk1/conf/tls").exists(), "the keys are not needed any more");
     assert!(project.expect("deploy --dry-run", 0).contains("nothing to change"));
     assert!(!project.expect("status", 0).contains("TLS"));

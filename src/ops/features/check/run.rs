@@ -82,7 +82,7 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     verdict.warn(ports.into_iter().chain(secrets).chain(jobs));
     verdict.warn(account.warnings(&job.ensemble, &views));
     let rollout = Rollout::new(&goal.state, &views);
-    verdict.warn(rollout.warnings(&views));
+    verdict.warn(rollout.warnings(&goal.state, &views));
     verdict.warn(readable_secrets::on_this_machine(&inventory.ensemble));
     job.fleet.close().await;
     context.reporter.report(&Event::Done { node: cluster.clone(), text: String::new() });

@@ -391,7 +391,7 @@ impl Operation for Converge<'_> {
                 })?;
             }
         }
-        for warning in Rollout::new(&self.goal.state, views).warnings(views) {
+        for warning in Rollout::new(&self.goal.state, views).warnings(&self.goal.state, views) {
             self.job.context.warning(warning.to_string());
         }
         Ok(())

@@ -7,7 +7,9 @@ use super::{Found, Imported, ImportedServer, client_port, deployed_login};
 use crate::inventory::jvm_settings;
 use crate::inventory::secrets::literal;
 use crate::inventory::tls::own_authority;
-use crate::inventory::{Destination, LISTEN_ON_ALL, StartMethod, is_wildcard, kerberos, quoted, secrets};
+use crate::inventory::{
+    ACCOUNT, Destination, LISTEN_ON_ALL, StartMethod, is_wildcard, kerberos, quoted, secrets,
+};
 use zkctl_proto::config::{DEFAULTS, Role, names_members};
 use zkctl_proto::ids::Sid;
 
@@ -50,8 +52,9 @@ pub(super) fn inventory_text(
     let mut nodes: Vec<Node<'_>> = imported.members.iter().map(Node::of).collect();
     for node in &mut nodes {
         // The server's user may have written its record. If that named no account, the user's programs would run as root.
-        if let Some(user) =
-            checked.accounts.get(&node.found.name).filter(|_| !node.service.contains_key("scope"))
+        if let Some(user) = checked.accounts.get(&node.found.name)
+            && !node.service.contains_key("scope")
+            && (user != ACCOUNT || node.paths.contains_key("zoo_cfg"))
         {
             node.service.insert("user".into(), user.clone());
         }

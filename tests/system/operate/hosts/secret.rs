@@ -15,7 +15,7 @@ const VALUES: &str = "cd /data/server/zk1/conf/zkctl-secret && cat password.0 se
 fn at_the_client_port(world: &SshHosts) {
     let shell = |rest: &str| world.zkctl(&format!("shell --server {}:2181 {rest}", HOSTS[0].1));
     shell("create /open value").expect(0);
-    shell("--auth digest:bob:tulip create /protected value --acl auth::cdrwa").expect(0);
+    shell("--auth digest:bob:tulip create /protected value auth::cdrwa").expect(0);
     shell("set /open changed").expect(0);
     assert_ne!(shell("get /protected").code, 0);
     for (_, address, _) in HOSTS {

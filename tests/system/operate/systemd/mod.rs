@@ -239,7 +239,7 @@ fn a_unit_that_systemd_has_given_up_starts_again() {
     let world = single("");
     world.zkctl("deploy --yes").expect(0);
     // As units of earlier releases.
-    world.on("zk1", "mkdir /etc/systemd/system/zkctl-prod-zk1.service.d");
+    world.on("zk1", "mkdir -p /etc/systemd/system/zkctl-prod-zk1.service.d");
     let limit = "[Unit]\\nStartLimitIntervalSec=60\\nStartLimitBurst=2\\n";
     world.on("zk1", &format!("printf '{limit}' >/etc/systemd/system/zkctl-prod-zk1.service.d/limit.conf"));
     world.on("zk1", "systemctl daemon-reload");

@@ -28,7 +28,7 @@ END
 imitate() {
   for node in "$1"/*; do
     mkdir -p "$2/${node##*/}"
-    cp -r "$node/conf" "$2/${node##*/}/"
+    tar -C "$node" --exclude zkctl-secret -c conf | tar -C "$2/${node##*/}" -x
     decoy "$2/${node##*/}/bin/zkctl"
     for release in "$node"/releases/*; do decoy "$2/.zkctl/programs/${release##*/}/zkctl"; done
   done
