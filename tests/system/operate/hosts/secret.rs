@@ -37,7 +37,7 @@ fn at_the_peers_ports(world: &SshHosts) {
     let mut impostor = Server::new(fresh_dir("impostor"), 2181, &lines);
     impostor.identify(3);
     impostor.start();
-    impostor.log().wait_for("authenticat");
+    impostor.log().wait_for_line(&["server 1 (192.168.10.126:2183) does not answer", "server 2"]);
     assert_eq!(impostor.mode(), None);
     drop(impostor);
     world.zkctl("start zk3").expect(0);
