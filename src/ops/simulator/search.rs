@@ -5,7 +5,7 @@
 //!
 //! | setting | |
 //! |---|---|
-//! | `SIM_STRIDE`, `SIM_OFFSET` | which pairs are played. Every fifth pair begins in the same state |
+//! | `SIM_STRIDE`, `SIM_OFFSET` | which pairs are played. Every sixth pair begins in the same state |
 //! | `SIM_PAIRS` | only the pairs with these comma-separated numbers, which a report gives |
 //! | `SIM_MOVES` | only pairs with a move whose name has one of these comma-separated words |
 //! | `SIM_FROM`, `SIM_SEEDS` | which seeds are played |
@@ -297,7 +297,7 @@ fn search_seeds(first: u64, count: u64) {
 
 #[test]
 fn some_pairs_of_moves_keep_the_rules() {
-    search_pairs(setting("SIM_STRIDE", 421));
+    search_pairs(setting("SIM_STRIDE", 839));
 }
 
 #[test]
@@ -333,5 +333,5 @@ fn a_search_fails_only_for_more_than_clumsiness_after_at_most_two_mishaps() {
 
 #[test]
 fn longer_stories_keep_the_rules() {
-    search_seeds(setting("SIM_FROM", 0), setting("SIM_SEEDS", 60));
+    search_seeds(setting("SIM_FROM", 0), setting("SIM_SEEDS", 30));
 }

@@ -145,6 +145,7 @@ fn the_password_changes_under_load_after_a_loss_and_a_removed_node_keeps_nothing
 }
 
 #[test]
+#[ignore = "runs many commands on a real server: make gate-slow"]
 fn the_inventorys_jaas_file_is_read_at_each_start() {
     let project = Project::new("secret-jaas");
     let users = |users: &str| {

@@ -10,6 +10,7 @@ use harness::project::{INVENTORY, Project};
 const AUTH: &str = "--auth digest:bob:tulip";
 
 #[test]
+#[ignore = "deploys three times: make gate-slow"]
 fn credentials_are_never_sent_in_plaintext_under_tls() {
     let project = Project::empty("missing-authority");
     let port = project.ports[0];
