@@ -6,7 +6,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use super::apply::{Done, write};
+use super::apply::{Account, Done, write};
 use super::protocol::NodeSpec;
 use super::state::Unit;
 use super::units;
@@ -16,6 +16,15 @@ use crate::base::walk::Walk;
 
 fn system_units(node: &NodeSpec) -> impl Iterator<Item = Unit> {
     node.system_units().map(|name| Unit { name: name.to_owned(), of_user: false })
+}
+
+/// The account that an administrator's drop-in has given the server's unit.
+pub(super) fn of_unit(node: &NodeSpec) -> Option<Account> {
+    system_units(node).find_map(|unit| {
+        let name = units::ask(&unit, "property", "User");
+        let user = name.parse().map_or_else(|_| uzers::get_user_by_name(&name), uzers::get_user_by_uid)?;
+        Some(Account { uid: user.uid(), gid: user.primary_group_id() })
+    })
 }
 
 /// The file with the earlier values of `service.user`, from the deploy that changes it until the next start.

@@ -185,7 +185,7 @@ pub(super) fn settle(node: &NodeSpec) -> Done<()> {
     let zoo_cfg = at(&node.zoo_cfg(), "reading", read_config(node.zoo_cfg()))?;
     let lines = Properties::parse("zoo.cfg", &zoo_cfg).map_err(|why| why.to_string())?;
     let (values, named) = (read(node)?, named_values(&lines));
-    let owner = account_of(node).map_err(|finding| finding.to_string())?;
+    let owner = account_of(node).map_err(|finding| finding.to_string())?.or_else(|| accounts::of_unit(node));
     if named.contains(SESSION_KEY) {
         give(&path(&node.dir, SESSION_KEY), owner)?;
     }

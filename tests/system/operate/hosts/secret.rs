@@ -70,7 +70,7 @@ fn as_another_user_of_a_host(world: &SshHosts) {
 
 fn on_the_operators_machine(world: &SshHosts) {
     world.zkctl("backup --to backups").expect(0);
-    let shown = ["render zk1", "deploy --dry-run -o json", "status -o json", "audit"];
+    let shown = ["render", "deploy --dry-run -o json", "status -o json", "audit"];
     let log = Log::of(|| world.zkctl("logs -n 1000").both()).wait_for("leading epoch");
     let shown = shown.map(|line| world.zkctl(line).expect(0).both()).concat() + &log;
     for value in world.on("zk1", VALUES).lines() {
