@@ -46,7 +46,7 @@ lacks_acl() (
   listing=$(ls -ld "$1") || exit
   case $listing in ??????????+*) exit 1 ;; esac
   if acl=$(getfacl -ps "$1" 2>/dev/null); then [ -z "$acl" ]; exit; fi
-  [ ! -d /proc/self ] || ls --version 2>/dev/null | grep -q coreutils
+  case $(ls --version 2>/dev/null) in *coreutils*) ;; *) [ ! -d /proc/self ] ;; esac
 )
 # Whether group $1 has only members whom the function $3 accepts, and the file $2 has no ACL.
 is_private_group() (
