@@ -91,11 +91,7 @@ mod tests {
 
     #[test]
     fn root_runs_a_line_only_if_each_of_its_programs_is_known_to_be_protected() {
-        const FILES: &str = r#"
-            set -e; cd "$1"; chmod 755 .; mkdir -m 755 closed sourcing; mkdir -m 777 open
-            for file in closed/run open/run open/timeout sourcing/zkServer.sh; do install -m 755 /dev/null $file; done
-            install -m 666 /dev/null sourcing/zkEnv.sh
-        "#;
+        const FILES: &str = include_str!("service_command_files.sh");
         let place = crate::base::scratch::dir("service-command");
         let here = place.display().to_string();
         run_here(&transport::Command::script(FILES, [&here])).into_text().unwrap();
