@@ -473,6 +473,7 @@ mod tests {
             lines,
             [
                 "JAVA_HOME='/opt/java'",
+                "JMXLOCALONLY=true",
                 r"ZOO_LOG_DIR='/l/it'\''s'",
                 "SERVER_JVMFLAGS=\"-Xmx4000m $SERVER_JVMFLAGS\""
             ]
