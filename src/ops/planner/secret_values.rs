@@ -23,6 +23,19 @@ fn fingerprint<'a>(view: &'a NodeView, name: &str) -> Option<&'a str> {
     secret_facts(view)?.fingerprints.get(name).map(String::as_str)
 }
 
+fn vanished(view: &NodeView) -> Finding {
+    let what = format!(
+        "its files in {} are missing, and no other node has the ensemble's secret. A new secret would end all sessions",
+        view.node.paths.dir
+    );
+    let fix = advice!(
+        "mount the disk, or correct `paths` if you have moved the directory. If the files are permanently lost, run `{}`, which \
+         keeps the data, and deploy again",
+        zkctl!("destroy")
+    );
+    Finding::error(what, fix).on(&view.node.name)
+}
+
 impl Rollout {
     /// The names of the values that a node needs at its next stage.
     pub(crate) fn needed(&self, view: &NodeView) -> BTreeSet<String> {
@@ -77,6 +90,11 @@ impl Rollout {
                 Finding::error(what, "bring all hosts back, or name the lost ones with --gone").into()
             );
         }
+        // Without data there are no sessions, and a founding has its own rule for such a node.
+        let may_have_it = |view: &&NodeView| view.has_vanished_files() && view.has_data();
+        if let Some(view) = views.iter().find(may_have_it).filter(|_| self.deployed.is_empty()) {
+            return Err(vanished(view).into());
+        }
         let Some(user) = users.iter().find(|view| is_in_use && view.is_running()) else {
             return Ok(Source::Draw);
         };
@@ -98,6 +116,7 @@ impl Rollout {
         let names = BTreeSet::from_iter(listed().flat_map(|view| self.needed(view)));
         let mut findings =
             Vec::from_iter(names.iter().filter_map(|name| Some(*self.source(name, views).err()?)));
+        findings.dedup();
         let begins_without_keys =
             |view: &&NodeView| !view.node.engine.profile().reads_zkctl_settings && !view.runs_apache();
         if let Some(view) =

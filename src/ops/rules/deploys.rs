@@ -101,11 +101,9 @@ pub(super) fn missing_disks(situation: &Situation<'_>) -> Vec<Finding> {
     situation.listed().filter(|_| founds).filter_map(missing_disk).collect()
 }
 
-/// Detects an unmounted disk: the unit, which is on the root disk, exists, but the node's files do not.
 fn missing_disk(view: &NodeView) -> Option<Finding> {
-    let facts = view.facts.as_ref().ok()?;
-    let (dir, has_unit) = (&view.node.paths.dir, facts.unit.is_some());
-    (has_unit && facts.zoo_cfg.is_none() && !facts.retired).then(|| {
+    let dir = &view.node.paths.dir;
+    view.has_vanished_files().then(|| {
         let what = format!(
             "it was deployed before, but its files in {dir} are missing: the disk may not be mounted"
         );

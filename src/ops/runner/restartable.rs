@@ -12,12 +12,12 @@ use crate::base::failure::exit;
 use crate::base::finding::{Finding, Severity, Verdict};
 use crate::base::support::keyed_lines;
 use crate::engine::Installation;
-use crate::hosts::agent::secret;
 use crate::hosts::facts::{NodeView, named_files};
 use crate::hosts::transport::{Command, Output};
 use crate::identity::attributes::other_id;
 use crate::inventory::{Node, StartMethod};
 use crate::planner::fitness::lacks_java;
+use crate::planner::secret::{INCOMPLETE, has_incomplete_copy};
 use crate::planner::{Plan, Step};
 use crate::runner::job::Job;
 use zkctl_proto::config::{Draft, DynamicFile, MyId, Problem};
@@ -79,6 +79,9 @@ impl Stopped<'_> {
         {
             return Some(other);
         }
+        if has_incomplete_copy(self.view) {
+            return Some(Finding::error(INCOMPLETE, redeploy()));
+        }
         if facts.lacks_user() {
             return missing("the user of its service".into());
         }
@@ -128,8 +131,7 @@ impl Stopped<'_> {
         };
         let paths = &self.view.node.paths;
         let is_named = |path: &String| facts.zoo_cfg.as_ref().is_some_and(|text| text.contains(path));
-        let session_key = secret::path(&paths.dir, secret::SESSION_KEY);
-        let files = [paths.certificate(), paths.authority(), session_key].into_iter().filter(is_named);
+        let files = [paths.certificate(), paths.authority()].into_iter().filter(is_named);
         let logs = (!self.view.node.is_foreign()).then_some(&paths.logs);
         let directories = [&paths.data, &paths.txlog].into_iter().chain(logs);
         let directories = directories.map(|path| ["directory".into(), path.clone()]);

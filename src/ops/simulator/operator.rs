@@ -77,6 +77,10 @@ impl World {
                 tried.clear();
                 continue;
             }
+            // With all disks mounted, the files were moved. The operator knows that, and does not follow the advice for lost ones.
+            if ran.said.contains("correct `paths` if you have moved the directory") {
+                return Ok(Ending::Choice(first_error(&ran)));
+            }
             if !ran.steps.is_empty() && self.fingerprint() != before {
                 tried.retain(|earlier| *earlier == line);
                 // The failure says to run the command again.

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use super::commands::Line;
 use super::edits::Edit;
 use super::events::Event;
-use super::moves::Move::{Deploys, Edits, Happens, Runs};
-use super::moves::{MOVE, NEW_BASE, REPLACE, Start, set};
+use super::moves::Move::{Deploys, Edits, FreshClone, Happens, Runs};
+use super::moves::{MOVE, NEW_BASE, NEW_TXLOG, REPLACE, Start, set};
 use super::network::CLUSTER;
 use super::samples::after;
 use super::secret::Credentials;
@@ -151,6 +151,22 @@ fn values_that_differ_are_refused_and_a_missing_one_is_copied() {
 
     (1..=3).for_each(|id| drop(world.network.host(id).take_below(&file(id))));
     assert!(world.expect("deploy", 8).contains("no other host has a copy, but servers still use that value"));
+}
+
+#[test]
+fn no_value_is_drawn_while_the_nodes_directories_may_only_have_moved() {
+    let moved = Happens(Event::MoveFiles("/data/server", "/srv/zk"));
+    let mut world = after(Start::Healthy, &[moved]);
+    assert!(world.expect("deploy", 8).contains("A new secret would end all sessions"));
+    world.expect("destroy", 0);
+    world.expect("deploy", 0);
+    assert!(world.is_protected());
+    after(Start::HalfMoved, &[moved, FreshClone]).finish().unwrap();
+}
+
+#[test]
+fn a_new_server_does_not_start_without_the_password_that_an_unreachable_one_requires() {
+    after(Start::HalfReplaced, &[Happens(Event::BlockSsh(1)), Edits(NEW_TXLOG), Runs("remove zk2")]);
 }
 
 #[test]

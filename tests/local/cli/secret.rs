@@ -136,7 +136,9 @@ fn the_password_changes_under_load_after_a_loss_and_a_removed_node_keeps_nothing
 
     fs::remove_file(file(&project, "zk2", "session.key")).unwrap();
     assert!(project.expect("check", 0).contains("its copy of the ensemble's secret is incomplete"));
-    assert!(project.expect("restart zk2 --yes", 8).contains("session.key"));
+    assert!(
+        project.expect("restart zk2 --yes", 8).contains("its copy of the ensemble's secret is incomplete")
+    );
     project.expect("deploy --yes", 0);
 
     project.expect("remove zk4 --yes", 0);

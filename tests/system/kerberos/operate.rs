@@ -101,7 +101,10 @@ fn kerberos_is_enabled_and_disabled_in_a_running_ensemble() {
 
     deploy("");
     assert!(
-        !zoo_cfg().contains("authProvider") && !project.node("zk1").join("conf/zkctl-jaas.conf").exists(),
+        ["authProvider", "kerberos.", "krb5", "zkctl.jaas.", "RequireClient"]
+            .iter()
+            .all(|part| !zoo_cfg().contains(part))
+            && !project.node("zk1").join("conf/zkctl-jaas.conf").exists(),
         "{}",
         zoo_cfg()
     );

@@ -6,7 +6,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use super::apply::{Account, Done, write};
+use super::apply::{Account, Done, account_of, write};
 use super::protocol::NodeSpec;
 use super::state::Unit;
 use super::units;
@@ -18,9 +18,14 @@ fn system_units(node: &NodeSpec) -> impl Iterator<Item = Unit> {
     node.system_units().map(|name| Unit { name: name.to_owned(), of_user: false })
 }
 
-/// The account that an administrator's drop-in has given the server's unit.
-pub(super) fn of_unit(node: &NodeSpec) -> Option<Account> {
-    system_units(node).find_map(|unit| {
+/// The account that must be able to read the node's keys: `service.user`, or else the user that an administrator's drop-in has given
+/// its unit.
+pub(super) fn reader(node: &NodeSpec) -> Done<Option<Account>> {
+    Ok(account_of(node).map_err(|finding| finding.to_string())?.or_else(|| of_unit(node)))
+}
+
+fn of_unit(node: &NodeSpec) -> Option<Account> {
+    system_units(node).filter(|_| node.systemd != Some(false)).find_map(|unit| {
         let name = units::ask(&unit, "property", "User");
         let user = name.parse().map_or_else(|_| uzers::get_user_by_name(&name), uzers::get_user_by_uid)?;
         Some(Account { uid: user.uid(), gid: user.primary_group_id() })

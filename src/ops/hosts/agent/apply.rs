@@ -69,6 +69,7 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
         write(&path, why, 0o640, owner)?;
         changed.push(format!("wrote {path}, since the data there is out of date: another server has used this id in the meantime"));
     }
+    let reader = accounts::reader(node)?;
     changed.extend(secret::store(node, &wanted.secret)?);
     for spec in &wanted.files {
         if let Some(database) = spec.path.strip_suffix(&format!("/{OWNER}")) {
@@ -76,13 +77,13 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
         }
         if node.zoo_cfg.is_some() && Path::new(&spec.path).exists() && !spec.path.starts_with(&node.dir) {
             if !node.is_foreign() && spec.mode & 0o007 == 0 {
-                hide(&spec.path, owner)?;
+                hide(&spec.path, reader)?;
             }
             changed.extend(replace(spec, node)?.then(|| format!("wrote {}", spec.path)));
             continue;
         }
         // The server reads secret files through its group.
-        let reader = owner.filter(|_| spec.mode & 0o007 == 0).map(|account| Account { uid: 0, ..account });
+        let reader = reader.filter(|_| spec.mode & 0o007 == 0).map(|account| Account { uid: 0, ..account });
         let owner = owner.filter(|_| Path::new(&spec.path).starts_with(&node.data)).or(reader);
         if write(&spec.path, &spec.content, spec.mode, owner)? {
             changed.push(format!("wrote {}", spec.path));
@@ -96,7 +97,7 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
     }
     // `service.user` may have changed since the key was written.
     let key = node.certificate();
-    if let Some(account) = owner.filter(|_| Path::new(&key).exists()) {
+    if let Some(account) = reader.filter(|_| Path::new(&key).exists()) {
         give_to_group(&key, account)?;
     }
     secret::settle(node)?;

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::apply::{Account, Done, account_of, at, remove, write};
+use super::apply::{Account, Done, at, remove, write};
 use super::protocol::NodeSpec;
 use super::{accounts, read_config, sha256};
 use crate::base::pinned;
@@ -185,7 +185,7 @@ pub(super) fn settle(node: &NodeSpec) -> Done<()> {
     let zoo_cfg = at(&node.zoo_cfg(), "reading", read_config(node.zoo_cfg()))?;
     let lines = Properties::parse("zoo.cfg", &zoo_cfg).map_err(|why| why.to_string())?;
     let (values, named) = (read(node)?, named_values(&lines));
-    let owner = account_of(node).map_err(|finding| finding.to_string())?.or_else(|| accounts::of_unit(node));
+    let owner = accounts::reader(node)?;
     if named.contains(SESSION_KEY) {
         give(&path(&node.dir, SESSION_KEY), owner)?;
     }

@@ -295,6 +295,13 @@ impl NodeView {
             && self.last_engine().is_some_and(|engine| engine.profile().may_be_foreign)
     }
 
+    /// Whether the node's disk is not mounted, or its directory was moved: its unit, which is on the root disk, exists without its files.
+    pub(crate) fn has_vanished_files(&self) -> bool {
+        self.facts
+            .as_ref()
+            .is_ok_and(|facts| facts.unit.is_some() && facts.zoo_cfg.is_none() && !facts.retired)
+    }
+
     /// How the unit of the Apache ZooKeeper that zkctl's server has replaced is still in use.
     pub(crate) fn old_unit_problem(&self) -> Option<Finding> {
         let how = match self.facts.as_ref().ok()?.old_unit? {

@@ -31,13 +31,19 @@ fn at_the_peers_ports(world: &SshHosts) {
     drop(observer);
 
     // In the place of a voter that is down.
+    // zk1 restarts, so that no limit on repeated warnings hides the refusal.
+    world.zkctl("restart zk1 --yes").expect(0);
     world.zkctl("stop zk3 --yes").expect(0);
     let lines =
         format!("tickTime=2000\ninitLimit=10\nsyncLimit=5\n{}", members.replace(HOSTS[2].1, OWN_ADDRESS));
     let mut impostor = Server::new(fresh_dir("impostor"), 2181, &lines);
     impostor.identify(3);
     impostor.start();
-    impostor.log().wait_for_line(&["server 1 (192.168.10.126:2183) does not answer", "server 2"]);
+    let log = Log::of(|| world.zkctl("logs zk1 -n 1000").both());
+    log.wait_until("zk1 refuses it", |text| {
+        text.rsplit_once("configuration: ")
+            .is_some_and(|(_, since)| since.contains("it does not authenticate"))
+    });
     assert_eq!(impostor.mode(), None);
     drop(impostor);
     world.zkctl("start zk3").expect(0);
@@ -53,6 +59,8 @@ fn at_all_other_ports(world: &SshHosts) {
 }
 
 fn as_another_user_of_a_host(world: &SshHosts) {
+    let server = super::json(&world.on("zk1", "cat /data/server/zk1/run/server.json"))["pid"].take();
+    assert_eq!(world.on("zk1", &format!("stat -c %U /proc/{server}")).trim(), "zookeeper");
     let owners = world.on("zk1", "cd /data/server/zk1/conf/zkctl-secret && stat -c '%n %U %a' *");
     assert_eq!(owners.trim(), "jaas.conf zookeeper 600\npassword.0 root 600\nsession.key zookeeper 600");
     let as_nobody = |command: &str| {
@@ -61,6 +69,7 @@ fn as_another_user_of_a_host(world: &SshHosts) {
             &format!("setpriv --reuid=65534 --regid=65534 --clear-groups {command} 2>/dev/null || true"),
         )
     };
+    assert_eq!(as_nobody("ls /data/server/zk1/conf/zoo.cfg").trim(), "/data/server/zk1/conf/zoo.cfg");
     assert_eq!(as_nobody("find /data/server -writable ! -type l"), "");
     assert_eq!(as_nobody("grep -rl /protected /data/server/zk1/data /data/server/zk1/txlog"), "");
     for value in world.on("zk1", VALUES).lines() {

@@ -385,14 +385,15 @@ const VARIANTS: &[Variant] = &[
         ..PLAIN
     },
     Variant {
-        name: "host keys: a jump host is asked about, and so is the host behind it",
-        hosts: 2,
-        ssh: "jump: deploy@192.168.10.127",
+        name: "host keys: a jump host is asked about once, and so is each host behind it",
+        hosts: 3,
+        ssh: "jump: deploy@192.168.10.128",
+        inventory: SECOND,
         steps: &[
             ASKS,
             Run("zkctl exec -- true", 4, &["is not known, and zkctl asks"]),
             Typed("zkctl exec -- true", &[(KEY_PROMPT, "no")], 4, &["is not known;"]),
-            Typed("zkctl exec -- id -un", &[(KEY_PROMPT, "yes"); 2], 0, &["zk1: deploy"]),
+            Typed("zkctl exec -- id -un", &[(KEY_PROMPT, "yes"); 3], 0, &["zk1: deploy", "zk2: deploy"]),
         ],
         ..PLAIN
     },

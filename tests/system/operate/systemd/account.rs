@@ -9,6 +9,11 @@ fn user_of(world: &SystemdHosts, name: &str) -> String {
     world.on(name, &format!("ps -o user:20= -p {}", main_pid(world, name))).trim().to_owned()
 }
 
+fn add_to_inventory(world: &SystemdHosts, line: &str) {
+    let mut command = world.operator_command(&["sh", "-c", r#"echo "$0" >>inventories/prod.yaml"#, line]);
+    Finished::of(&mut command, line).expect(0);
+}
+
 /// Runs a command of the release in `ZKCTL_BEFORE`.
 fn earlier(world: &SystemdHosts, line: &str) -> Finished {
     let binary = std::env::var("ZKCTL_BEFORE").expect("ZKCTL_BEFORE names an earlier release");
@@ -37,6 +42,11 @@ fn the_servers_of_an_earlier_release_move_to_the_account_and_roll_back_with_it()
         assert_ne!(earlier(&world, line).code, 0);
     }
     world.zkctl("rollback --yes").expect(0).says("healthy");
+    assert_eq!(users(), ["zookeeper"; 3]);
+    add_to_inventory(&world, "service: { user: zookeeper }");
+    for line in ["stop zk1 --yes", "start", "restart --yes"] {
+        earlier(&world, line).expect(0);
+    }
     assert_eq!(users(), ["zookeeper"; 3]);
     let writes = load.stop();
     assert!(writes.acknowledged > 0 && writes.lost == 0, "{writes:?}");
@@ -85,6 +95,8 @@ fn a_server_of_an_earlier_release_keeps_the_user_of_its_drop_in() {
     world.zkctl("start").expect(0);
     world.zkctl("deploy --yes").expect(0).says("healthy");
     assert_eq!(user_of(&world, "zk1"), "daemon");
+    add_to_inventory(&world, "tls: auto");
+    world.zkctl("deploy --yes").expect(0).says("healthy");
 }
 
 #[test]

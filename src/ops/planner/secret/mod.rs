@@ -3,6 +3,8 @@
 //! Each node has a `Stage`, which is a fact in its zoo.cfg. `Rollout::next` says which stage a node gets at its next restart. It always
 //! fits the stages of all other nodes, so a run may end after any restart. `secret_values` says where the values come from.
 
+mod messages;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
@@ -11,8 +13,6 @@ use super::connections::{Adoption, TLS, has_read};
 use super::goal::Goal;
 use super::new_defaults::may_adopt_defaults;
 use super::secret_stage::{Stage, deployed_zoo_cfg, forbids_passwords};
-use crate::base::advice::{advice, zkctl};
-use crate::base::finding::Finding;
 use crate::hosts::agent::secret::{self, SESSION_KEY, SecretFacts};
 use crate::hosts::agent::server_release::precedes;
 use crate::hosts::facts::{NodeView, Service};
@@ -25,9 +25,6 @@ use zkctl_proto::ids::Sid;
 
 /// Servers of earlier releases get no secret until they are upgraded.
 const FIRST_RELEASE: &str = "0.6.0";
-
-/// A host whose clock is further behind may start its server for the last time before `keyFrom`.
-const SKEW_MS: i64 = 2000;
 
 /// A node that has a stage.
 #[derive(Clone)]
@@ -82,10 +79,10 @@ pub(super) fn settings(view: &NodeView) -> Option<Properties> {
     is_own.then(|| Properties::parse("zoo.cfg", zoo_cfg).unwrap_or_default())
 }
 
-const INCOMPLETE: &str = "its copy of the ensemble's secret is incomplete";
+pub(crate) const INCOMPLETE: &str = "its copy of the ensemble's secret is incomplete";
 
 /// Whether a node is known to lack a value that its zoo.cfg names.
-fn has_incomplete_copy(view: &NodeView) -> bool {
+pub(crate) fn has_incomplete_copy(view: &NodeView) -> bool {
     secret_facts(view).zip(settings(view)).is_some_and(|(facts, lines)| {
         secret::named_values(&lines).iter().any(|name| !facts.fingerprints.contains_key(name))
     })
@@ -203,11 +200,10 @@ impl Rollout {
         });
     }
 
-    /// The stage of an ensemble of which no node is deployed.
+    /// The stage of an ensemble of which no node is known to be deployed. `source` draws no value while a host may have it.
     fn first_stage(&self) -> Stage {
-        let reached = |goal: Option<Adoption>| goal.filter(|_| !self.is_unknown).unwrap_or_default();
-        let stage =
-            Stage { password: reached(self.password_goal), key: reached(self.key_goal), ..Stage::default() };
+        let [password, key] = [self.password_goal, self.key_goal].map(Option::unwrap_or_default);
+        let stage = Stage { password, key, ..Stage::default() };
         match stage.password {
             Adoption::Off => stage,
             _ => Stage { used: self.newest, accepted: [self.newest].into(), ..stage },
@@ -350,104 +346,5 @@ impl Rollout {
 
     fn is_unfinished(&self) -> bool {
         self.deployed.iter().any(|(sid, it)| self.nodes.contains_key(sid) && self.is_short(&it.stage, *sid))
-    }
-
-    /// The rollout with the goals of a plain `deploy` on a healthy ensemble.
-    fn if_healthy(&self, goal: &Goal, views: &[NodeView]) -> Rollout {
-        let mut healthy = self.clone();
-        healthy.choose_goals(goal, views, true);
-        healthy
-    }
-
-    /// What the run has to leave undone.
-    pub(super) fn later(&self, goal: &Goal, views: &[NodeView]) -> Option<String> {
-        let is_interrupted = goal.request.adopts_defaults
-            && !may_adopt_defaults(goal, views)
-            && self.if_healthy(goal, views).is_unfinished();
-        (is_interrupted || (self.is_unknown && self.is_unfinished())).then(|| {
-            "the next stage of the ensemble's secret, once all hosts answer and all servers serve".into()
-        })
-    }
-
-    fn admits_lost_host(&self) -> bool {
-        self.any(|it| it.accepted.iter().any(|number| *number != self.newest))
-    }
-
-    /// What only a plain `deploy` mends, and what should not wait for the next change of the inventory.
-    pub(crate) fn warnings(&self, goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
-        let warning = |what: &str| Finding::warning(what, advice!("run `{}`", zkctl!("deploy")));
-        let incomplete = views.iter().filter(|view| view.in_inventory && has_incomplete_copy(view));
-        let incomplete = incomplete.map(|view| warning(INCOMPLETE).on(&view.node.name));
-        let healthy = self.if_healthy(goal, views);
-        let pending = match self.admits_lost_host() {
-            true => Some("a host that was declared lost has a password that the servers still accept"),
-            false => (healthy
-                .any(|it| Some(it.password) < healthy.password_goal || Some(it.key) < healthy.key_goal))
-            .then_some("the servers do not require the ensemble's secret yet"),
-        };
-        incomplete.chain(pending.map(warning)).collect()
-    }
-
-    /// Explains the restarts that the inventory's changes do not.
-    pub(super) fn notes(&self, goal: &Goal, views: &[NodeView]) -> Vec<String> {
-        let mut notes = Vec::new();
-        if self.has_secret_key && goal.ensemble.nodes.iter().any(has_key) {
-            notes.push(format!(
-                "the inventory's session key is not used: the hosts have their own, and another key would end all sessions. \
-                 Remove `{KEY}` and `{KEY_FILE}` from the inventory"
-            ));
-        }
-        if self.is_unknown || !self.is_unfinished() {
-            return notes;
-        }
-        let is_below =
-            |goal: Option<Adoption>, of: fn(&Stage) -> Adoption| self.any(|it| Some(of(it)) < goal);
-        let is_above = |goal: Option<Adoption>, of: fn(&Stage) -> Adoption| {
-            goal.is_some_and(|goal| self.any(|it| of(it) > goal))
-        };
-        let rotates = self.password_goal == Some(Adoption::Required) && self.admits_lost_host();
-        let gets_key = is_below(self.key_goal.filter(|goal| *goal >= Adoption::Used), |it| it.key);
-        let changes = [
-            (
-                is_below(self.password_goal, |it| it.password),
-                "the servers begin to require a password of each other",
-            ),
-            (rotates, "the servers' password changes, because a host was declared lost"),
-            (is_above(self.password_goal, |it| it.password), "the servers stop using zkctl's password"),
-            (gets_key, "new sessions get passwords that need a secret key"),
-            (
-                is_above(self.key_goal, |it| it.key),
-                "servers accept the session passwords of Apache ZooKeeper again",
-            ),
-        ];
-        let changes =
-            Vec::from_iter(changes.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text));
-        if !changes.is_empty() {
-            notes.push(format!(
-                "{}. That takes up to three restarts of each server, so that any two servers can always connect and no session \
-                 expires; the zoo.cfg changes shown are for the first restart only (docs/operating/authentication.md, \"The \
-                 ensemble's secret\")",
-                changes.join(", and ")
-            ));
-        }
-        let clocks = || views.iter().filter_map(|view| Some((secret_facts(view)?.now_ms, &view.node.name)));
-        if let Some(((slowest, name), (fastest, _))) = clocks().min().zip(clocks().max())
-            && gets_key
-            && fastest - slowest > SKEW_MS
-        {
-            notes.push(format!(
-                "the hosts' clocks differ, so {name} may need one more restart before it issues such passwords; a later deploy \
-                 makes that restart"
-            ));
-        }
-        notes
-    }
-
-    /// Whether all deployed servers, or those of a first deploy, require the password and the key.
-    pub(crate) fn protections(&self) -> [bool; 2] {
-        let all = |of: fn(&Stage) -> Adoption| {
-            of(&self.typical) == Adoption::Required && !self.any(|it| of(it) < Adoption::Required)
-        };
-        [all(|it| it.password), all(|it| it.key)]
     }
 }
