@@ -56,6 +56,8 @@ pub(crate) struct Stream {
     pub(crate) unused: bool,
     /// The server has closed this connection. It ends when all bytes are sent and the peer has closed it as well.
     pub(crate) closing: bool,
+    /// This side is shut down.
+    pub(crate) is_shut_down: bool,
     /// The peer has closed its side. No further event reports this, so the socket must be read to its end.
     pub(crate) ended: bool,
     /// The socket is not read until all unsent bytes are sent.
@@ -87,6 +89,7 @@ impl Stream {
             full_socket_bytes: 0,
             unused: true,
             closing: false,
+            is_shut_down: false,
             ended: false,
             held: false,
             queued: false,
@@ -142,6 +145,7 @@ impl Stream {
             self.write(usize::MAX);
         }
         let _ = self.tcp.shutdown(Shutdown::Write);
+        self.is_shut_down = true;
     }
 
     /// As `Outbox::write`, unless the socket is known to take nothing.

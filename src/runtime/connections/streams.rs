@@ -494,7 +494,8 @@ impl<W: Copy> Streams<W> {
     /// Ends a connection after its last answer. Closing it now could cause a reset that destroys the answer, if the peer
     /// has sent more. So this side is shut down, and the peer has to close.
     fn finish(&mut self, token: usize) {
-        if let Some((_, stream)) = self.all.get_mut(&token) {
+        // Each shutdown makes the socket report an event, which would lead here again.
+        if let Some((_, stream)) = self.all.get_mut(&token).filter(|(_, stream)| !stream.is_shut_down) {
             stream.end();
             stream.closing = true;
             self.ends.insert((Instant::now() + CLOSE_TIMEOUT, token));
@@ -665,6 +666,51 @@ mod tests {
         assert_eq!(got.len(), ANSWER);
         read(&mut streams);
         assert!(streams.get(token).is_none());
+    }
+
+    /// Serves the streams as the loops do, and counts the turns until one would sleep.
+    fn turns_until_idle(streams: &mut Streams<usize>) -> usize {
+        let mut events = Events::with_capacity(8);
+        let has_work = |_: &usize| {
+            streams.poll(&mut events, Some(Duration::ZERO)).unwrap();
+            for event in &events {
+                if event.is_writable() {
+                    streams.on_writable(event.token().0);
+                }
+                streams.on_readable(event);
+            }
+            let is_busy = !events.is_empty() || streams.ready() > 0 || !streams.unfinished.is_empty();
+            while let Some(token) = streams.next_ready().or_else(|| streams.next_for_long()) {
+                if let ReadResult::End(_) = streams.read(token, &mut 0, &mut [0; 64]) {
+                    streams.on_end(token);
+                }
+            }
+            streams.write_events();
+            is_busy
+        };
+        (0..1000).take_while(has_work).count()
+    }
+
+    #[test]
+    fn a_connection_that_waits_takes_no_turns() {
+        // The length of an answer, and whether the server and the client have closed their sides.
+        for answer in [0, 4, 16 << 20] {
+            for (server_closes, client_closes) in [(false, false), (true, false), (false, true), (true, true)]
+            {
+                let (mut streams, tokens, others) = streams(1);
+                io::Write::write_all(&mut &others[0], b"ruok").unwrap();
+                turns_until_idle(&mut streams);
+                streams.send(tokens[0], vec![7; answer], 0, false);
+                if server_closes {
+                    streams.close(tokens[0]);
+                }
+                if client_closes {
+                    others[0].shutdown(std::net::Shutdown::Write).unwrap();
+                }
+                let turns = turns_until_idle(&mut streams);
+                assert!(turns < 100, "{turns} turns with {:?}", (answer, server_closes, client_closes));
+            }
+        }
     }
 
     /// Otherwise an I/O thread with many orders at once would keep all their events in memory.
