@@ -237,29 +237,29 @@ impl Reading<'_, WatchTable> {
 
     fn get_ephemerals(&mut self, request: &ReadJob<'_>, out: &mut Vec<u8>) -> Answered {
         let prefix = request::decode_path_or_null(request.body).map_err(marshalling_error)?.unwrap_or("");
-        let all = matches!(prefix.trim(), "" | "/");
-        let (tree, is_asked) = (self.tree, |path: &String| all || path.starts_with(prefix));
+        let (tree, prefix) = (self.tree, if matches!(prefix.trim(), "" | "/") { "" } else { prefix });
+        let owned = tree.ephemeral_count_of(request.session);
         // Whole paths can take far more memory than their znodes, so they are measured first. A buffer that grew as they are
         // written would take up to twice their length.
         let (mut count, mut len) = (0, 0);
-        for path in tree.ephemerals(request.session).inspect(|_| self.visited += 1).filter(is_asked) {
-            (count, len) = (count + 1, len + path.len() + 4);
-            if len > i32::MAX as usize {
-                self.discarded += len;
-                return Err(self.refuse_length(len));
-            }
+        tree.visit_ephemerals(request.session, prefix, |path| {
+            (count, len) = (count + 1, len + path.len() + 4)
+        });
+        self.visited += owned;
+        if len > i32::MAX as usize {
+            self.discarded += len;
+            return Err(self.refuse_length(len));
         }
         jute::put_vec_len(out, count);
         if len > self.room(out) {
-            let asked = tree.ephemeral_znodes(request.session).filter(|(path, _)| is_asked(path));
+            let asked = tree.ephemeral_znodes(request.session).filter(|(path, _)| path.starts_with(prefix));
             self.discarded += len;
             return self.leave_gap(|| Gap::of_paths(out.len(), asked));
         }
-        out.reserve(len);
-        for path in
-            tree.ephemerals(request.session).inspect(|_| self.visited += 1).filter(is_asked).take(count)
-        {
-            jute::put_string(out, &path);
+        if count > 0 {
+            out.reserve(len);
+            tree.visit_ephemerals(request.session, prefix, |path| jute::put_buffer(out, path));
+            self.visited += owned;
         }
         Ok(())
     }

@@ -127,6 +127,7 @@ impl Tree {
                 Err(err) => outcome.err = err,
             },
         }
+        self.arena.order_children(Some(header.zxid.wire()));
         self.last_zxid = self.last_zxid.max(header.zxid);
         if let Some(digest) = digest
             && digest.version == DIGEST_VERSION

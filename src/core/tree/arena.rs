@@ -9,6 +9,8 @@ use super::index::{PathHasher, PathIndex};
 use super::large::{LargeZnodes, listed_len};
 use super::payloads::{Payload, Payloads};
 use super::pool::Pool;
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
 use zkctl_proto::format::snapshot::StoredStat;
 
 pub(super) const NIL: u32 = u32::MAX;
@@ -183,6 +185,8 @@ pub(super) struct Arena {
     pub(super) hasher: PathHasher,
     /// What `find_parent` found last: siblings are often created one after the other.
     last_parent: (Vec<u8>, u32),
+    /// The znodes that have got a child out of order since `order_children`.
+    unordered: Vec<u32>,
 }
 
 impl Arena {
@@ -196,6 +200,7 @@ impl Arena {
             index: PathIndex::new(),
             hasher: PathHasher::new(seed),
             last_parent: (Vec::new(), ROOT),
+            unordered: Vec::new(),
         };
         let payload = arena.payloads.add(b"", b"");
         let root = Slot { parent: NIL, next: NIL, prev: NIL, content_crc: 0, payload, czxid: 0, packed: 0 };
@@ -351,6 +356,9 @@ impl Arena {
         if next != NIL {
             self.slots[index].next = next;
             self.slots[index].prev = std::mem::replace(&mut self.slots[next].prev, index);
+            if self.unordered.last() != Some(&parent) && self.compare_siblings(index, next).is_gt() {
+                self.unordered.push(parent);
+            }
         }
         self.change_deeper_counts(parent, 1);
         self.index.insert(new.hash, index);
@@ -360,6 +368,45 @@ impl Arena {
             self.large.add_list(parent, self.listed_bytes(parent) as u64);
         }
         index
+    }
+
+    /// Children are listed by descending czxid, and then by descending name. That follows from the tree alone, so all servers agree,
+    /// and a new child is nearly always the first.
+    #[inline]
+    fn compare_siblings(&self, a: u32, b: u32) -> Ordering {
+        let by_name = || self.node(b).name().cmp(self.node(a).name());
+        self.slots[b].czxid.cmp(&self.slots[a].czxid).then_with(by_name)
+    }
+
+    /// Puts the children that were inserted out of order in their places: all of them, or only the first ones, which have this czxid.
+    #[inline]
+    pub(super) fn order_children(&mut self, czxid: Option<i64>) {
+        if self.unordered.is_empty() {
+            return;
+        }
+        for parent in BTreeSet::from_iter(std::mem::take(&mut self.unordered)) {
+            if self.is_live(parent) {
+                self.order_children_of(parent, czxid);
+            }
+        }
+    }
+
+    fn order_children_of(&mut self, parent: u32, only_czxid: Option<i64>) {
+        let all = self.children(parent).map(|child| (self.slots[child].czxid, child));
+        let mut children =
+            Vec::from_iter(all.take_while(|(czxid, _)| only_czxid.is_none_or(|only| only == *czxid)));
+        let (Some(&(_, first)), Some(&(_, last))) = (children.first(), children.last()) else { return };
+        let (deeper_count, mut next) = (self.slots[first].prev, self.slots[last].next);
+        // The last one first. Unequal czxids are compared without a look at the slots.
+        children.sort_unstable_by(|a, b| a.0.cmp(&b.0).then_with(|| self.compare_siblings(b.1, a.1)));
+        for (_, child) in children {
+            (self.slots[child].prev, self.slots[child].next) = (deeper_count, next);
+            if next != NIL {
+                self.slots[next].prev = child;
+            }
+            next = child;
+        }
+        self.details_mut(parent).first_child = next;
     }
 
     /// `hash` is that of the znode's path.
@@ -448,7 +495,7 @@ impl Arena {
         }
     }
 
-    /// Slots of a znode's children, the last created first.
+    /// Slots of a znode's children, in the order of `compare_siblings`.
     pub(super) fn children(&self, index: u32) -> impl Iterator<Item = u32> {
         let first = self.node(index).details().first_child;
         std::iter::successors((first != NIL).then_some(first), |&at| {

@@ -234,9 +234,78 @@ impl Loader {
             return Err(LoadError::Unfinished);
         }
         self.tree.acls.purge();
-        self.tree.add_system_znodes();
+        self.tree.complete();
         self.tree.begin_all_usages();
         self.tree.set_last_zxid(zxid);
         Ok((self.tree, self.sessions))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+    use std::collections::BTreeSet;
+    use zkctl_proto::jute;
+    use zkctl_proto::wire::opcode::OpCode;
+    use zkctl_proto::wire::txn::{CreateKind, CreateTxn, Txn, TxnHeader, TxnRecord};
+
+    /// A multi that deletes those of the paths that exist, and creates the others.
+    fn multi(zxid: u64, paths: &[String], existing: &mut BTreeSet<String>) -> Vec<u8> {
+        let mut out = Vec::new();
+        TxnHeader { session: SessionId(1), cxid: 1, zxid: Zxid(zxid), time: 1, op: OpCode::Multi }
+            .write(&mut out);
+        jute::put_vec_len(&mut out, paths.len());
+        for path in paths {
+            let (kind, mut body) = (CreateKind::Plain { ephemeral: false }, Vec::new());
+            if existing.remove(path) {
+                jute::put_i32(&mut out, OpCode::Delete.wire());
+                Txn::Delete { path }.write(&mut body);
+            } else {
+                existing.insert(path.clone());
+                jute::put_i32(&mut out, OpCode::Create.wire());
+                Txn::Create(CreateTxn { path, data: None, acl: AclList::OPEN, kind, parent_cversion: -1 })
+                    .write(&mut body);
+            }
+            jute::put_buffer(&mut out, &body);
+        }
+        out
+    }
+
+    fn reloaded(tree: &mut Tree) -> Tree {
+        let (cursor, mut image) = (tree.open_cursor(std::iter::empty()), Vec::new());
+        while !tree.read_cursor(cursor, 1 << 20, &mut image) {}
+        let mut loader = Loader::new(tree.options(), 0);
+        loader.push(&image).unwrap();
+        loader.finish(tree.last_zxid()).unwrap().0
+    }
+
+    proptest! {
+        #[test]
+        fn a_restart_keeps_the_order_of_children(
+            txns in prop::collection::vec((prop::collection::vec("/a(/[xy])?/[0-5]", 1..6), any::<bool>()), 1..30),
+        ) {
+            let (mut trees, mut existing) = ([(); 2].map(|()| Tree::new(TreeOptions::default())), BTreeSet::new());
+            let parents = ["/a", "/a/y", "/a/x"].map(String::from);
+            for (zxid, (paths, restarts)) in (1..).zip([(parents.to_vec(), false)].into_iter().chain(txns)) {
+                let bytes = multi(zxid, &paths, &mut existing);
+                let record = TxnRecord::decode(&bytes).unwrap();
+                for tree in &mut trees {
+                    let outcome = tree.apply(&record.header, &record.txn, None, &mut |_| {});
+                    prop_assert!(outcome.err.is_ok());
+                }
+                if restarts {
+                    trees[1] = reloaded(&mut trees[1]);
+                }
+                for parent in parents.iter().map(String::as_str).chain(["/", "/zookeeper"]) {
+                    let [running, restarted] = trees.each_ref().map(|tree| Vec::from_iter(tree.find(parent).unwrap().children()));
+                    prop_assert_eq!(running, restarted, "{}", parent);
+                }
+                for tree in &trees {
+                    tree.audit();
+                    prop_assert_eq!(tree.descendants(tree.find("/a").unwrap()), existing.len() - 1);
+                }
+            }
+        }
     }
 }

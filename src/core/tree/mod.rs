@@ -29,6 +29,7 @@ pub mod shared;
 mod slots;
 mod sync;
 pub mod watch;
+mod watch_index;
 
 pub use apply::{DigestCheck, Trigger};
 pub(crate) use apply::{Events, Outcome, SubOutcome, new_stat, owner_of};
@@ -92,12 +93,12 @@ impl Tree {
     /// The tree of an empty database: `/`, `/zookeeper`, `/zookeeper/quota` and `/zookeeper/config`.
     pub fn new(options: TreeOptions) -> Tree {
         let mut tree = Tree::with_root_only(options);
-        tree.add_system_znodes();
+        tree.complete();
         tree
     }
 
-    /// Creates `/zookeeper`, `/zookeeper/quota` and `/zookeeper/config` where missing, as Apache ZooKeeper does.
-    fn add_system_znodes(&mut self) {
+    /// Creates `/zookeeper`, `/zookeeper/quota` and `/zookeeper/config` where missing, as Apache ZooKeeper does. Then orders all children.
+    fn complete(&mut self) {
         for path in [path::ZOOKEEPER, path::QUOTA, path::CONFIG] {
             let Some((parent_path, name)) = path::split(path) else { continue };
             let parent = self.arena.find(parent_path.as_bytes()).unwrap_or(ROOT);
@@ -113,6 +114,7 @@ impl Tree {
             let new = NewNode { parent, name, hash, data, content_crc, stat: &stat, acl, is_outside_digest };
             self.insert(path, &new, digest);
         }
+        self.arena.order_children(None);
     }
 
     fn with_root_only(options: TreeOptions) -> Tree {
@@ -231,6 +233,26 @@ impl Tree {
 
     pub fn ephemerals(&self, session: SessionId) -> impl Iterator<Item = String> {
         self.ephemeral_znodes(session).map(|(path, _)| path)
+    }
+
+    /// Calls `visit` with each of a session's ephemerals whose path begins with `prefix`. A path is built only as far as it differs from
+    /// the one before.
+    pub(crate) fn visit_ephemerals(&self, session: SessionId, prefix: &str, mut visit: impl FnMut(&[u8])) {
+        let (mut path, mut parent, mut parent_len) = (Vec::new(), ROOT, 0);
+        for &index in self.owners.get(&session).into_iter().flatten() {
+            let node = self.arena.node(index);
+            if node.parent() != parent {
+                path.clear();
+                self.arena.push_path(node.parent(), &mut path);
+                (parent, parent_len) = (node.parent(), path.len());
+            }
+            path.truncate(parent_len);
+            path.push(b'/');
+            path.extend_from_slice(node.name());
+            if path.starts_with(prefix.as_bytes()) {
+                visit(&path);
+            }
+        }
     }
 
     pub(crate) fn ephemeral_znodes(&self, session: SessionId) -> impl Iterator<Item = (String, Znode<'_>)> {

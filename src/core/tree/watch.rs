@@ -9,6 +9,7 @@
 
 use super::chunks::Chunks;
 use super::index::PathIndex;
+use super::watch_index::WatchIndex;
 use foldhash::quality::FixedState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher;
@@ -33,6 +34,7 @@ const RECURSIVE: u8 = 4;
 /// Beside `ONE_SHOT` in a child watch: the client has listed the stats or data of the persistent, or of the ephemeral children.
 const PERSISTENT_DETAILS: u8 = 8;
 const EPHEMERAL_DETAILS: u8 = 16;
+const DETAILS: [u8; 2] = [PERSISTENT_DETAILS, EPHEMERAL_DETAILS];
 /// The modes that end when a watch fires.
 const ONE_SHOTS: u8 = ONE_SHOT | PERSISTENT_DETAILS | EPHEMERAL_DETAILS;
 
@@ -261,8 +263,9 @@ pub struct WatchTable {
     path_bytes: usize,
     /// The number of recursive watches by the length of their path. Only ancestors of these lengths are looked up.
     recursive: BTreeMap<usize, usize>,
-    /// Whether `add_for_details` was ever called.
-    may_watch_details: bool,
+    recursive_watchers: WatchIndex,
+    /// For each of `DETAILS`.
+    detail_watchers: [WatchIndex; 2],
 }
 
 impl WatchTable {
@@ -276,7 +279,8 @@ impl WatchTable {
             watches: 0,
             path_bytes: 0,
             recursive: BTreeMap::new(),
-            may_watch_details: false,
+            recursive_watchers: WatchIndex::default(),
+            detail_watchers: Default::default(),
         }
     }
 
@@ -310,9 +314,8 @@ impl WatchTable {
 
     /// Builds the table again without its free slots. All slots change.
     pub(crate) fn compact(&mut self, seed: u64) {
-        let WatchTable { entries, watches, recursive, may_watch_details, .. } =
-            std::mem::replace(self, WatchTable::new(seed));
-        (self.watches, self.recursive, self.may_watch_details) = (watches, recursive, may_watch_details);
+        let WatchTable { entries, watches, recursive, .. } = std::mem::replace(self, WatchTable::new(seed));
+        (self.watches, self.recursive) = (watches, recursive);
         for PathEntry { path, data, child } in entries.into_items() {
             let conns = BTreeSet::from_iter(data.connections().into_iter().chain(child.connections()));
             if conns.is_empty() {
@@ -321,7 +324,10 @@ impl WatchTable {
             let index = self.find_or_add(&path);
             let entry = &mut self.entries[index as usize];
             (entry.data, entry.child) = (data, child);
-            conns.into_iter().for_each(|conn| self.add_path(conn, index));
+            for conn in conns {
+                self.add_path(conn, index);
+                self.update_indexes(index, conn);
+            }
         }
     }
 
@@ -433,6 +439,26 @@ impl WatchTable {
         if !known {
             self.add_path(conn, index);
         }
+        if mode == WatchMode::Recursive {
+            self.update_indexes(index, conn);
+        }
+    }
+
+    /// Makes the indexes follow the modes that a connection has on a path.
+    fn update_indexes(&mut self, index: u32, conn: ConnId) {
+        let entry = &self.entries[index as usize];
+        let (data, child) = (entry.data.modes(conn), entry.child.modes(conn));
+        let of_details = self.detail_watchers.iter_mut().zip(DETAILS.map(|mode| child & mode));
+        for (watchers, mode) in of_details.chain([(&mut self.recursive_watchers, data & RECURSIVE)]) {
+            if mode == 0 { watchers.remove(index, conn) } else { watchers.insert(index, conn) }
+        }
+    }
+
+    /// The child watches on a path have fired.
+    fn forget_detail_watchers(&mut self, index: u32) {
+        if self.may_watch_details() {
+            self.detail_watchers.iter_mut().for_each(|watchers| watchers.clear_at(index));
+        }
     }
 
     /// Adds the child watch of one of ClickHouse Keeper's detailed lists. `fire_for_details` fires it too.
@@ -440,18 +466,20 @@ impl WatchTable {
         self.add(conn, path, WatchMode::Child);
         let index = self.find_or_add(path);
         self.entries[index as usize].child.add(conn, details_modes(children));
-        self.may_watch_details = true;
+        self.update_indexes(index, conn);
     }
 
     pub(crate) fn may_watch_details(&self) -> bool {
-        self.may_watch_details
+        !self.detail_watchers.iter().all(WatchIndex::is_empty)
     }
 
     /// One of these children of `parent` has changed. Removes the watches on their details, and returns their connections.
     pub(crate) fn fire_for_details(&mut self, parent: &str, children: Filter) -> Vec<ConnId> {
         let mut conns = Vec::new();
         if let Some(index) = self.find(parent) {
-            self.entries[index as usize].child.append_with(details_modes(children), &mut conns);
+            let indexes = self.detail_watchers.iter().zip(DETAILS);
+            let fired = indexes.filter(|(_, mode)| details_modes(children) & mode != 0);
+            conns.extend(BTreeSet::from_iter(fired.flat_map(|(watchers, _)| watchers.at(index))));
             for conn in &conns {
                 self.remove_modes(index, *conn, 0, ONE_SHOTS);
             }
@@ -509,6 +537,9 @@ impl WatchTable {
                 self.recursive.remove(&entry.path.len());
             }
         }
+        if (taken | taken_child) & (RECURSIVE | PERSISTENT_DETAILS | EPHEMERAL_DETAILS) != 0 {
+            self.update_indexes(index, conn);
+        }
         self.drop_if_unwatched(index);
         taken | taken_child != 0
     }
@@ -540,15 +571,17 @@ impl WatchTable {
             if kind != EventKind::ChildrenChanged {
                 entry.data.fire(out);
             }
-            if matches!(kind, EventKind::ChildrenChanged | EventKind::Deleted) {
+            let of_children = matches!(kind, EventKind::ChildrenChanged | EventKind::Deleted);
+            if of_children {
                 entry.child.fire(out);
             }
             self.watches -= before - entry.data.len() - entry.child.len();
+            if of_children {
+                self.forget_detail_watchers(index);
+            }
             self.drop_if_unwatched(index);
         }
-        self.visit_ancestors(kind, path, |index| {
-            self.entries[index as usize].data.append_with(RECURSIVE, out)
-        });
+        self.visit_ancestors(kind, path, |index| out.extend(self.recursive_watchers.at(index)));
         if out.len() - from > 1 {
             out[from..].sort_unstable();
             let mut kept = from + 1;
@@ -598,6 +631,9 @@ impl WatchTable {
                 }
             }
             self.watches -= before - entry.data.len() - entry.child.len();
+            if of_children && !has_fired(&Audience::Children(index)) {
+                self.forget_detail_watchers(index);
+            }
             self.drop_if_unwatched(index);
         }
         self.visit_ancestors(kind, path, |index| audiences.push(Audience::Below(index)));
@@ -607,11 +643,7 @@ impl WatchTable {
         match audience {
             Audience::Znode(index) => self.entries[index as usize].data.connections(),
             Audience::Children(index) => self.entries[index as usize].child.connections(),
-            Audience::Below(index) => {
-                let mut members = Vec::new();
-                self.entries[index as usize].data.append_with(RECURSIVE, &mut members);
-                members
-            }
+            Audience::Below(index) => self.recursive_watchers.at(index).collect(),
         }
     }
 }
@@ -663,6 +695,30 @@ mod tests {
         assert_eq!(fire(&mut table, EventKind::DataChanged, "/a/5999"), [2, 3]);
         table.remove_conn(B);
         assert_eq!((table.watch_count(), table.path_count()), (1, 1));
+    }
+
+    #[test]
+    fn watches_on_details_leave_nothing_behind_however_they_end() {
+        let ends: [fn(&mut WatchTable); 5] = [
+            |table| assert_eq!(table.fire_for_details("/a", Filter::Ephemeral), [A]),
+            |table| assert_eq!(fire(table, EventKind::ChildrenChanged, "/a"), [1, 2]),
+            |table| {
+                table.fire_by_audience(EventKind::Deleted, "/a", &mut Vec::new(), &mut Vec::new(), |_| false)
+            },
+            |table| assert!(table.remove(A, "/a", WatcherType::Children)),
+            |table| table.remove_conn(A),
+        ];
+        for end in ends {
+            let mut table = WatchTable::new(1);
+            table.add(A, "/first", WatchMode::Data);
+            table.add(B, "/a", WatchMode::Persistent);
+            table.add_for_details(A, "/a", Filter::All);
+            fire(&mut table, EventKind::Deleted, "/first");
+            table.compact(1);
+            assert!(table.may_watch_details());
+            end(&mut table);
+            assert!(!table.may_watch_details());
+        }
     }
 
     #[test]
