@@ -2,6 +2,7 @@
 //! are repeated after a loss.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot, watch};
@@ -60,6 +61,8 @@ pub struct Client {
     pub(super) watches: SharedWatches,
     /// How long a call waits for a connection. `None` for a client that ends with its session.
     connection_wait: Option<Duration>,
+    /// The shortest time that an answer has taken, in microseconds; `u64::MAX` before the first.
+    round_trip_us: Arc<AtomicU64>,
 }
 
 /// Why no session was opened.
@@ -98,7 +101,8 @@ async fn open_session(
     let (requests, queue) = mpsc::channel(QUEUED_REQUESTS_MAX);
     let session = driver.identity.session;
     driver.spawn(Some(stream), queue);
-    Ok(Client { requests, link, session, chroot: "".into(), watches, connection_wait: None })
+    let round_trip_us = Arc::new(AtomicU64::new(u64::MAX));
+    Ok(Client { requests, link, session, chroot: "".into(), watches, connection_wait: None, round_trip_us })
 }
 
 /// Like `Client::open`. Each connection is authenticated, and its server is checked, before the first request.
@@ -118,7 +122,8 @@ pub fn open_authenticated(
     let (requests, queue) = mpsc::channel(QUEUED_REQUESTS_MAX);
     driver.spawn(None, queue);
     let chroot = list.chroot.as_str().into();
-    (Client { requests, link, session: 0, chroot, watches, connection_wait }, events)
+    let round_trip_us = Arc::new(AtomicU64::new(u64::MAX));
+    (Client { requests, link, session: 0, chroot, watches, connection_wait, round_trip_us }, events)
 }
 
 impl Client {
@@ -201,9 +206,20 @@ impl Client {
     }
 
     async fn send_once(&self, operation: Operation) -> Answer {
-        let (answer, wait) = oneshot::channel();
+        let ((answer, wait), sent) = (oneshot::channel(), Instant::now());
         self.requests.send(Request { operation, answer }).await.map_err(|_| ClientError::Closed)?;
-        wait.await.map_err(|_| ClientError::Closed)?
+        let answer = wait.await.map_err(|_| ClientError::Closed)?;
+        if matches!(answer, Ok(_) | Err(ClientError::Server(_))) {
+            self.round_trip_us.fetch_min(sent.elapsed().as_micros() as u64, Ordering::Relaxed);
+        }
+        answer
+    }
+
+    /// How far away the servers are, as far as their answers have shown it.
+    pub(super) fn round_trip(&self) -> Option<Duration> {
+        Some(self.round_trip_us.load(Ordering::Relaxed))
+            .filter(|us| *us < u64::MAX)
+            .map(Duration::from_micros)
     }
 }
 

@@ -45,25 +45,32 @@ async fn apply(context: &Context, servers: &mut Servers, plan: Plan, rate: u32) 
     servers.identify(plan.identity).await?;
     let progress = Progress::new(&context.reporter, &plan.top);
     let (client, to_write, to_delete) = (&servers.client, plan.creates + plan.changes, plan.deletes);
-    let mut writer = Writer { context, client, pace: Pace::new(rate), progress, phase: Phase::Copy };
+    let mut writer = Writer { context, client, pace: Pace::new(client, rate), progress, phase: Phase::Copy };
     let phases = plan.spool.replay()?;
     context.changes.store(true, Ordering::Relaxed);
     for (phase, mut requests) in PHASES.into_iter().zip(phases) {
         writer.phase = phase;
         let mut done = 0;
         loop {
-            let (mut batch, mut bytes) = (Vec::new(), 0);
-            while batch.len() < writer.pace.znodes()
-                && bytes < writer.pace.bytes()
+            let (mut most, mut most_bytes) = (writer.pace.znodes(), writer.pace.bytes());
+            // A deletion must follow its verification directly, so a batch has only one multi.
+            if phase == Phase::Prune {
+                (most, most_bytes) = (most.min(MULTI_MAX.0), most_bytes.min(MULTI_MAX.1));
+            }
+            let (mut batch, mut znodes, mut bytes) = (Vec::new(), 0, 0);
+            while znodes < most
+                && bytes < most_bytes
                 && let Some(request) = requests.next().transpose()?
             {
+                // A verification belongs to the write that follows it.
+                znodes += usize::from(request.stage != Stage::Verify);
                 bytes += request.body.len();
                 batch.push(request);
             }
             if batch.is_empty() {
                 break;
             }
-            writer.send(&batch, bytes).await.map_err(|failure| unfinished(failure, phase))?;
+            writer.send(&batch, znodes, bytes).await.map_err(|failure| unfinished(failure, phase))?;
             done += batch.iter().filter(|request| request.stage == Stage::Write).count();
             writer.progress.report(|| match phase {
                 Phase::Copy => format!("{done} of {to_write} znodes written"),
@@ -106,8 +113,8 @@ impl Writer<'_> {
         }
     }
 
-    async fn send(&mut self, batch: &[Request], bytes: usize) -> Result<(), Failure> {
-        self.admit(batch.len(), bytes).await?;
+    async fn send(&mut self, batch: &[Request], znodes: usize, bytes: usize) -> Result<(), Failure> {
+        self.admit(znodes, bytes).await?;
         let of = |stage| batch.iter().filter(|request| request.stage == stage).collect::<Vec<_>>();
         self.verify(&of(Stage::Verify)).await?;
         self.write(of(Stage::Protect).chunks(1).collect()).await?;

@@ -3,13 +3,17 @@
 use super::command::Request;
 use super::quota;
 use super::reply::Reply;
-use crate::subtree::{Batch, DEFAULT_RATE, measure};
+use crate::subtree::path::absolute;
+use crate::subtree::{self, Batch, DEFAULT_RATE, Detail, measure};
 use crate::{AclItem, Client, ClientError, ErrorCode, MEMBERS_ZNODE, NewZnode};
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::request::PathIntRequest;
 
 /// The most bytes of paths in one transaction of `deleteall`, so that it stays below `jute.maxbuffer`.
 const BATCH_BYTES: usize = 512 << 10;
+
+/// Znodes per second that the commands of Apache ZooKeeper's shell may list. That shell has no limit, but stays far below this one.
+const LISTING_RATE: u32 = 100_000;
 
 /// How far a command for a whole subtree has come.
 #[derive(Default)]
@@ -29,7 +33,8 @@ pub(super) async fn execute(
 ) -> Result<(), ClientError> {
     let done = |()| Reply::Done;
     let reply = match request {
-        Request::LsAll { path, watch } => return list_all(client, path, *watch, walk, emit).await,
+        Request::LsAll { path, watch: false } => return list_all(client, path, walk, emit).await,
+        Request::LsAll { path, watch: true } => return watch_all(client, path, walk, emit).await,
         Request::DeleteAll { path, batch } => return delete_all(client, path, *batch, walk).await,
         Request::SetAclAll { path, acl, version } => {
             return set_acl_all(client, path, acl, *version, walk).await;
@@ -119,57 +124,73 @@ fn child(parent: &str, name: &str) -> String {
     format!("{}/{name}", parent.trim_end_matches('/'))
 }
 
-/// Paths of the children, sorted; none if the znode has been deleted meanwhile.
-async fn children(
-    client: &Client,
-    path: &str,
-    watch: bool,
+/// The next znode of the subtree at `top`, and the sorted names of its children.
+async fn next_listed(
+    tree: &mut subtree::Walk,
+    top: &str,
     walk: &mut Walk,
-) -> Result<Vec<String>, ClientError> {
-    match client.children_watched(path, watch).await {
-        Ok((mut names, _)) => {
-            names.sort_unstable();
-            Ok(names.iter().map(|name| child(path, name)).collect())
-        }
-        Err(ClientError::Server(ErrorCode::NONODE)) => Ok(Vec::new()),
-        Err(error) => {
-            walk.failed = Some(Request::Ls { path: path.to_owned(), stat: false, watch });
-            Err(error)
-        }
+) -> Result<Option<(String, Vec<String>)>, ClientError> {
+    let Some((znode, names)) = tree.next_with_names().await? else { return Ok(None) };
+    let path = absolute(top, &znode.path);
+    if znode.hidden.is_some() {
+        walk.failed = Some(Request::Ls { path, stat: false, watch: false });
+        return Err(ClientError::Server(ErrorCode::NOAUTH));
     }
+    Ok(Some((path, names)))
 }
 
 /// Lists a subtree in Apache ZooKeeper's order: all children of a znode, then the subtree of each child.
 async fn list_all(
     client: &Client,
-    path: &str,
-    watch: bool,
+    top: &str,
     walk: &mut Walk,
     emit: &mut impl FnMut(Reply) -> bool,
 ) -> Result<(), ClientError> {
-    client.get_data(path, watch).await?;
-    let mut read = emit(Reply::Path(path.to_owned()));
-    let mut open = vec![path.to_owned()];
-    while let Some(at) = open.pop().filter(|_| read) {
-        let below = children(client, &at, watch, walk).await?;
-        read = below.iter().all(|path| emit(Reply::Path(path.clone())));
-        open.extend(below.into_iter().rev());
+    client.get_data(top, false).await?;
+    let mut tree = subtree::Walk::new(client, top, Detail::default(), LISTING_RATE)?;
+    let mut is_read = emit(Reply::Path(top.to_owned()));
+    while is_read && let Some((path, names)) = next_listed(&mut tree, top, walk).await? {
+        is_read = names.iter().all(|name| emit(Reply::Path(child(&path, name))));
     }
     Ok(())
 }
 
-/// Every path of a subtree, parents first.
-async fn subtree(client: &Client, path: &str, walk: &mut Walk) -> Result<Vec<String>, ClientError> {
-    // Fails if the znode does not exist.
-    client.children(path).await?;
-    let mut tree = vec![path.to_owned()];
-    let mut next = 0;
-    while let Some(at) = tree.get(next) {
-        let below = children(client, at, false, walk).await?;
-        tree.extend(below);
-        next += 1;
+/// Like `list_all`, with a watch on each znode. A batch cannot set watches, so this waits for each znode.
+async fn watch_all(
+    client: &Client,
+    top: &str,
+    walk: &mut Walk,
+    emit: &mut impl FnMut(Reply) -> bool,
+) -> Result<(), ClientError> {
+    client.get_data(top, true).await?;
+    let (mut is_read, mut open) = (emit(Reply::Path(top.to_owned())), vec![top.to_owned()]);
+    while is_read && let Some(path) = open.pop() {
+        let mut names = match client.children_watched(&path, true).await {
+            Ok((names, _)) => names,
+            Err(ClientError::Server(ErrorCode::NONODE)) => continue,
+            Err(error) => {
+                walk.failed = Some(Request::Ls { path, stat: false, watch: true });
+                return Err(error);
+            }
+        };
+        names.sort_unstable();
+        is_read = names.iter().all(|name| emit(Reply::Path(child(&path, name))));
+        open.extend(names.iter().rev().map(|name| child(&path, name)));
     }
-    Ok(tree)
+    Ok(())
+}
+
+/// Every path of a subtree, level by level, as Apache ZooKeeper's `deleteall` lists them.
+async fn subtree(client: &Client, top: &str, walk: &mut Walk) -> Result<Vec<String>, ClientError> {
+    // Fails if the znode does not exist.
+    client.children(top).await?;
+    let (mut tree, mut paths) =
+        (subtree::Walk::new(client, top, Detail::default(), LISTING_RATE)?, Vec::new());
+    while let Some((path, _)) = next_listed(&mut tree, top, walk).await? {
+        paths.push(path);
+    }
+    paths.sort_by_cached_key(|path| path.trim_end_matches('/').matches('/').count());
+    Ok(paths)
 }
 
 /// Deletes a subtree, leaves first, many znodes in one transaction.

@@ -30,8 +30,8 @@ pub struct Detail {
 
 enum State {
     Unlisted,
-    /// The znode's children follow it in `Walk::pending`.
-    Listed(Box<Stat>),
+    /// The znode's children follow it in `Walk::pending`. It has their names only with `Walk::keeps_names`.
+    Listed(Box<(Stat, Vec<String>)>),
     Unreadable,
 }
 
@@ -40,10 +40,12 @@ pub struct Walk {
     client: Client,
     top: String,
     detail: Detail,
+    /// Whether `next_with_names` is used.
+    keeps_names: bool,
     pace: Pace,
     /// The znodes to visit, the next one last.
     pending: Vec<(String, State)>,
-    ready: VecDeque<Znode>,
+    ready: VecDeque<(Znode, Vec<String>)>,
     /// The last ACL, encoded and decoded. Most znodes share it with their neighbours.
     last_acl: (Vec<u8>, Arc<[AclItem]>),
     is_super: Option<bool>,
@@ -54,10 +56,11 @@ impl Walk {
     pub fn new(client: &Client, top: &str, detail: Detail, rate: u32) -> Result<Walk, ClientError> {
         let (client, top) = client.absolute(top)?;
         Ok(Walk {
+            pace: Pace::new(&client, rate),
             client,
             top,
             detail,
-            pace: Pace::new(rate),
+            keeps_names: false,
             pending: vec![(String::new(), State::Unlisted)],
             ready: VecDeque::new(),
             last_acl: Default::default(),
@@ -66,12 +69,22 @@ impl Walk {
     }
 
     pub async fn next(&mut self) -> Result<Option<Znode>, ClientError> {
+        Ok(self.next_ready().await?.map(|(znode, _)| znode))
+    }
+
+    /// Like `next`, with the sorted names of the znode's children. A walk uses only one of the two.
+    pub(crate) async fn next_with_names(&mut self) -> Result<Option<(Znode, Vec<String>)>, ClientError> {
+        self.keeps_names = true;
+        self.next_ready().await
+    }
+
+    async fn next_ready(&mut self) -> Result<Option<(Znode, Vec<String>)>, ClientError> {
         loop {
-            if let Some(mut znode) = self.ready.pop_front() {
+            if let Some((mut znode, names)) = self.ready.pop_front() {
                 if looks_masked(&znode.acl) && !self.is_super().await {
                     znode.hidden = Some(Hidden::Masked);
                 }
-                return Ok(Some(znode));
+                return Ok(Some((znode, names)));
             }
             if self.pending.is_empty() {
                 return Ok(None);
@@ -92,7 +105,7 @@ impl Walk {
 
     /// Leaves out the descendants of `path`, which are the next znodes.
     pub fn skip_below(&mut self, path: &str) {
-        while self.ready.front().is_some_and(|znode| is_below(path, &znode.path)) {
+        while self.ready.front().is_some_and(|(znode, _)| is_below(path, &znode.path)) {
             self.ready.pop_front();
         }
         while self.pending.pop_if(|(next, _)| is_below(path, next)).is_some() {}
@@ -132,7 +145,9 @@ impl Walk {
                         names.sort_unstable_by(|a, b| b.cmp(a));
                         let child = |name: &&str| ([&path, "/", name].concat(), State::Unlisted);
                         self.pending.extend(names.iter().map(child));
-                        State::Listed(Box::new(Stat::read(&mut reader)?))
+                        let kept = if self.keeps_names { &names[..] } else { &[] };
+                        let kept = kept.iter().rev().map(|name| (*name).to_owned()).collect();
+                        State::Listed(Box::new((Stat::read(&mut reader)?, kept)))
                     }
                     Some(Err(ErrorCode::NOAUTH)) => State::Unreadable,
                     Some(Err(ErrorCode::NONODE)) | None => continue,
@@ -147,14 +162,17 @@ impl Walk {
     /// Reads the details of the next znodes that are listed.
     async fn read(&mut self) -> Result<(), ClientError> {
         let (mut znodes, mut batch, mut bytes) = (Vec::new(), Batch::default(), 0);
-        while znodes.len() < self.pace.znodes()
-            && bytes < self.pace.bytes()
+        let (most, most_bytes) = (self.pace.znodes(), self.pace.bytes());
+        while znodes.len() < most
+            && bytes < most_bytes
             && let Some((path, state)) = self.pending.pop_if(|(_, state)| !matches!(state, State::Unlisted))
         {
-            let State::Listed(stat) = state else {
-                znodes.push(Znode { path, hidden: Some(Hidden::Unreadable), ..Znode::default() });
+            let State::Listed(listed) = state else {
+                znodes
+                    .push((Znode { path, hidden: Some(Hidden::Unreadable), ..Znode::default() }, Vec::new()));
                 continue;
             };
+            let (stat, names) = *listed;
             if self.detail.data {
                 self.ask(&mut batch, OpCode::GetData, &path);
                 bytes += stat.data_length.max(0) as usize;
@@ -162,13 +180,13 @@ impl Walk {
             if self.detail.acl {
                 self.ask(&mut batch, OpCode::GetAcl, &path);
             }
-            znodes.push(Znode { path, stat: *stat, ..Znode::default() });
+            znodes.push((Znode { path, stat, ..Znode::default() }, names));
         }
         self.pace.admit(0, bytes).await;
         let answers = self.client.send_batch(batch).await?;
         let mut answers = answers.iter();
         let mut lost: Option<String> = None;
-        for mut znode in znodes {
+        for (mut znode, names) in znodes {
             let mut take =
                 |is_asked: bool| (is_asked && znode.hidden.is_none()).then(|| answers.next()).flatten();
             let (data, acl) = (take(self.detail.data), take(self.detail.acl));
@@ -188,7 +206,7 @@ impl Walk {
                 }
                 Err(code) => return Err(ClientError::Server(code)),
             }
-            self.ready.push_back(znode);
+            self.ready.push_back((znode, names));
         }
         Ok(())
     }
