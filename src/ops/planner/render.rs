@@ -22,7 +22,8 @@ use crate::inventory::kerberos::{JAAS_FILE, OF_JAAS};
 use crate::inventory::session_key::{KEY, has_key};
 use crate::inventory::{Apache, Ensemble, Node, SETTINGS, Scope, secrets};
 use zkctl_proto::config::{
-    Cause, Draft, Member, MemberList, MyId, Problem, escaped, finish_with_causes, names_members, without,
+    Cause, Causes, ConfigErrors, Draft, Member, MemberList, MyId, Problem, ServerConfig, escaped,
+    finish_with_causes, names_members, without,
 };
 use zkctl_proto::text::{Kind, has_raw_bytes, latin1};
 
@@ -151,14 +152,26 @@ impl Renderer {
 
     /// Warnings about settings that the server ignores or may misread, without duplicates.
     pub(crate) fn warnings(&self, ensemble: &Ensemble) -> Vec<String> {
-        let mut out: Vec<String> = Vec::new();
+        self.examine(ensemble).1
+    }
+
+    /// Why the files of nodes cannot be rendered, and the `warnings`.
+    pub(crate) fn examine(&self, ensemble: &Ensemble) -> (Vec<RenderError>, Vec<String>) {
+        let (mut errors, mut out) = (Vec::new(), Vec::<String>::new());
+        let members = ensemble.members();
+        let member_values = member_values(&members);
         for node in &ensemble.nodes {
             let is_ours = node.engine.profile().reads_zkctl_settings;
             out.extend(jvm_settings::fips_warning(&node.config).filter(|_| node.needs_java()));
-            let Ok(files) = self.render(ensemble, node, &ensemble.members()) else { continue };
-            let draft = Draft::read("zoo.cfg", &files.zoo_cfg, &[]);
-            let (Ok((config, warnings)), causes) = finish_with_causes(draft, MyId::Text(&files.my_id), None)
-            else {
+            let checked =
+                self.fill_templates(ensemble, node, &members, member_values.clone()).and_then(|files| {
+                    let (parsed, causes) = read_back(&files);
+                    if is_ours {
+                        compare_with_inventory(node, &members, &parsed)?;
+                    }
+                    Ok((parsed, causes))
+                });
+            let Ok((Ok((config, warnings)), causes)) = checked.map_err(|error| errors.push(error)) else {
                 continue;
             };
             if is_ours && !config.unused.is_empty() {
@@ -175,7 +188,7 @@ impl Renderer {
         }
         let mut seen = BTreeSet::new();
         out.retain(|text| seen.insert(text.clone()));
-        out
+        (errors, out)
     }
 
     /// A file's text without the secrets in it.
@@ -207,11 +220,28 @@ impl Renderer {
         node: &Node,
         members: &MemberList,
     ) -> Result<Rendered, RenderError> {
+        let rendered = self.fill_templates(ensemble, node, members, member_values(members))?;
+        if node.engine.profile().reads_zkctl_settings {
+            compare_with_inventory(node, members, &read_back(&rendered).0)?;
+        }
+        Ok(rendered)
+    }
+
+    fn fill_templates(
+        &self,
+        ensemble: &Ensemble,
+        node: &Node,
+        members: &MemberList,
+        member_values: Value,
+    ) -> Result<Rendered, RenderError> {
         let node = &listening::with_defaults(ensemble, node);
-        let context = context(ensemble, node, members);
+        let context = Value::from(Serde(&context(ensemble, node, members, member_values)));
         let one = |name: &str| -> Result<String, RenderError> {
             let found = self.environment.get_template(name).map_err(|e| template(name, &e))?;
-            let text = found.render(Value::from(Serde(&context))).map_err(|e| template(name, &e))?;
+            let text = found.render(context.clone()).map_err(|e| template(name, &e))?;
+            if text.is_ascii() {
+                return Ok(text);
+            }
             if text.lines().filter_map(|line| line.split('#').next()).any(has_raw_bytes) {
                 let reason = "a value has bytes that are not UTF-8; save the file as UTF-8".into();
                 return Err(RenderError::Template { name: name.into(), reason });
@@ -231,11 +261,7 @@ impl Renderer {
             None => {}
         }
         apache.extend(jaas_file::render(node).map(|text| (JAAS_FILE, text)));
-        let rendered = Rendered { zoo_cfg: one(ZOO_CFG)?, my_id: one(MY_ID)?, unit: one(UNIT)?, apache };
-        if node.engine.profile().reads_zkctl_settings {
-            read_back(node, members, &rendered)?;
-        }
-        Ok(rendered)
+        Ok(Rendered { zoo_cfg: one(ZOO_CFG)?, my_id: one(MY_ID)?, unit: one(UNIT)?, apache })
     }
 }
 
@@ -251,7 +277,7 @@ struct Context {
     cluster: String,
     node: BTreeMap<&'static str, String>,
     settings: Vec<BTreeMap<&'static str, String>>,
-    members: Vec<BTreeMap<&'static str, String>>,
+    members: Value,
     unit: BTreeMap<&'static str, String>,
     java: BTreeMap<&'static str, String>,
 }
@@ -261,7 +287,19 @@ pub(super) fn needs_ensemble_mode(list: &MemberList) -> bool {
     list.voters().count() == 1 && list.members.len() > 1
 }
 
-fn context(ensemble: &Ensemble, node: &Node, list: &MemberList) -> Context {
+/// `Context::members`, which is the same for all nodes.
+fn member_values(list: &MemberList) -> Value {
+    let member = |m: &Member| {
+        let at = m.address();
+        let host = if at.host.contains(':') { format!("[{}]", at.host) } else { at.host.clone() };
+        let role = if m.votes() { "" } else { ":observer" };
+        let address = format!("{host}:{}:{}{role}", at.quorum_port, at.election_port);
+        BTreeMap::from([("id", m.sid.to_string()), ("address", address)])
+    };
+    Value::from(Serde(&Vec::from_iter(list.members.iter().map(member))))
+}
+
+fn context(ensemble: &Ensemble, node: &Node, list: &MemberList, members: Value) -> Context {
     let role = list.get(node.sid).map_or(node.role, |member| member.role);
     let mut of_node = BTreeMap::from([
         ("name", node.name.clone()),
@@ -294,14 +332,6 @@ fn context(ensemble: &Ensemble, node: &Node, list: &MemberList) -> Context {
     let known = ensemble.nodes.iter().chain(leaving).filter(|_| is_ours);
     let joined =
         known.filter_map(|node| Some((format!("zkctl.joined.{}", node.sid), node.joined?.to_string())));
-    let member = |m: &Member| {
-        let at = m.address();
-        let host = if at.host.contains(':') { format!("[{}]", at.host) } else { at.host.clone() };
-        let role = if m.votes() { "" } else { ":observer" };
-        let address = format!("{host}:{}:{}{role}", at.quorum_port, at.election_port);
-        BTreeMap::from([("id", m.sid.to_string()), ("address", address)])
-    };
-    let members = list.members.iter().map(member).collect();
     let groups = list.groups.as_ref().map(ToString::to_string).unwrap_or_default();
     let groups = groups.lines().filter_map(|line| line.split_once('='));
     let groups = groups.map(|(key, value)| (key.to_owned(), value.to_owned()));
@@ -375,12 +405,17 @@ fn unit(ensemble: &Ensemble, node: &Node) -> BTreeMap<&'static str, String> {
     out
 }
 
+/// What a server makes of a zoo.cfg: its configuration and warnings, or errors.
+type Parsed = Result<(ServerConfig, Vec<Problem>), ConfigErrors>;
+
+fn read_back(files: &Rendered) -> (Parsed, Causes) {
+    finish_with_causes(Draft::read("zoo.cfg", &files.zoo_cfg, &[]), MyId::Text(&files.my_id), None)
+}
+
 /// Checks that the server accepts the rendered zoo.cfg, and that it matches the inventory.
-fn read_back(node: &Node, members: &MemberList, rendered: &Rendered) -> Result<(), RenderError> {
+fn compare_with_inventory(node: &Node, members: &MemberList, parsed: &Parsed) -> Result<(), RenderError> {
     let refused = |reason: String| RenderError::Refused { node: node.name.clone(), reason };
-    let draft = Draft::read("zoo.cfg", &rendered.zoo_cfg, &[]);
-    let (config, _) =
-        draft.finish(MyId::Text(&rendered.my_id), None).map_err(|errors| refused(errors.to_string()))?;
+    let (config, _) = parsed.as_ref().map_err(|errors| refused(errors.to_string()))?;
     let client = if node.takes_only_tls() { &config.secure_client } else { &config.client };
     let is_only_port = !node.takes_only_tls() || config.client.is_none();
     let port = client.as_ref().map(|c| c.port).filter(|_| is_only_port);

@@ -4,6 +4,7 @@
 //! members. Any other file is read as it looks.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use super::defaults::KNOWN;
 use super::error::Problem;
@@ -39,7 +40,7 @@ pub(super) fn read(file: &str, text: &str, can_start: impl Fn(&Reading) -> bool)
 }
 
 fn has_suspects(line: &Line<'_>) -> bool {
-    suspects(&line.text).next().is_some()
+    !line.text.bytes().all(|byte| matches!(byte, b' '..=b'~')) && suspects(&line.text).next().is_some()
 }
 
 fn read_lines(file: &str, lines: &[Line<'_>], as_it_looks: bool) -> Result<Reading, Problem> {
@@ -142,7 +143,10 @@ pub(super) fn trailing_comment(key: &str, value: &str) -> Option<(String, String
 fn remark(file: &str, line: &Line<'_>, entry: &Entry) -> Option<Problem> {
     let (key, written) = (entry.key.as_str(), split(&line.text).1.trim_end());
     let is_hidden = is_secret(key) || has_private_key(&line.text);
-    let shown = if is_hidden { "the value".into() } else { format!("`{}`", printable(&entry.value)) };
+    let shown = fmt::from_fn(|f| match is_hidden {
+        true => f.write_str("the value"),
+        false => write!(f, "`{}`", printable(&entry.value)),
+    });
     let what = if names_file(key) { "a path" } else { "one value" };
     let follows_blank =
         |mark: &&str| written.match_indices(*mark).any(|(at, _)| written[..at].ends_with([' ', '\t']));

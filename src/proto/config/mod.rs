@@ -37,7 +37,7 @@ mod as_saved_tests;
 mod tests;
 
 pub use auth_to_local::NameMapping;
-pub use cause::Cause;
+pub use cause::{Cause, Causes};
 pub(crate) use defaults::intended_key;
 pub use defaults::{DEFAULTS, Defaults, FOUR_LETTER_WORDS};
 pub use draft::{Draft, DynamicFile, MyId, finish_with_causes, my_id_from_text};

@@ -127,10 +127,9 @@ pub fn lint(file: &Path) -> Result<Linted, Failure> {
     };
     let ensemble = &inventory.ensemble;
     let renderer = Renderer::new(None).map_err(|e| Failure::new(exit::FAILED, e.to_string()))?;
-    let members = ensemble.members();
-    let wrong = |node| renderer.render(ensemble, node, &members).err().map(|e| e.to_string());
-    let warnings = inventory.warnings.iter().map(ToString::to_string).chain(renderer.warnings(ensemble));
-    Ok(Linted { errors: ensemble.nodes.iter().filter_map(wrong).collect(), warnings: warnings.collect() })
+    let (errors, warnings) = renderer.examine(ensemble);
+    let warnings = inventory.warnings.iter().map(ToString::to_string).chain(warnings);
+    Ok(Linted { errors: errors.iter().map(ToString::to_string).collect(), warnings: warnings.collect() })
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
