@@ -63,9 +63,8 @@ fn an_installed_apache_has_its_admin_port_on_loopback_and_check_warns_of_another
     harness::apache::archives(&project.path);
     project.expect("deploy --yes", 0);
     assert_eq!(warnings(&project), [], "without Jetty there is no admin server");
-    let state = std::fs::read_to_string(project.node("zk1").join("run/server.json")).unwrap();
-    let pid = serde_json::from_str::<Value>(&state).unwrap()["pid"].take();
-    let flags = std::fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap();
+    let pid = std::fs::read_to_string(project.node("zk1").join("data/zookeeper_server.pid")).unwrap();
+    let flags = std::fs::read_to_string(format!("/proc/{}/cmdline", pid.trim())).unwrap();
     assert!(flags.contains("-Dcom.sun.management.jmxremote.local.only=true"), "{flags}");
 
     let (jars, lib) = (harness::paths::jars_of("3.9"), project.node("zk1").join("bin/../lib"));
