@@ -20,8 +20,9 @@ from data import VALUE_BYTES, free_ports, write_export
 COMMANDS = ["deploy", "status", "backup", "data export", "recover"]
 
 
-def inventory() -> str:
-    ports = iter(free_ports(9))
+def inventory(free: list[int]) -> str:
+    """Three local nodes on nine ports. The first is a client port."""
+    ports = iter(free)
     text = "cluster: bench\nconnection: local\nservice: { manager: process }\npaths: { base: nodes }\nnodes:\n"
     for sid in (1, 2, 3):
         text += f"  - name: zk{sid}\n    id: {sid}\n    host: 127.0.0.1\n"
@@ -40,7 +41,7 @@ def one_round(binary: Path, project: Path, tree: Path) -> dict[str, float]:
             sys.exit(f"`{' '.join(command)}` has failed:\n{done.stderr}")
         return time.monotonic() - begun
 
-    (project / "bench.yaml").write_text(inventory())
+    (project / "bench.yaml").write_text(inventory(free_ports(9)))
     try:
         seconds = {"deploy": zkctl("deploy")}
         zkctl("data", "import", str(tree), "--rate", "0")

@@ -247,6 +247,17 @@ def beside_keeper(results: Results) -> str:
     setup = results.setups[0]
     return table(["figure", "zkctl", "Keeper", "ratio"], lines) + f"\nMeasured with {setup['build']}, on {setup['hardware']}.\n"
 
+def commands(results: Results) -> str:
+    def time(row: str) -> str:
+        return cell(results, row, "ms") if row in results.rows else ""
+
+    names = [row.removesuffix(", small") for row in results.rows if row.endswith(", small") and "from far" not in row]
+    lines = [[name, time(f"{name}, small"), time(f"{name}, large"), cell(results, f"{name}, large", "resident_mib"),
+              time(f"{name} from far, small"), time(f"{name} from far, large")] for name in names]
+    setup = results.setups[0]
+    return (table(["command", "small", "large", "memory, large", "far, small", "far, large"], lines)
+            + f"\nMeasured with {setup['build']}, on {setup['hardware']}.\n")
+
 def fill(block: str, texts: dict[str, str], root: Path, to: Path) -> None:
     """Replaces what stands between the marks of `block` in each page. Pages that `to` lacks are taken from `root`."""
     begin, end = f"<!-- {block}: begin -->\n", f"<!-- {block}: end -->\n"
@@ -269,6 +280,10 @@ def write_large_values(results: Results, root: Path, to: Path) -> None:
 def write_conditions(results: Results, root: Path, to: Path) -> None:
     fill("conditions", {FURTHER_PAGE: conditions(results)}, root, to)
     print(f"wrote the real conditions of {FURTHER_PAGE} in {to}")
+
+def write_commands(results: Results, root: Path, to: Path) -> None:
+    fill("commands", {FURTHER_PAGE: commands(results)}, root, to)
+    print(f"wrote the commands of {FURTHER_PAGE} in {to}")
 
 def write_keeper(results: Results, root: Path, to: Path) -> None:
     fill("keeper", {CLICKHOUSE: beside_keeper(results)}, root, to)

@@ -7,6 +7,8 @@ CPU time that the server spent during one such request (the median of the rounds
 
 import argparse
 import multiprocessing
+import random
+import resource
 import selectors
 import socket
 import statistics
@@ -148,6 +150,31 @@ def cases(port: int) -> Iterator[Case]:
 
     yield "a client sets 450,000 watches and leaves", watch_and_leave
 
+    client.call(CREATE, create("/crowd"))
+    crowd = [Client(port) for _ in range(8000)]
+    for number, one in enumerate(crowd):
+        one.call(CREATE, create(f"/crowd/{number}", flags=EPHEMERAL))
+
+    def close_all() -> None:
+        for one in crowd:
+            one.send(CLOSE, b"")
+        for one in crowd:
+            one.frame()
+            one.socket.close()
+        time.sleep(0.5)
+
+    yield "8,000 sessions close at once", close_all
+
+    client.call(CREATE, create("/k"))
+    paths = [f"/k/{n}" for n in range(700_000)]
+    for start in range(0, len(paths), 5000):
+        client.call(MULTI, multi(CREATE, [create(path) for path in paths[start : start + 5000]]))
+    # With this read, a client chooses Keeper's protocol.
+    client.call(GET, sized("/keeper/feature_flags") + b"\0")
+    random.Random(1).shuffle(paths)
+    request = multi(EXISTS, [sized(path) + b"\0" for path in paths])
+    yield "one Keeper multiRead of 700,000 znodes", lambda: client.call(MULTI_READ, request)
+
 
 def cpu_ms(pid: int) -> float:
     """CPU time of the server's threads, except the one that writes snapshots."""
@@ -182,6 +209,7 @@ def one_round(binary: str, fronts: int) -> Iterator[tuple[str, float, int]]:
         config.write_text(
             f"dataDir={directory}\nclientPort={port}\nclientPortAddress=127.0.0.1\nmaxClientCnxns=0\n"
             f"maxSessionTimeout=600000\nadmin.enableServer=false\nforceSync=no\nzkctl.fronts={fronts}\n"
+            "zkctl.keeperExtensions=true\n"
         )
         server = subprocess.Popen([binary, "serve", config], stderr=subprocess.DEVNULL)
         try:
@@ -211,6 +239,7 @@ def main() -> None:
     parser.add_argument("--fronts", type=int, default=0, help="zkctl.fronts (default: 0)")
     parser.add_argument("--rounds", type=int, default=3, help="default: 3")
     options = parser.parse_args()
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     rounds = [list(one_round(options.binary, options.fronts)) for _ in range(options.rounds)]
     print("| case | another client waits | resident afterwards |\n|---|--:|--:|")
     for results in zip(*rounds):

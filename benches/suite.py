@@ -27,13 +27,14 @@ from pathlib import Path
 import page
 from conditions import CONDITION_PARTS
 from failover import maven_jars
+from growth import command_growth
 from keeper import beside_keeper
 from large_values import large_values
 from parts import FULL, SMOKE, USUAL_PARTS, Parts
 from results import Results, Setup, save
 from versus import ROOT
 
-PARTS = USUAL_PARTS | CONDITION_PARTS | {"large-values": large_values, "keeper": beside_keeper}
+PARTS = USUAL_PARTS | CONDITION_PARTS | {"large-values": large_values, "keeper": beside_keeper, "commands": command_growth}
 
 
 def build() -> str:
@@ -132,7 +133,7 @@ def main() -> None:
     results = Results(out / f"{name}.json" for name in saved)
     results.compare(out / "comparison.json")
     for needed, write in ((["clients"], page.write_failover), (["large-values"], page.write_large_values), (["keeper"], page.write_keeper),
-                          (CONDITION_PARTS, page.write_conditions), (USUAL_PARTS, page.write)):
+                          (["commands"], page.write_commands), (CONDITION_PARTS, page.write_conditions), (USUAL_PARTS, page.write)):
         if missing := [name for name in needed if name not in saved]:
             print(f"some figures are not written without those of: --parts {','.join(missing)}", file=sys.stderr)
             continue
