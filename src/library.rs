@@ -182,10 +182,9 @@ pub mod tools {
     }
 
     pub mod snapshot_file {
-        //! `zkctl snapshot`: inspects and compares snapshot files, including those of Apache ZooKeeper.
+        //! Inspects and compares snapshots that are in memory, including those of Apache ZooKeeper, without building the server's tree.
         //!
-        //! The whole file is held in memory, without building the server's tree. The caller decompresses it
-        //! (`kind::expand`).
+        //! The caller decompresses them.
         pub use zkctl_ops::features::files::snapshot_file::{Difference, Size, Snapshot, differences, read};
     }
 

@@ -14,8 +14,8 @@ use zkctl_ops::features::backup::history::{
 };
 use zkctl_ops::features::backup::removal::{before_removal, before_removal_in_ensemble};
 use zkctl_ops::features::backup::store::in_background;
-use zkctl_ops::features::files::kind::{FileKind, expand, name_of, sniff};
-use zkctl_ops::features::files::snapshot_file;
+use zkctl_ops::features::files::kind::{FileKind, expanded, name_of, sniff};
+use zkctl_ops::features::files::sorted_snapshot::Subtree;
 use zkctl_ops::features::files::subtree_changes::Removal;
 
 /// A warning names so many further lines with an indented value.
@@ -109,9 +109,8 @@ impl Reading<'_> {
                     return Err(only_one_moment(&name));
                 }
                 FileKind::Snapshot => {
-                    let (file, mut input, mut bytes) = (file.to_owned(), input, Vec::new());
-                    input.read_to_end(&mut bytes).map_err(|error| failed(error.to_string()))?;
-                    return self.snapshot(expand(&file, bytes).map_err(failed)?, &name, top).await;
+                    let content = expanded(file, input).map_err(|error| failed(error.to_string()))?;
+                    return self.snapshot(content, &name, top).await;
                 }
                 FileKind::Other => return self.export(input, &name, selection.path.clone()).await,
             }
@@ -140,19 +139,21 @@ impl Reading<'_> {
         let time = rebuilt.contents.last_time.map(|time| format!(" of {time}")).unwrap_or_default();
         let name = format!("{name} as of zxid {}{time}", rebuilt.contents.last_zxid);
         self.context.note(format!("reading {top} from {name}"));
-        self.snapshot(rebuilt.snapshot, &name, top).await
+        self.snapshot(io::Cursor::new(rebuilt.snapshot), &name, top).await
     }
 
-    async fn snapshot(&self, bytes: Vec<u8>, name: &str, top: &str) -> Result<Source, Failure> {
+    async fn snapshot(
+        &self,
+        content: impl Read + Send + 'static,
+        name: &str,
+        top: &str,
+    ) -> Result<Source, Failure> {
         let (path, detail) = (top.to_owned(), self.detail);
-        let read = move || {
-            let snapshot = snapshot_file::read(&bytes).map_err(|e| e.to_string())?;
-            snapshot.subtree(&path, detail).map(|znodes| (znodes, snapshot.ancestor_acls(&path)))
-        };
-        let (znodes, ancestor_acls) = in_background(move || Ok(read()))
+        let subtree = in_background(move || Ok(Subtree::read(content, &path, detail)))
             .await?
-            .map_err(|why| Failure::new(exit::FAILED, format!("{name} is not a complete snapshot: {why}")))?;
-        let mut source = Source::new(self, name, top, Input::Database(znodes.into_iter()));
+            .map_err(|why| Failure::new(exit::FAILED, format!("{name}: {why}")))?;
+        let ancestor_acls = subtree.ancestor_acls();
+        let mut source = Source::new(self, name, top, Input::Database(Box::new(subtree)));
         source.ancestor_acls = ancestor_acls;
         Ok(source)
     }

@@ -14,6 +14,7 @@ use zkctl_client::{AclItem, Client};
 use zkctl_ops::base::advice::{advice, zkctl};
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::base::finding::Finding;
+use zkctl_ops::features::files::sorted_snapshot::Subtree;
 
 /// After this number of znodes, other tasks get a turn: pings and Ctrl-C.
 const ZNODES_PER_YIELD: u64 = 256;
@@ -22,7 +23,7 @@ pub(super) const THROUGH_A_FILE: &str = "export the source to a file, and import
 
 pub(super) enum Input {
     Live(Box<Walk>),
-    Database(std::vec::IntoIter<Znode>),
+    Database(Box<Subtree>),
     Export(Export),
 }
 
@@ -117,7 +118,9 @@ impl Source {
         loop {
             let next = match &mut self.input {
                 Input::Live(walk) => walk.next().await.map_err(failure)?,
-                Input::Database(znodes) => znodes.next(),
+                Input::Database(subtree) => subtree
+                    .next_znode()
+                    .map_err(|why| Failure::new(exit::FAILED, format!("{}: {why}", self.name)))?,
                 Input::Export(export) => export.next()?,
             };
             let Some(znode) = next else { return Ok(None) };

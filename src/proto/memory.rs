@@ -116,6 +116,13 @@ impl Limits {
         }
     }
 
+    /// How many more bytes the process can take before its rlimits refuse them.
+    pub fn mapped_headroom(self, process: &str, read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
+        let limit = self.mapped?;
+        let used = number(read(Path::new(&format!("/proc/{process}/status"))).as_deref(), "RssAnon:")? << 10;
+        Some(limit.saturating_sub(used + RESERVED_BYTES.min(limit / 2)))
+    }
+
     /// The bytes that clients can fill.
     pub fn capacity(self) -> Option<u64> {
         let usable =

@@ -1,18 +1,21 @@
 //! `zkctl snapshot`: takes snapshots on running servers, and reads snapshot files.
 
-use std::fs::{self, File};
-use std::io::BufReader;
+use std::fmt::Display;
+use std::fs::File;
+use std::io::{BufReader, Cursor, Read};
 
 use serde_json::Value;
 
 use super::log_level::send;
 use super::prelude::*;
+use crate::cli::output::Lines;
 use zkctl_client::shell::data_json;
-use zkctl_client::subtree::Usage;
+use zkctl_client::subtree::{Detail, Sizes, Usage};
 use zkctl_ops::features::backup::history::{History, Moment, Rebuilt};
-use zkctl_ops::features::files::kind::{expand, is_backup};
-use zkctl_ops::features::files::snapshot_file::{self, Difference, differences, read};
-use zkctl_proto::format::snapshot::NodeRecord;
+use zkctl_ops::features::files::kind::{expanded, is_backup};
+use zkctl_ops::features::files::snapshot_file::Difference;
+use zkctl_ops::features::files::sorted_snapshot::{SortedSnapshot, StoredZnode, Subtree, compare};
+use zkctl_proto::limits;
 use zkctl_proto::wire::order::Order;
 use zkctl_runtime::{Database, Until};
 
@@ -27,9 +30,10 @@ Examples
   zkctl snapshot diff zk1/snapshot.100000035 zk2/snapshot.100000035
 
 `take` makes running servers write a snapshot. One server is enough, because
-each has the whole tree. The other subcommands read files into memory, including
-compressed snapshots and Apache ZooKeeper's. For a backup they show the tree
-after its last txn. `diff` exits with 1 if the znodes differ.")]
+each has the whole tree. The other subcommands read files of any size, including
+compressed snapshots and Apache ZooKeeper's, and sort large ones in TMPDIR. For
+a backup they show the tree after its last txn. `diff` exits with 1 if the
+znodes differ.")]
 pub(super) enum Snapshot {
     /// Make running servers write a snapshot now, and show its path
     #[command(after_help = "\
@@ -96,19 +100,24 @@ impl Run for Snapshot {
     }
 }
 
-/// Reads a snapshot, which may be compressed, or makes one of a backup. The error is the exit code.
-fn load(file: &Path) -> Result<Vec<u8>, u8> {
-    let failed = |why: String| refuse(exit::FAILED, &format!("{}: {why}", file.display()));
+/// Returns the exit code.
+fn failed(file: &Path, why: impl Display) -> u8 {
+    refuse(exit::FAILED, &format!("{}: {why}", file.display()))
+}
+
+/// The content of a snapshot, which may be compressed, or that of one which is made of a backup.
+fn open(file: &Path) -> Result<Box<dyn Read>, u8> {
+    let input = BufReader::new(File::open(file).map_err(|why| failed(file, why))?);
     if !is_backup(file) {
-        return fs::read(file)
-            .map_err(|e| e.to_string())
-            .and_then(|bytes| expand(file, bytes))
-            .map_err(failed);
+        return Ok(Box::new(expanded(file, input).map_err(|why| failed(file, why))?));
     }
-    let archive = File::open(file).map_err(|e| failed(e.to_string()))?;
-    let history = History::of_backup(BufReader::new(archive)).map_err(failed)?;
-    let rebuilt = block_on(history.rebuild(None, rebuild)).map_err(|e| failed(e.to_string()))?;
-    rebuilt.map(|rebuilt| rebuilt.snapshot).map_err(failed)
+    let history = History::of_backup(input).map_err(|why| failed(file, why))?;
+    let rebuilt = block_on(history.rebuild(None, rebuild)).map_err(|why| failed(file, why))?;
+    Ok(Box::new(Cursor::new(rebuilt.map_err(|why| failed(file, why))?.snapshot)))
+}
+
+fn sorted(file: &Path, top: &str, with_data: bool) -> Result<SortedSnapshot, u8> {
+    SortedSnapshot::read(open(file)?, top, with_data, str::cmp).map_err(|why| failed(file, why))
 }
 
 /// Lets the operator's half read a database.
@@ -132,11 +141,6 @@ pub(super) fn until(moment: Option<Moment>) -> Until {
     }
 }
 
-fn parsed<'a>(file: &Path, bytes: &'a [u8]) -> Result<snapshot_file::Snapshot<'a>, u8> {
-    let failed = |e| format!("{} is not a complete snapshot: {e}", file.display());
-    read(bytes).map_err(|e| refuse(exit::FAILED, &failed(e)))
-}
-
 /// A path as clients write it.
 fn shown(path: &str) -> &str {
     if path.is_empty() { "/" } else { path }
@@ -147,73 +151,69 @@ fn no_znode(file: &Path, path: &str) -> u8 {
 }
 
 fn dump_snapshot(file: &Path, path: &str, data: bool, json: bool) -> Result<u8, u8> {
-    let bytes = load(file)?;
-    let snapshot = parsed(file, &bytes)?;
-    let mut text = String::new();
-    for znode in snapshot.below(path) {
-        if json {
-            text += &format!("{}\n", znode_json(znode, data));
-            continue;
+    let (mut snapshot, mut lines, mut is_found) = (sorted(file, path, data)?, Lines::default(), false);
+    while lines.is_read()
+        && let Some(znode) = snapshot.next_znode().map_err(|why| failed(file, why))?
+    {
+        is_found = true;
+        match &znode.data {
+            _ if json => lines.add(format_args!("{}", znode_json(&znode, data))),
+            Some(data) => lines.add(format_args!("{} \"{}\"", znode_line(&znode), data.escape_ascii())),
+            None => lines.add(format_args!("{}", znode_line(&znode))),
         }
-        text += &znode_line(znode);
-        if data && let Some(data) = znode.data {
-            text += &format!(" \"{}\"", data.escape_ascii());
-        }
-        text.push('\n');
     }
-    if text.is_empty() {
-        return Err(no_znode(file, path));
-    }
-    out(&text);
-    Ok(0)
+    if is_found { Ok(0) } else { Err(no_znode(file, path)) }
 }
 
-fn znode_line(znode: &NodeRecord<'_>) -> String {
+fn znode_line(znode: &StoredZnode) -> String {
     let stat = &znode.stat;
     let owner = if stat.owner == 0 { String::new() } else { format!(" owner {:#x}", stat.owner) };
     format!(
         "{} czxid {:#x} mzxid {:#x} version {} cversion {} aversion {}{owner} {} bytes",
-        shown(znode.path),
+        shown(&znode.path),
         stat.czxid,
         stat.mzxid,
         stat.version,
         stat.cversion,
         stat.aversion,
-        znode.data.map_or(0, <[u8]>::len)
+        znode.data_length
     )
 }
 
 /// With the keys that the shell's JSON has for the same things.
-fn znode_json(znode: &NodeRecord<'_>, with_data: bool) -> Value {
+fn znode_json(znode: &StoredZnode, with_data: bool) -> Value {
     let stat = &znode.stat;
     let mut out = json!({
-        "path": shown(znode.path),
+        "path": shown(&znode.path),
         "czxid": stat.czxid,
         "mzxid": stat.mzxid,
         "version": stat.version,
         "cversion": stat.cversion,
         "aversion": stat.aversion,
         "ephemeral_owner": format!("{:#x}", stat.owner),
-        "data_length": znode.data.map_or(0, <[u8]>::len),
+        "data_length": znode.data_length,
     });
     if with_data {
-        let (key, data) = data_json(znode.data);
+        let (key, data) = data_json(znode.data.as_deref());
         out[key] = data;
     }
     out
 }
 
 fn summary(file: &Path, path: &str, depth: usize, json: bool) -> Result<u8, u8> {
-    let bytes = load(file)?;
-    let snapshot = parsed(file, &bytes)?;
-    let sizes = snapshot.sizes(path, depth);
-    if sizes.is_empty() {
+    let mut subtree = Subtree::read(open(file)?, path, Detail::default()).map_err(|why| failed(file, why))?;
+    let mut sizes = Sizes::new(path.trim_end_matches('/'), depth, limits::JUTE_MAX_BUFFER);
+    while let Some(znode) = subtree.next_znode().map_err(|why| failed(file, why))? {
+        sizes.add(&znode.path, znode.stat.data_length as u64);
+    }
+    let mut subtrees = sizes.finish().subtrees;
+    if subtrees.is_empty() {
         return Err(no_znode(file, path));
     }
-    let subtrees = sizes.into_iter().map(|(path, size)| (shown(path).to_owned(), size)).collect();
-    let usage = Usage { subtrees, ..Usage::default() };
-    let (znodes, sessions) = (snapshot.znodes.len(), snapshot.sessions.len());
-    let zxid = snapshot.tail.last_zxid.map(|zxid| format!("{zxid:#x}"));
+    subtrees.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
+    let (usage, outline) = (Usage { subtrees, ..Usage::default() }, subtree.outline());
+    let (znodes, sessions) = (outline.znodes, outline.sessions.len());
+    let zxid = outline.tail.last_zxid.map(|zxid| format!("{zxid:#x}"));
     if json {
         let paths = usage.json()["paths"].take();
         print_json(
@@ -242,20 +242,16 @@ pub(super) fn describe(path: &str, difference: Difference, rest: &str) -> (Strin
 
 /// As with diff(1), the exit code is 1 if there are differences.
 fn diff(first: &Path, second: &Path, json: bool) -> Result<u8, u8> {
-    let (a, b) = (load(first)?, load(second)?);
-    let found = differences(&parsed(first, &a)?, &parsed(second, &b)?);
-    let (mut paths, mut text) = (Vec::new(), String::new());
-    for (path, difference) in &found {
-        let (line, value) = describe(shown(path), *difference, "stat");
-        match json {
-            true => paths.push(value),
-            false => text += &line,
-        }
-    }
+    let snapshots = [sorted(first, "/", true)?, sorted(second, "/", true)?];
+    let (mut paths, mut lines, mut differs) = (Vec::new(), Lines::default(), false);
+    let compared = compare(snapshots, str::cmp, |path, difference| {
+        let (line, value) = describe(shown(path), difference, "stat");
+        differs = true;
+        if json { paths.push(value) } else { lines.add(format_args!("{}", line.trim_end_matches('\n'))) }
+    });
+    compared.map_err(|why| failed(first, why))?;
     if json {
-        print_json(&json!({ "schema": 1, "paths": paths }))
-    } else {
-        out(&text)
+        print_json(&json!({ "schema": 1, "paths": paths }));
     }
-    Ok(u8::from(!found.is_empty()))
+    Ok(u8::from(differs))
 }

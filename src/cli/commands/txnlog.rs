@@ -1,6 +1,6 @@
 //! `zkctl txnlog`: reads and repairs txn log files.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::BufReader;
 
 use jiff::Timestamp;
@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use super::prelude::*;
 use super::restore::announced;
 use crate::cli::invocation::time;
+use crate::cli::output::Lines;
 use zkctl_data::znode_path;
 use zkctl_ops::features::backup::history::{History, logs_of_ensemble};
 use zkctl_ops::features::files::kind::is_backup;
@@ -170,19 +171,23 @@ impl Scan {
 
     /// Shows the txns of a log if that is wanted, and says whether it is whole.
     fn log(&mut self, file: &Path, name: &str, may_be_torn: bool) {
-        let bytes = match fs::read(file) {
-            Ok(bytes) => bytes,
-            Err(why) => return self.code = refuse(exit::FAILED, &format!("{name}: {why}")),
-        };
-        let (mut count, mut first, mut last) = (0_u64, None, None);
-        let end = txn_log_file::read(&bytes, |record| {
+        let (mut count, mut first, mut last, mut lines) = (0_u64, None, None, Lines::default());
+        let end = txn_log_file::scan(file, |record| {
             count += 1;
             first.get_or_insert(record.header.zxid);
             last = Some(record.header.zxid);
-            if self.shows_txns && self.since.is_none_or(|since| record.header.time >= since) {
-                self.show(&record.header, record.txn);
+            if self.shows_txns
+                && lines.is_read()
+                && self.since.is_none_or(|since| record.header.time >= since)
+            {
+                self.show(&record.header, record.txn, &mut lines);
             }
         });
+        lines.flush();
+        let end = match end {
+            Ok(end) => end,
+            Err(why) => return self.code = refuse(exit::FAILED, &format!("{name}: {why}")),
+        };
         let range = first.zip(last).map(|(a, b)| format!(", {a} to {b}")).unwrap_or_default();
         match end.map(|end| damage(&end).filter(|_| !may_be_torn || end.follows != Follows::Nothing)) {
             Ok(None) if self.shows_txns => {}
@@ -194,13 +199,13 @@ impl Scan {
         }
     }
 
-    fn show(&mut self, header: &TxnHeader, txn: Txn<'_>) {
+    fn show(&mut self, header: &TxnHeader, txn: Txn<'_>, lines: &mut Lines) {
         let text = match self.changes.as_mut().map(|changes| changes.add(header, txn)) {
             Some(parts) if parts.is_empty() => return,
             Some(parts) if matches!(txn, Txn::Multi(_) | Txn::CloseSession { .. }) => parts_text(parts),
             _ => txn_text(&txn),
         };
-        out(&format!("{} {}{text}\n", describe_header(header), header.op.name()));
+        lines.add(format_args!("{} {}{text}", describe_header(header), header.op.name()));
     }
 
     fn end(self) -> u8 {

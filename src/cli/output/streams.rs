@@ -1,5 +1,6 @@
 //! Writing to stdout and stderr. Control characters are escaped for a terminal, and in messages; results reach a pipe unchanged.
 
+use std::fmt;
 use std::io::{self, IsTerminal, Write};
 use std::sync::LazyLock;
 
@@ -16,6 +17,41 @@ pub(crate) fn out(text: &str) {
 pub(crate) fn try_out(text: &str) -> io::Result<()> {
     static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
     write(io::stdout().lock(), *IS_TERMINAL, text)
+}
+
+/// Many lines for stdout. They are written in large pieces, and when this is dropped.
+#[derive(Default)]
+pub(crate) struct Lines {
+    text: String,
+    is_closed: bool,
+}
+
+impl Lines {
+    const PIECE_BYTES: usize = 64 << 10;
+
+    pub(crate) fn add(&mut self, line: fmt::Arguments<'_>) {
+        let _ = fmt::write(&mut self.text, line);
+        self.text.push('\n');
+        if self.text.len() >= Lines::PIECE_BYTES {
+            self.flush();
+        }
+    }
+
+    pub(crate) fn flush(&mut self) {
+        self.is_closed |= try_out(&self.text).is_err();
+        self.text.clear();
+    }
+
+    /// False once the reader has gone, as after `head`.
+    pub(crate) fn is_read(&self) -> bool {
+        !self.is_closed
+    }
+}
+
+impl Drop for Lines {
+    fn drop(&mut self) {
+        self.flush();
+    }
 }
 
 /// Writes a message to stderr. It is escaped also for a pipe or a file, since `tee` and the logs of CI jobs end at a terminal.

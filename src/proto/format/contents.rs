@@ -51,8 +51,9 @@ mod zxid {
 pub enum ReadError {
     /// The files may be valid, and another copy of them would fail too.
     #[error(
-        "reading the database takes as much memory as a second server, and this container has too little free memory; give \
-         the container twice the memory (in the Helm chart, resources.limits.memory)"
+        "reading the database takes as much memory as a server, and there is too little free memory: less than an eighth of \
+         the limit (of the cgroup, or of `ulimit`) is left. Raise the limit; give a server's container twice the memory (in the \
+         Helm chart, resources.limits.memory)"
     )]
     TooLittleMemory,
     /// The files do not hold the database at the requested point.

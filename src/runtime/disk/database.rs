@@ -182,7 +182,10 @@ impl Database {
     /// The bytes of a snapshot file with this database.
     pub fn into_snapshot(mut self) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
-        self.tree.write_snapshot(self.sessions.iter(), |piece| bytes.write_all(piece))?;
+        self.tree.write_snapshot(self.sessions.iter(), |piece| {
+            bytes.try_reserve(piece.len()).or_else(|_| bytes.try_reserve_exact(piece.len()))?;
+            bytes.write_all(piece)
+        })?;
         Ok(bytes)
     }
 

@@ -1,14 +1,14 @@
-//! Stops the loading of a database before its container runs out of memory.
+//! Stops the loading of a database before it reaches a memory limit: that of a cgroup, or an rlimit.
 //!
-//! A backup is read back beside the server. With cgroup v2, the kernel would kill all processes of the container.
+//! In a container, a backup is read back beside the server. With cgroup v2, the kernel would kill all processes of the container.
 
 use std::fs;
 use std::path::Path;
 use zkctl_core::storage::{Dir, Disk, DiskError, FileRef};
 use zkctl_proto::format::contents::ReadError;
-use zkctl_proto::memory::{cgroup_headroom, cgroup_limit};
+use zkctl_proto::memory::{Limits, cgroup_headroom, cgroup_limit};
 
-/// This part of the container's memory stays free for the server, and at least these bytes.
+/// This part of the limit stays free, and at least these bytes.
 const MARGIN_PART: u64 = 8;
 const MARGIN_BYTES: u64 = 16 << 20;
 /// A byte of a file can take this many bytes of memory, and one of a compressed file far more.
@@ -22,19 +22,21 @@ fn read_text(file: &Path) -> Option<String> {
 /// A disk whose reads fail when memory is short.
 pub(super) struct MemoryGuard<'a> {
     disk: &'a mut dyn Disk,
+    limits: Limits,
     limit: u64,
     has_refused: bool,
 }
 
 impl MemoryGuard<'_> {
-    /// Calls `load` with the disk, which is guarded if this process runs in a server's container.
+    /// Calls `load` with the disk, which is guarded if this process has a memory limit.
     pub(super) fn run<T>(
         disk: &mut dyn Disk,
         load: impl FnOnce(&mut dyn Disk) -> Result<T, ReadError>,
     ) -> Result<T, ReadError> {
-        let limit = zkctl_proto::container::run_dir().and_then(|_| cgroup_limit("self", read_text));
+        let limits = Limits::of("self", read_text);
+        let limit = cgroup_limit("self", read_text).into_iter().chain(limits.mapped).min();
         let Some(limit) = limit else { return load(disk) };
-        let mut guard = MemoryGuard { disk, limit, has_refused: false };
+        let mut guard = MemoryGuard { disk, limits, limit, has_refused: false };
         let loaded = load(&mut guard);
         if guard.has_refused { Err(ReadError::TooLittleMemory) } else { loaded }
     }
@@ -42,7 +44,8 @@ impl MemoryGuard<'_> {
 
 impl Disk for MemoryGuard<'_> {
     fn read(&mut self, file: &FileRef, offset: u64, buffer: &mut [u8]) -> Result<usize, DiskError> {
-        let headroom = cgroup_headroom("self", read_text).unwrap_or(u64::MAX);
+        let headrooms = [cgroup_headroom("self", read_text), self.limits.mapped_headroom("self", read_text)];
+        let headroom = headrooms.into_iter().flatten().min().unwrap_or(u64::MAX);
         self.has_refused |= headroom < MARGIN_BYTES.max(self.limit / MARGIN_PART);
         if self.has_refused {
             return Err(DiskError::Io { what: format!("read {}", file.name), why: "memory is short".into() });

@@ -15,6 +15,7 @@ mod exec;
 mod first_minutes;
 mod hung_server;
 mod inventories;
+mod large_files;
 mod listening;
 mod operands;
 mod other_ensemble;

@@ -15,10 +15,10 @@ use serde_json::json;
 use zkctl::wire::opcode::OpCode;
 use zkctl_proto::format::files::SnapshotName;
 
-/// A host sends each file through gzip. This stand-in notes the file's path, since the progress lines name only some files.
-const NOTING_GZIP: &str = r#"#!/bin/sh
+/// A local host sends each file through cat. This stand-in notes the file's path, since the progress lines name only some files.
+const NOTING_CAT: &str = r#"#!/bin/sh
 readlink /proc/$$/fd/0 >>"$HOME/copied"
-PATH=${PATH#*:} exec gzip "$@"
+PATH=${PATH#*:} exec cat "$@"
 "#;
 
 /// One server that begins a new txn log every few txns, and purges none.
@@ -33,10 +33,10 @@ impl Operator {
         let config = "config: { preAllocSize: 16, snapCount: 20, maxSessionTimeout: 600000 }";
         project.edit("\nnodes:", &format!("\n{config}\nnodes:"));
         ["zk2", "zk3"].iter().for_each(|node| project.edit(&format!("- {{ name: {node}"), "#"));
-        let gzip = project.path.join("noting/gzip");
+        let cat = project.path.join("noting/cat");
         fs::create_dir(project.path.join("noting")).unwrap();
-        fs::write(&gzip, NOTING_GZIP).unwrap();
-        fs::set_permissions(gzip, fs::Permissions::from_mode(0o755)).unwrap();
+        fs::write(&cat, NOTING_CAT).unwrap();
+        fs::set_permissions(cat, fs::Permissions::from_mode(0o755)).unwrap();
         project.expect("deploy -y", 0);
         fs::create_dir(project.path.join("tmp")).unwrap();
         let address = ([127, 0, 0, 1], project.ports[0]).into();

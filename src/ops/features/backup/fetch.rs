@@ -14,7 +14,7 @@ use super::source::{Listed, needed};
 use crate::base::support::keyed_lines;
 use crate::hosts::agent::free_at;
 use crate::hosts::transport::Command;
-use crate::inventory::Node;
+use crate::inventory::{Connection, Node};
 use crate::runner::job::Job;
 use zkctl_proto::format::files::parse;
 use zkctl_proto::format::txn_log::{HEADER_LEN, RECORD_OVERHEAD};
@@ -154,7 +154,8 @@ pub(crate) async fn copy(job: &Job<'_>, node: &Node, file: &Listed, to: PathBuf)
     let mut part = to.clone().into_os_string();
     part.push(".part");
     let part = PathBuf::from(part);
-    let command = Command::host_script(include_str!("fetch/read.sh"), [&file.path])
+    let encoding = if job.ensemble.connection == Connection::Local { "plain" } else { "gzip" };
+    let command = Command::host_script(include_str!("fetch/read.sh"), [file.path.as_str(), encoding])
         .timeout(FILE_COPY_TIMEOUT)
         .output_to(part.clone());
     job.fleet

@@ -2,6 +2,7 @@
 //!
 //! The files are only read: a database is rebuilt from copies in a staging directory.
 
+use std::cmp::Ordering;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -241,30 +242,29 @@ impl<'a> History<'a> {
 
     /// The first txn of a log from zxid `from` on, and its last one.
     async fn ends(&self, log: &Listed, from: Zxid) -> Option<(TxnHeader, TxnHeader)> {
-        let bytes = fs::read(self.local(log).await.ok()?).ok()?;
         let mut ends = None;
-        let read = txn_log_file::read(&bytes, |txn| {
+        let read = txn_log_file::scan(&self.local(log).await.ok()?, |txn| {
             if txn.header.zxid >= from {
                 ends.get_or_insert((txn.header, txn.header)).1 = txn.header;
             }
         });
-        read.ok().and(ends)
+        read.ok()?.ok().and(ends)
     }
 
-    /// The headers of all txns in a log.
-    async fn headers(&self, log: &Listed) -> Result<Vec<TxnHeader>, String> {
-        let bytes = fs::read(self.local(log).await?).map_err(|error| format!("{}: {error}", log.name()))?;
-        let mut headers = Vec::new();
+    /// Calls `each` with the headers of all txns in a log.
+    async fn headers(&self, log: &Listed, mut each: impl FnMut(TxnHeader)) -> Result<(), String> {
+        let read = txn_log_file::scan(&self.local(log).await?, |txn| each(txn.header));
         // A log that was just begun may lack even its header.
-        let _ = txn_log_file::read(&bytes, |txn| headers.push(txn.header));
-        Ok(headers)
+        read.map(drop).map_err(|error| format!("{}: {error}", log.name()))
     }
 
     pub(crate) async fn end(&self) -> Result<End, String> {
         let in_snapshot =
             needed(&self.files, 0).first().copied().and_then(snapshot_zxid).unwrap_or(Zxid::ZERO);
         for log in self.logs().into_iter().rev() {
-            match self.headers(log).await?.pop() {
+            let mut last = None;
+            self.headers(log, |header| last = Some(header)).await?;
+            match last {
                 Some(header) if header.zxid >= in_snapshot => {
                     return Ok(End { zxid: header.zxid, header: Some(header) });
                 }
@@ -279,15 +279,21 @@ impl<'a> History<'a> {
     pub(crate) async fn lacks(&self, other: &End) -> bool {
         let logs = self.logs();
         let Some(at) = logs.iter().rposition(|log| first_zxid(log) <= Some(other.zxid)) else { return false };
-        let Ok(headers) = self.headers(logs[at]).await else { return false };
-        if let Some(own) = headers.iter().find(|own| own.zxid == other.zxid) {
+        let (mut before, mut same, mut after) = (None, None, None);
+        let place = |own: TxnHeader| match own.zxid.cmp(&other.zxid) {
+            Ordering::Less => before = Some(own.zxid),
+            Ordering::Equal => same = same.or(Some(own)),
+            Ordering::Greater => after = after.or(Some(own.zxid)),
+        };
+        if self.headers(logs[at], place).await.is_err() {
+            return false;
+        }
+        if let Some(own) = same {
             // Two ensembles that went on apart may have given one zxid to different txns.
             return other
                 .header
                 .is_some_and(|header| (header.time, header.session) != (own.time, own.session));
         }
-        let before = headers.iter().map(|own| own.zxid).rfind(|zxid| *zxid < other.zxid);
-        let after = headers.iter().map(|own| own.zxid).find(|zxid| *zxid > other.zxid);
         let after = after.or_else(|| first_zxid(logs.get(at + 1)?));
         let (Some(before), Some(after)) = (before, after) else { return false };
         // The txns before a snapshot from a leader are in no log.

@@ -6,9 +6,10 @@ use super::scan::Scan;
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::Failure;
 use crate::features::files::deletions::parent_of;
-use crate::features::files::snapshot_file::{self, Snapshot};
+use crate::features::files::snapshot_scan::scan;
 use crate::features::files::subtree_changes::{Removal, RemovalSearch};
 use crate::runner::job::Context;
+use zkctl_client::subtree::path::relative;
 use zkctl_proto::zxid::Zxid;
 
 /// The last deletion that removed `top` itself, and the database before it. The logs must reach from there to `newest` without a gap,
@@ -75,21 +76,41 @@ pub async fn before_removal_in_ensemble(
 /// Whether older logs may have deletes in the subtree that matter for `removal`: its beginning, or a first attempt at it. `database`
 /// is from before the deletes that were found so far.
 fn may_have_earlier_deletes(database: &Rebuilt, top: &str, removal: Removal) -> bool {
-    let Ok(snapshot) = snapshot_file::read(&database.snapshot) else { return true };
-    let Some(znode) = snapshot.znodes.get(top) else { return true };
-    // The stored cversion of a znode counts the children that were ever created.
-    let (created, present) = snapshot
-        .below(top)
-        .fold((1, 0), |(created, present), znode| (created + i64::from(znode.stat.cversion), present + 1));
-    created != present || removal.depends_on_txns_before(znode.stat.ctime) && has_lost_sibling(&snapshot, top)
+    let parent = parent_of(top);
+    let (mut created_at, mut in_subtree, mut siblings) = (None, Children::default(), Children::default());
+    let read = scan(&database.snapshot[..], |znode| {
+        match relative(top, znode.path) {
+            Some("") => created_at = Some(znode.stat.ctime),
+            Some(_) => in_subtree.present += 1,
+            None if znode.path == parent.trim_end_matches('/') => {
+                siblings.created = znode.stat.cversion.into()
+            }
+            None => {}
+        }
+        if relative(top, znode.path).is_some() {
+            in_subtree.created += i64::from(znode.stat.cversion);
+        }
+        // The root, whose path in a snapshot is empty, has /zookeeper from the start.
+        if parent_of(znode.path) == parent && !["", "/zookeeper"].contains(&znode.path) {
+            siblings.present += 1;
+        }
+        Ok(())
+    });
+    let Some(created_at) = read.ok().and(created_at) else { return true };
+    // A sibling that was deleted may have had the same name.
+    in_subtree.has_lost_one() || removal.depends_on_txns_before(created_at) && siblings.has_lost_one()
 }
 
-/// Whether a child of the parent of `path` was ever deleted. That child may have had the same name.
-fn has_lost_sibling(snapshot: &Snapshot<'_>, path: &str) -> bool {
-    let parent = parent_of(path);
-    // The root, whose path in a snapshot is empty, has /zookeeper from the start.
-    let is_sibling = |other: &&&str| parent_of(other) == parent && !["", "/zookeeper"].contains(other);
-    let stored = snapshot.znodes.get(parent.trim_end_matches('/'));
-    let created = stored.and_then(|parent| usize::try_from(parent.stat.cversion).ok());
-    created != Some(snapshot.znodes.keys().filter(is_sibling).count())
+/// The children of some znodes.
+#[derive(Default)]
+struct Children {
+    /// The stored cversion of a znode counts the children that were ever created.
+    created: i64,
+    present: i64,
+}
+
+impl Children {
+    fn has_lost_one(&self) -> bool {
+        self.created != self.present
+    }
 }

@@ -1,7 +1,8 @@
 //! Opens what `zkctl restore` is given: a backup, a snapshot or a data directory.
 
-use std::fs;
-use std::io::Read;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Read};
 use std::path::Path;
 
 use super::archive::unpack;
@@ -9,11 +10,10 @@ use super::history::{History, Moment, Rebuild, aside_name, beyond_end, only_one_
 use super::manifest::{Manifest, VERSION};
 use super::store::{in_background, is_as_backed_up};
 use crate::base::failure::{Failure, exit};
-use crate::features::files::kind::{FileKind, expand, name_of, sniff};
-use crate::features::files::snapshot_file;
+use crate::features::files::kind::{FileKind, expanded, name_of, sniff};
+use crate::features::files::snapshot_scan::scan;
 use zkctl_proto::format::contents::{Contents, Digest};
 use zkctl_proto::format::files::SnapshotName;
-use zkctl_proto::format::snapshot::OPEN_ACL_ID;
 use zkctl_proto::zxid::Zxid;
 
 /// Reads the database below a directory, to its end or to a moment.
@@ -69,7 +69,8 @@ pub async fn open<D: Send + 'static>(
             FileKind::Snapshot if moment.is_some() => return Err(only_one_moment(&name)),
             FileKind::Snapshot => {
                 let file = file.to_owned();
-                in_background(move || Ok(stage_file(&file, input, &dir))).await?.map_err(failed)?;
+                let stage = move || stage_snapshot(expanded(&file, input)?, None, &dir);
+                in_background(move || Ok(stage())).await?.map_err(|error| failed(error.to_string()))?;
                 let (contents, database) = load(None).await?;
                 return Ok(Restorable {
                     manifest: manifest_of(contents),
@@ -103,7 +104,8 @@ pub async fn open<D: Send + 'static>(
     warnings.extend(beyond_end(moment, &rebuilt.contents, rebuilt.next.is_some(), taken));
     let (dir, contents) = (stage.to_owned(), rebuilt.contents.clone());
     let zxid = Some(contents.last_zxid);
-    in_background(move || Ok(stage_snapshot(rebuilt.snapshot, zxid, &dir))).await?.map_err(failed)?;
+    let staged = in_background(move || Ok(stage_snapshot(&rebuilt.snapshot[..], zxid, &dir))).await?;
+    staged.map_err(|error| failed(error.to_string()))?;
     let (database, name) = (load(None).await?.1, backup.is_none().then(|| name.clone()));
     let manifest = Manifest { contents: contents.clone(), ..backup.unwrap_or_else(|| manifest_of(contents)) };
     Ok(Restorable { manifest, database, name })
@@ -114,30 +116,25 @@ fn manifest_of(contents: Contents) -> Manifest {
     Manifest { version: VERSION, cluster, node, taken, epoch: contents.last_zxid.epoch(), contents, files }
 }
 
-fn stage_file(file: &Path, mut input: impl Read, stage: &Path) -> Result<(), String> {
-    let mut bytes = Vec::new();
-    input.read_to_end(&mut bytes).map_err(|error| error.to_string())?;
-    stage_snapshot(expand(file, bytes)?, None, stage)
-}
-
 /// Makes a snapshot the only file of the stage's database. Without `zxid` it is named for the last one in it: its file may have
 /// been renamed, and Apache's hold changes that are later than their names.
-fn stage_snapshot(bytes: Vec<u8>, zxid: Option<Zxid>, stage: &Path) -> Result<(), String> {
-    let snapshot =
-        snapshot_file::read(&bytes).map_err(|why| format!("it is not a complete snapshot: {why}"))?;
-    let mut last = snapshot.tail.last_zxid.unwrap_or(0);
-    for znode in snapshot.znodes.values() {
-        if znode.acl_id != OPEN_ACL_ID && !snapshot.acls.contains_key(&znode.acl_id) {
-            return Err(format!(
-                "the ACL of {} is only in the txn log; specify the data directory instead of the snapshot",
-                znode.path
-            ));
-        }
-        last = last.max(znode.stat.czxid).max(znode.stat.mzxid).max(znode.stat.pzxid);
-    }
+fn stage_snapshot(mut content: impl Read, zxid: Option<Zxid>, stage: &Path) -> io::Result<()> {
     let dir = stage.join("version-2");
     let _ = fs::remove_dir_all(&dir);
-    let file = dir.join(SnapshotName::plain(zxid.unwrap_or(Zxid(last as u64))).to_string());
-    let written = fs::create_dir(&dir).and_then(|()| fs::write(&file, &bytes));
-    written.map_err(|error| format!("{}: {error}", file.display()))
+    let copy = dir.join("snapshot");
+    let copied = fs::create_dir(&dir).and_then(|()| io::copy(&mut content, &mut File::create(&copy)?));
+    copied.map_err(|error| io::Error::other(format!("copying it to {}: {error}", dir.display())))?;
+    let (mut last, mut acl_users) = (0, BTreeMap::new());
+    let outline = scan(File::open(&copy)?, |znode| {
+        acl_users.entry(znode.acl_id).or_insert_with(|| znode.path.to_owned());
+        last = last.max(znode.stat.czxid).max(znode.stat.mzxid).max(znode.stat.pzxid);
+        Ok(())
+    })?;
+    if let Some((_, path)) = acl_users.iter().find(|(id, _)| !outline.acls.contains_key(id)) {
+        return Err(io::Error::other(format!(
+            "the ACL of {path} is only in the txn log; specify the data directory instead of the snapshot"
+        )));
+    }
+    let last = Zxid(last.max(outline.tail.last_zxid.unwrap_or(0)) as u64);
+    fs::rename(copy, dir.join(SnapshotName::plain(zxid.unwrap_or(last)).to_string()))
 }

@@ -1,7 +1,6 @@
 //! Reads the txn logs of a history one at a time, and notes which txns they lack.
 
 use std::collections::BTreeSet;
-use std::fs;
 
 use super::history::{History, first_zxid};
 use super::source::Listed;
@@ -33,14 +32,14 @@ impl<'h, 'a> Scan<'h, 'a> {
         mut each: impl FnMut(TxnRecord<'_>),
     ) -> Result<Option<TxnHeader>, String> {
         let file = self.history.local(log).await?;
-        let bytes = fs::read(file).map_err(|error| format!("{}: {error}", log.name()))?;
         let (mut first, mut last) = (None, None);
-        let end = txn_log_file::read(&bytes, |record| {
+        let end = txn_log_file::scan(&file, |record| {
             first.get_or_insert(record.header);
             last = Some(record.header.zxid);
             self.unlogged.remove(&record.header.zxid);
             each(record);
         });
+        let end = end.map_err(|error| format!("{}: {error}", log.name()))?;
         self.last = self.last.max(last);
         // The last log of a running server may end within a record.
         let end =

@@ -1,13 +1,16 @@
 //! Tells backups, snapshots and txn logs apart, and decompresses snapshots.
 
 use std::fs::File;
-use std::io::{self, BufReader, Cursor, Read, Seek as _, SeekFrom};
+use std::io::{self, BufRead, BufReader, Cursor, Read, Seek as _, SeekFrom};
 use std::path::Path;
 
 use flate2::read::GzDecoder;
 use zkctl_proto::format::compressed::{Compression, Expander};
 use zkctl_proto::format::files::SnapshotName;
 use zkctl_proto::format::{snapshot, txn_log};
+
+/// How many compressed bytes are expanded at a time. They may become a thousand times as many.
+const COMPRESSED_CHUNK: usize = 8 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileKind {
@@ -57,7 +60,7 @@ pub fn name_of(file: &Path) -> String {
 }
 
 /// Opens a file once, since it may be a pipe, and tells its kind.
-pub fn sniff(file: &Path) -> io::Result<(FileKind, impl Read + Send + use<>)> {
+pub fn sniff(file: &Path) -> io::Result<(FileKind, impl BufRead + Send + use<>)> {
     let mut input: Box<dyn Read + Send> = match file.as_os_str() == "-" {
         true => Box::new(io::stdin()),
         false => Box::new(File::open(file)?),
@@ -81,14 +84,36 @@ pub fn is_backup(file: &Path) -> bool {
     FileKind::of_regular(file) == Some(FileKind::Backup)
 }
 
-/// Decompresses the bytes of a file, if it is gzip's or named like a compressed snapshot.
-pub fn expand(file: &Path, bytes: Vec<u8>) -> Result<Vec<u8>, String> {
-    let gzip = bytes.starts_with(&[0x1f, 0x8b]).then_some(Compression::Gzip);
-    let Some(compression) = snapshot_name(file).and_then(|name| name.compression).or(gzip) else {
-        return Ok(bytes);
-    };
-    let mut expander = Expander::new(compression);
-    let mut out = expander.push(&bytes)?;
-    out.extend(expander.end()?);
-    Ok(out)
+/// The content of a file: decompressed, if it is gzip's or named like a compressed snapshot.
+pub fn expanded<R: BufRead>(file: &Path, mut input: R) -> io::Result<Expanded<R>> {
+    let gzip = input.fill_buf()?.starts_with(&[0x1f, 0x8b]).then_some(Compression::Gzip);
+    let compression = snapshot_name(file).and_then(|name| name.compression).or(gzip);
+    Ok(Expanded { input, expander: compression.map(Expander::new), ready: Cursor::default() })
+}
+
+pub struct Expanded<R> {
+    input: R,
+    /// `None` for a plain file, and at the end of a compressed one.
+    expander: Option<Expander>,
+    ready: Cursor<Vec<u8>>,
+}
+
+impl<R: BufRead> Read for Expanded<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.ready.fill_buf()?.is_empty() {
+            let Some(mut expander) = self.expander.take() else { return self.input.read(buffer) };
+            let chunk = self.input.fill_buf()?;
+            let len = chunk.len().min(COMPRESSED_CHUNK);
+            let bytes = if len == 0 {
+                expander.end()
+            } else {
+                let bytes = expander.push(&chunk[..len]);
+                self.expander = Some(expander);
+                bytes
+            };
+            self.input.consume(len);
+            self.ready = Cursor::new(bytes.map_err(io::Error::other)?);
+        }
+        self.ready.read(buffer)
+    }
 }

@@ -1,17 +1,13 @@
-//! `zkctl snapshot`: inspects and compares snapshot files, including those of Apache ZooKeeper.
+//! Inspects and compares snapshots that are in memory, including those of Apache ZooKeeper, without building the server's tree.
 //!
-//! The whole file is held in memory, without building the server's tree. The caller decompresses it
-//! (`kind::expand`).
+//! The caller decompresses them. Files of any size are read by `snapshot_scan`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 pub use zkctl_client::subtree::Size;
-use zkctl_client::subtree::path::{is_below, order, relative};
-use zkctl_client::subtree::{Detail, Mode, Sizes, Znode, acl_items};
-use zkctl_client::{AclItem, Stat};
+use zkctl_client::subtree::Sizes;
+use zkctl_client::subtree::path::{order, relative};
 use zkctl_proto::format::snapshot::{
-    HEADER_LEN, NodeRecord, OPEN_ACL_ID, SnapshotError, StoredStat, Tail, Verifier, read_acl, read_count,
-    read_session,
+    HEADER_LEN, NodeRecord, SnapshotError, Tail, Verifier, read_acl, read_count, read_session,
 };
 use zkctl_proto::jute::Reader;
 use zkctl_proto::limits;
@@ -66,67 +62,6 @@ impl<'a> Snapshot<'a> {
         }
         let stored = |(path, size): (String, Size)| Some((self.znodes.get(path.as_str())?.path, size));
         sizes.finish().subtrees.into_iter().filter_map(stored).collect()
-    }
-
-    /// The ACLs of the znodes above `top`, by path.
-    pub fn ancestor_acls(&self, top: &str) -> BTreeMap<String, Arc<[AclItem]>> {
-        let acl_of = |path: &str| match self.znodes.get(path)?.acl_id {
-            OPEN_ACL_ID => Some(acl_items(AclList::OPEN)),
-            id => self.acls.get(&id).copied().map(acl_items),
-        };
-        let paths = top.match_indices('/').skip(1).map(|(end, _)| &top[..end]);
-        paths.filter_map(|path| Some((path.to_owned(), acl_of(path)?))).collect()
-    }
-
-    /// A subtree in tree order, with the stats that clients would see.
-    pub fn subtree(&self, top: &str, detail: Detail) -> Result<Vec<Znode>, String> {
-        let acls = self.acls.iter().map(|(id, list)| (*id, acl_items(*list)));
-        let acls: BTreeMap<_, _> = acls.chain([(OPEN_ACL_ID, acl_items(AclList::OPEN))]).collect();
-        let sessions: BTreeSet<i64> = self.sessions.iter().map(|(id, _)| *id).collect();
-        let (mut znodes, mut ancestors) = (Vec::<Znode>::new(), Vec::<usize>::new());
-        for (path, record) in self.in_tree_order(top) {
-            while ancestors.pop_if(|at| !is_below(&znodes[*at].path, path)).is_some() {}
-            if let Some(parent) = ancestors.last().map(|at| &mut znodes[*at].stat) {
-                (parent.num_children, parent.cversion) =
-                    (parent.num_children + 1, parent.cversion.wrapping_sub(1));
-            }
-            ancestors.push(znodes.len());
-            let acl = match acls.get(&record.acl_id) {
-                None if detail.acl => {
-                    return Err(format!("the ACL of {} is only in the txn log", record.path));
-                }
-                acl => acl.cloned().unwrap_or_default(),
-            };
-            let StoredStat { czxid, mzxid, ctime, mtime, version, cversion, aversion, owner, pzxid } =
-                record.stat;
-            let mode = mode(owner, &sessions);
-            let stat = Stat {
-                czxid,
-                mzxid,
-                ctime,
-                mtime,
-                version,
-                cversion: cversion.wrapping_mul(2),
-                aversion,
-                ephemeral_owner: if mode == Mode::Ephemeral { owner } else { 0 },
-                data_length: record.data.map_or(0, <[u8]>::len) as i32,
-                num_children: 0,
-                pzxid,
-            };
-            let data = record.data.filter(|_| detail.data).map(<[u8]>::to_vec);
-            znodes.push(Znode { path: path.into(), data, acl, mode, stat, hidden: None });
-        }
-        Ok(znodes)
-    }
-}
-
-/// What a stored owner stands for. The sessions of the server with id 255 look like a time to live.
-fn mode(owner: i64, sessions: &BTreeSet<i64>) -> Mode {
-    match owner.to_be_bytes() {
-        _ if owner == 0 => Mode::Persistent,
-        _ if owner == i64::MIN => Mode::Container,
-        [0xff, 0, 0, ..] if !sessions.contains(&owner) => Mode::Ttl(owner & 0xff_ffff_ffff),
-        _ => Mode::Ephemeral,
     }
 }
 

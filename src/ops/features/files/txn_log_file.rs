@@ -2,15 +2,18 @@
 //!
 //! A server that can resynchronize from other servers needs no repair: it recovers by itself.
 
+use super::window::Window;
 use crate::base::durable::{self, Access, PendingFile};
 use crate::base::support::names_in;
 use rustix::fs::{FlockOperation, flock};
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use thiserror::Error as ThisError;
 use zkctl_proto::format::files::{SnapshotName, UNTRUSTED, all, parse};
-use zkctl_proto::format::txn_log::{End, EndKind, HEADER_LEN, Records, read_header};
+use zkctl_proto::format::txn_log::{
+    End, EndKind, Follows, HEADER_LEN, Records, Step, is_zero, read_header, step,
+};
 use zkctl_proto::jute::Error;
 use zkctl_proto::optional_calls::if_supported;
 use zkctl_proto::wire::txn::{TxnHeader, TxnRecord};
@@ -26,8 +29,42 @@ pub fn read<'a>(bytes: &'a [u8], mut each: impl FnMut(TxnRecord<'a>)) -> Result<
     Ok(records.end().unwrap_or(End {
         offset: bytes.len() as u64,
         kind: EndKind::Clean,
-        follows: zkctl_proto::format::txn_log::Follows::Nothing,
+        follows: Follows::Nothing,
     }))
+}
+
+/// Like `read`, for a file of any size. The outer error is the file system's. `Follows::Bytes` may stand for a valid record.
+pub fn scan(file: &Path, mut each: impl FnMut(TxnRecord<'_>)) -> io::Result<Result<End, Error>> {
+    let mut window = Window::new(File::open(file)?);
+    window.extend(HEADER_LEN)?;
+    if let Err(error) = read_header(window.bytes()) {
+        return Ok(Err(error));
+    }
+    window.consume(HEADER_LEN);
+    let mut offset = HEADER_LEN as u64;
+    let mut end = loop {
+        match step(window.bytes(), offset, window.has_ended()) {
+            Step::Record { body, used, .. } => {
+                match TxnRecord::decode(body) {
+                    Ok(record) => each(record),
+                    Err(error) => return Ok(Err(error)),
+                }
+                window.consume(used);
+                offset += used as u64;
+            }
+            Step::More(missing) => window.extend(missing)?,
+            Step::End(end) => break end,
+        }
+    };
+    while end.follows == Follows::Nothing && !window.has_ended() {
+        window.consume(window.bytes().len());
+        window.extend(0)?;
+        if !is_zero(window.bytes()) {
+            let kind = if end.is_clean() { EndKind::Hole } else { end.kind };
+            end = End { kind, follows: Follows::Bytes, ..end };
+        }
+    }
+    Ok(Ok(end))
 }
 
 /// Describes the corruption at which the records end; `None` if the log ends cleanly.
@@ -85,10 +122,9 @@ fn at<T>(path: &Path, result: io::Result<T>) -> Result<T, RepairError> {
 /// replaces it.
 pub fn repair(log: &Path, data_dir: Option<&Path>) -> Result<Repaired, RepairError> {
     let name = log.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let bytes = at(log, fs::read(log))?;
     let mut last = None;
-    let end =
-        read(&bytes, |txn| last = Some(txn.header.zxid)).map_err(|e| RepairError::NoLog(name.clone(), e))?;
+    let end = at(log, scan(log, |txn| last = Some(txn.header.zxid)))?
+        .map_err(|e| RepairError::NoLog(name.clone(), e))?;
     let Some(damage) = damage(&end) else { return Err(RepairError::Whole(name)) };
     let parent = durable::directory(log);
     let files = at(parent, names_in(parent))?;
@@ -109,7 +145,8 @@ pub fn repair(log: &Path, data_dir: Option<&Path>) -> Result<Repaired, RepairErr
     // The server may run as another user than the operator.
     let like = at(log, fs::metadata(log))?;
     at(&mark, durable::replace(&mark, reason, Access::Like(&like)))?;
-    let new = at(log, PendingFile::with(log, &bytes[..end.offset as usize], Access::Like(&like)))?;
+    let new = at(log, PendingFile::with(log, b"", Access::Like(&like)))?;
+    at(log, File::open(log).and_then(|old| io::copy(&mut old.take(end.offset), &mut new.file())))?;
     at(log, durable::sync(new.file()))?;
     let original = parent.join(format!("zkctl.damaged.{name}"));
     at(log, fs::rename(log, &original))?;
@@ -144,6 +181,24 @@ pub fn describe_header(header: &TxnHeader) -> String {
 mod tests {
     use super::*;
     use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+
+    #[test]
+    fn a_long_log_ends_in_a_file_as_it_does_in_memory() {
+        let dir = crate::base::scratch::dir("scan");
+        let golden = include_bytes!("../../../../tests/fixtures/golden/log.200000001");
+        let long = [&golden[..HEADER_LEN], &golden[HEADER_LEN..].repeat((3 << 20) / golden.len())].concat();
+        let mut changed = long.clone();
+        *changed.last_mut().unwrap() ^= 1;
+        let zeros = vec![0; 3 << 20];
+        for records in [&long[..], &long[..long.len() - 5], &changed] {
+            for rest in [&[][..], &zeros, &[&zeros[..], b"x"].concat()] {
+                let (file, bytes, mut counts) = (dir.join("log.1"), [records, rest].concat(), (0, 0));
+                fs::write(&file, &bytes).unwrap();
+                assert_eq!(scan(&file, |_| counts.0 += 1).unwrap(), read(&bytes, |_| counts.1 += 1));
+                assert!(counts.0 == counts.1 && counts.0 > 10_000, "{counts:?}");
+            }
+        }
+    }
 
     #[test]
     fn a_cut_log_keeps_its_permissions() {

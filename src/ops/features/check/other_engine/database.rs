@@ -1,7 +1,9 @@
 //! Checks that a starting server could load a node's database: a valid snapshot, intact txn logs after it, and no record that is
 //! too large. The files are copied from the host one at a time, while its server may write.
 
-use std::fs;
+use std::fs::{self, File};
+use std::io::BufReader;
+use std::path::Path;
 
 use super::release::{LATE_2026, Release, has_late_2026_fixes};
 use crate::base::advice::{advice, zkctl};
@@ -9,14 +11,15 @@ use crate::base::finding::Finding;
 use crate::features::backup::fetch::{copy, list};
 use crate::features::backup::source::{Listed, logs, needed};
 use crate::features::backup::store::Stage;
-use crate::features::files::snapshot_file;
+use crate::features::files::kind::expanded;
+use crate::features::files::snapshot_scan;
 use crate::features::files::txn_log_file::damage;
 use crate::hosts::agent::Mode;
 use crate::hosts::facts::{NodeView, Service};
 use crate::runner::job::Job;
 use zkctl_proto::config::ServerConfig;
-use zkctl_proto::format::compressed::Expander;
 use zkctl_proto::format::files::SnapshotName;
+use zkctl_proto::format::snapshot::NodeRecord;
 use zkctl_proto::format::txn_log::{EndKind, HEADER_LEN, Records, find_record, is_zero, read_header};
 use zkctl_proto::jute::Reader;
 use zkctl_proto::wire::quota::is_limit_of_no_path;
@@ -103,7 +106,8 @@ async fn examine(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> Resul
             let none = || format!("{}/version-2 has no complete snapshot", node.paths.data);
             return Err(Defect::Corrupt(corrupt.unwrap_or_else(none)));
         };
-        match scan.snapshot(snapshot, read(snapshot).await?) {
+        copy(job, node, snapshot, to.clone()).await.map_err(Defect::NotCopied)?;
+        match scan.snapshot(snapshot, &to) {
             Ok(()) => break logs.to_vec(),
             Err(why) => corrupt = corrupt.or(Some(why)),
         }
@@ -168,18 +172,19 @@ impl Scan {
         ))
     }
 
-    fn snapshot(&mut self, file: &Listed, mut bytes: Vec<u8>) -> Result<(), String> {
+    /// Reads `copy`, which is a copy of `file`.
+    fn snapshot(&mut self, file: &Listed, copy: &Path) -> Result<(), String> {
         let corrupt = || format!("{} is corrupt", file.path);
         let name = SnapshotName::parse(file.name()).ok_or_else(corrupt)?;
-        if let Some(mut expander) = name.compression.map(Expander::new) {
-            bytes = expander.push(&bytes).map_err(|_| corrupt())?;
-            bytes.extend(expander.end().map_err(|_| corrupt())?);
-        }
-        let snapshot = snapshot_file::read(&bytes).map_err(|_| corrupt())?;
-        let sizes =
-            snapshot.znodes.values().map(|znode| znode.path.len().max(znode.data.map_or(0, <[u8]>::len)));
-        self.note_size(sizes.max().unwrap_or(0), &file.path);
-        snapshot.znodes.values().for_each(|znode| self.note_path(znode.path));
+        let mut found = Scan::default();
+        let note = |znode: NodeRecord<'_>| {
+            found.note_size(znode.path.len().max(znode.data.map_or(0, <[u8]>::len)), &file.path);
+            found.note_path(znode.path);
+            Ok(())
+        };
+        let content = File::open(copy).and_then(|copy| expanded(file.path.as_ref(), BufReader::new(copy)));
+        content.and_then(|content| snapshot_scan::scan(content, note)).map_err(|_| corrupt())?;
+        *self = found;
         self.last = name.zxid;
         Ok(())
     }
