@@ -18,7 +18,7 @@ use zkctl_ops::hosts::agent::secret::SecretValue;
 use zkctl_ops::inventory::jvm_settings::FIPS_MODE;
 use zkctl_ops::inventory::kerberos::{CLIENTS_JAAS, JAAS};
 use zkctl_ops::inventory::session_key::{KEY, KEY_FILE, KEY_FROM, KEY_OPTIONAL, NEVER};
-use zkctl_ops::planner::connections::{Adoption, SASL};
+use zkctl_ops::planner::protections::{Adoption, SASL};
 use zkctl_proto::config::{Properties, without};
 
 /// The only key of the Secret `NAME-ensemble`, and the name of a pod's copy in its run directory.

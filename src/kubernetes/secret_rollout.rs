@@ -14,7 +14,7 @@ use super::steps::{Halt, Progress};
 use super::volume::Content;
 use zkctl_ops::inventory::jvm_settings::FIPS_MODE;
 use zkctl_ops::inventory::session_key::{KEY, KEY_FILE};
-use zkctl_ops::planner::connections::{Adoption, TLS};
+use zkctl_ops::planner::protections::{Adoption, TLS};
 use zkctl_proto::config::Properties;
 
 /// What the Helm values ask for. Each step reads them anew, so that the Job of an earlier revision pursues the same goal.

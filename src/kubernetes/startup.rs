@@ -17,7 +17,7 @@ use super::settings;
 use super::steps::Log;
 use super::volume::{Content, Volume};
 use zkctl_ops::hosts::agent::{ClientPort, Mode, configuration};
-use zkctl_ops::planner::connections::Adoption;
+use zkctl_ops::planner::protections::Adoption;
 use zkctl_proto::config::{MemberList, Role};
 use zkctl_proto::wire::words::ServerReport;
 

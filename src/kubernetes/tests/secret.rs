@@ -14,7 +14,7 @@ use super::super::steps::{Halt, Progress};
 use super::super::volume::Content;
 use super::{Simulated, with_every_kill};
 use zkctl_ops::hosts::agent::configuration;
-use zkctl_ops::planner::connections::Adoption::{self, Accepted, Off, Required, Used};
+use zkctl_ops::planner::protections::Adoption::{self, Accepted, Off, Required, Used};
 
 #[derive(Clone, Debug)]
 enum Pod {

@@ -8,6 +8,7 @@ use super::fitness::{self, needs_program};
 use super::goal::Goal;
 use super::membership::Change;
 use super::model::{Set, each, set_of};
+use super::protections;
 use super::step::Update;
 use super::{Action, Observation, Plan, Step, admission, first_on_each_host, notes, reconfig_obstacles};
 use crate::base::advice::advice;
@@ -57,7 +58,7 @@ pub(crate) fn plan(goal: &Goal, stops_old_server: bool, histories: &Histories, v
 /// refuses hosts that are not members.
 fn desired_members(goal: &Goal, views: &[NodeView]) -> MemberList {
     let mut list = goal.ensemble.members();
-    if goal.request.keep_old && goal.ensemble.nodes.iter().any(connections::authenticates_peers) {
+    if goal.request.keep_old && goal.ensemble.nodes.iter().any(protections::authenticates_peers) {
         let live = live_members(views).unwrap_or_default();
         let kept = views.iter().filter(|view| !view.in_inventory && view.is_running());
         for member in kept.filter_map(|view| live.get(view.node.sid)) {

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::connections::{self, Adopted, Progress};
+use super::connections::{self, Progress};
 use super::listening;
+use super::protections::Adopted;
 use super::reconfig_obstacles::{has_dynamic_file, must_rejoin};
 use super::secret::Rollout;
 use super::zoo_cfg_edit::edited;

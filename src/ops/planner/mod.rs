@@ -20,6 +20,7 @@ pub(crate) mod new_defaults;
 mod notes;
 mod observation;
 pub(crate) mod preparation;
+pub mod protections;
 mod reconfig_obstacles;
 pub(crate) mod releases;
 pub mod render;

@@ -8,7 +8,7 @@ use crate::inventory::Node;
 use crate::inventory::jvm_settings::{self, FIPS_MODE};
 use crate::inventory::kerberos::{CLIENTS_JAAS, JAAS};
 use crate::inventory::session_key::{KEY, KEY_FILE, KEY_FROM, KEY_OPTIONAL, NEVER};
-use crate::planner::connections::{Adoption, SASL};
+use crate::planner::protections::{Adoption, SASL};
 use zkctl_proto::config::Properties;
 
 /// How far a node has got with the secret.

@@ -8,7 +8,7 @@ use crate::base::finding::Finding;
 use crate::hosts::agent::secret::{self, SESSION_KEY};
 use crate::hosts::facts::NodeView;
 use crate::inventory::session_key::{KEY_FILE, KEY_FROM};
-use crate::planner::connections::Adoption;
+use crate::planner::protections::Adoption;
 
 pub(crate) enum Source<'a> {
     /// Holds the value with this fingerprint.

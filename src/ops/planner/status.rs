@@ -1,7 +1,7 @@
 //! Derives an ensemble's status from the facts of its nodes. No I/O.
 
-use super::connections::{self, Adoption};
 use super::preparation::is_declared_lost;
+use super::protections::{self, Adoption};
 use super::{several_leaders, shortage_of_databases, split};
 use crate::base::advice::{Advice, Arguments, advice, zkctl};
 use crate::base::claim::Claim;
@@ -270,7 +270,7 @@ fn tls_states(views: &[NodeView]) -> Option<TlsStates> {
         let first = states.first().copied().unwrap_or(TlsState::Off);
         if states.iter().all(|state| *state == first) { first } else { TlsState::Changing }
     };
-    let servers = common(&|view| match connections::TLS.as_deployed(view) {
+    let servers = common(&|view| match protections::TLS.as_deployed(view) {
         Adoption::Off => TlsState::Off,
         Adoption::Accepted => TlsState::Accepted,
         Adoption::Used => TlsState::Used,

@@ -569,7 +569,7 @@ fn tls_and_logins_between_servers_begin_and_end_while_they_serve() {
             done += 1;
             let files: Vec<&str> =
                 views.iter().map(|view| view.facts.as_ref().unwrap().zoo_cfg.as_deref().unwrap()).collect();
-            for protection in connections::PROTECTIONS {
+            for protection in protections::PROTECTIONS {
                 let steps: Vec<_> = files.iter().map(|text| protection.of_file(text)).collect();
                 let (low, high) = (steps.iter().min().unwrap(), steps.iter().max().unwrap());
                 assert!(*high as usize - *low as usize <= 1, "{steps:?}");
@@ -651,7 +651,7 @@ fn tls_between_servers_waits_for_one_that_cannot_be_reached() {
     // It may also be permanently lost.
     let request = Arc::new(DeployRequest { gone: BTreeSet::from([Sid(1)]), ..DeployRequest::default() });
     let without = Goal { request, ..locked };
-    assert!(without.next_stage(&views).adopted.values().all(|[tls, _]| *tls > connections::Adoption::Off));
+    assert!(without.next_stage(&views).adopted.values().all(|[tls, _]| *tls > protections::Adoption::Off));
 }
 
 /// zk1 runs but does not find the leader. It must not count towards the quorum while the other two restart.

@@ -8,7 +8,7 @@ use crate::hosts::facts::NodeView;
 use crate::identity::DeployRequest;
 use crate::inventory::Inventory;
 use crate::inventory::session_key::{KEY_FROM, KEY_OPTIONAL, NEVER, has_key, with_config};
-use crate::planner::connections::{Adoption, has_read};
+use crate::planner::protections::{Adoption, has_read};
 use crate::planner::secret_stage::{Stage, deployed_zoo_cfg};
 use crate::runner::job::{Context, Outcome};
 use zkctl_proto::config::Properties;

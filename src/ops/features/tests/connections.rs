@@ -1,7 +1,7 @@
 //! Enabling and disabling TLS and authentication between servers, with an interruption at any point.
 
 use super::*;
-use crate::planner::connections::{Adoption, PROTECTIONS};
+use crate::planner::protections::{Adoption, PROTECTIONS};
 
 const LOGINS: &str = "config: { quorum.auth.enableSasl: true, quorum.auth.learnerRequireSasl: true, \
     quorum.auth.serverRequireSasl: true, java.security.auth.login.config: /jaas }\n";
