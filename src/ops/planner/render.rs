@@ -27,6 +27,9 @@ use zkctl_proto::config::{
 };
 use zkctl_proto::text::{Kind, has_raw_bytes, latin1};
 
+/// A `shortened` list has this number of voters, and as many observers.
+const SHORT_LIST_MEMBERS: usize = 9;
+
 /// The files of one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Rendered {
@@ -158,19 +161,19 @@ impl Renderer {
     /// Why the files of nodes cannot be rendered, and the `warnings`.
     pub(crate) fn examine(&self, ensemble: &Ensemble) -> (Vec<RenderError>, Vec<String>) {
         let (mut errors, mut out) = (Vec::new(), Vec::<String>::new());
-        let members = ensemble.members();
-        let member_values = member_values(&members);
-        for node in &ensemble.nodes {
+        let all = ensemble.members();
+        for (at, node) in ensemble.nodes.iter().enumerate() {
             let is_ours = node.engine.profile().reads_zkctl_settings;
             out.extend(jvm_settings::fips_warning(&node.config).filter(|_| node.needs_java()));
-            let checked =
-                self.fill_templates(ensemble, node, &members, member_values.clone()).and_then(|files| {
-                    let (parsed, causes) = read_back(&files);
-                    if is_ours {
-                        compare_with_inventory(node, &members, &parsed)?;
-                    }
-                    Ok((parsed, causes))
-                });
+            // All nodes have the same member list, so it is enough that one reads all of it.
+            let members = if at == 0 { all.clone() } else { shortened(&all, node) };
+            let checked = self.fill_templates(ensemble, node, &members).and_then(|files| {
+                let (parsed, causes) = read_back(&files);
+                if is_ours {
+                    compare_with_inventory(node, &members, &parsed)?;
+                }
+                Ok((parsed, causes))
+            });
             let Ok((Ok((config, warnings)), causes)) = checked.map_err(|error| errors.push(error)) else {
                 continue;
             };
@@ -220,7 +223,7 @@ impl Renderer {
         node: &Node,
         members: &MemberList,
     ) -> Result<Rendered, RenderError> {
-        let rendered = self.fill_templates(ensemble, node, members, member_values(members))?;
+        let rendered = self.fill_templates(ensemble, node, members)?;
         if node.engine.profile().reads_zkctl_settings {
             compare_with_inventory(node, members, &read_back(&rendered).0)?;
         }
@@ -232,10 +235,9 @@ impl Renderer {
         ensemble: &Ensemble,
         node: &Node,
         members: &MemberList,
-        member_values: Value,
     ) -> Result<Rendered, RenderError> {
         let node = &listening::with_defaults(ensemble, node);
-        let context = Value::from(Serde(&context(ensemble, node, members, member_values)));
+        let context = Value::from(Serde(&context(ensemble, node, members)));
         let one = |name: &str| -> Result<String, RenderError> {
             let found = self.environment.get_template(name).map_err(|e| template(name, &e))?;
             let text = found.render(context.clone()).map_err(|e| template(name, &e))?;
@@ -277,7 +279,7 @@ struct Context {
     cluster: String,
     node: BTreeMap<&'static str, String>,
     settings: Vec<BTreeMap<&'static str, String>>,
-    members: Value,
+    members: Vec<BTreeMap<&'static str, String>>,
     unit: BTreeMap<&'static str, String>,
     java: BTreeMap<&'static str, String>,
 }
@@ -287,19 +289,19 @@ pub(super) fn needs_ensemble_mode(list: &MemberList) -> bool {
     list.voters().count() == 1 && list.members.len() > 1
 }
 
-/// `Context::members`, which is the same for all nodes.
-fn member_values(list: &MemberList) -> Value {
-    let member = |m: &Member| {
-        let at = m.address();
-        let host = if at.host.contains(':') { format!("[{}]", at.host) } else { at.host.clone() };
-        let role = if m.votes() { "" } else { ":observer" };
-        let address = format!("{host}:{}:{}{role}", at.quorum_port, at.election_port);
-        BTreeMap::from([("id", m.sid.to_string()), ("address", address)])
+/// The first voters and observers of a long list, and the node. Groups need all their voters.
+fn shortened(list: &MemberList, node: &Node) -> MemberList {
+    let mut seen = [0, 0];
+    let is_kept = |member: &&Member| {
+        let of_role = &mut seen[usize::from(member.votes())];
+        *of_role += 1;
+        *of_role <= SHORT_LIST_MEMBERS || member.sid == node.sid || member.votes() && list.groups.is_some()
     };
-    Value::from(Serde(&Vec::from_iter(list.members.iter().map(member))))
+    let members = list.members.iter().filter(is_kept).cloned().collect();
+    MemberList { members, version: list.version, groups: list.groups.clone() }
 }
 
-fn context(ensemble: &Ensemble, node: &Node, list: &MemberList, members: Value) -> Context {
+fn context(ensemble: &Ensemble, node: &Node, list: &MemberList) -> Context {
     let role = list.get(node.sid).map_or(node.role, |member| member.role);
     let mut of_node = BTreeMap::from([
         ("name", node.name.clone()),
@@ -332,6 +334,14 @@ fn context(ensemble: &Ensemble, node: &Node, list: &MemberList, members: Value) 
     let known = ensemble.nodes.iter().chain(leaving).filter(|_| is_ours);
     let joined =
         known.filter_map(|node| Some((format!("zkctl.joined.{}", node.sid), node.joined?.to_string())));
+    let member = |m: &Member| {
+        let at = m.address();
+        let host = if at.host.contains(':') { format!("[{}]", at.host) } else { at.host.clone() };
+        let role = if m.votes() { "" } else { ":observer" };
+        let address = format!("{host}:{}:{}{role}", at.quorum_port, at.election_port);
+        BTreeMap::from([("id", m.sid.to_string()), ("address", address)])
+    };
+    let members = list.members.iter().map(member).collect();
     let groups = list.groups.as_ref().map(ToString::to_string).unwrap_or_default();
     let groups = groups.lines().filter_map(|line| line.split_once('='));
     let groups = groups.map(|(key, value)| (key.to_owned(), value.to_owned()));
@@ -448,6 +458,19 @@ mod tests {
         let ensemble = ensemble(text);
         let node = ensemble.node(name).unwrap();
         Renderer::new(None).unwrap().render(&ensemble, node, &ensemble.members()).unwrap()
+    }
+
+    #[test]
+    fn each_node_of_a_long_inventory_is_examined() {
+        let node = |sid| {
+            let role = if sid <= 11 { "participant" } else { "observer" };
+            let config = if sid == 30 { ", config: { commitLogCount: 7 }" } else { "" };
+            format!("  - {{ name: zk{sid}, id: {sid}, host: 192.0.2.{sid}, role: {role}{config} }}\n")
+        };
+        let ensemble = ensemble(&format!("cluster: long\nnodes:\n{}", String::from_iter((1..=30).map(node))));
+        let (errors, warnings) = Renderer::new(None).unwrap().examine(&ensemble);
+        assert!(errors.is_empty(), "{errors:?}");
+        assert!(matches!(&warnings[..], [only] if only.contains("commitLogCount")), "{warnings:?}");
     }
 
     const PROD: &str = include_str!("../../../inventories/prod.yaml");
