@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, BufRead as _, BufReader, Read as _};
+use std::io::{self, BufRead as _, BufReader, Read};
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -17,13 +18,16 @@ use crate::hosts::transport::Command;
 use crate::inventory::{Connection, Node};
 use crate::runner::job::Job;
 use zkctl_proto::format::files::parse;
-use zkctl_proto::format::txn_log::{HEADER_LEN, RECORD_OVERHEAD};
+use zkctl_proto::format::txn_log::{HEADER_LEN, RECORD_OVERHEAD, is_zero};
 use zkctl_proto::jute::Reader;
 use zkctl_proto::wire::txn::TxnHeader;
 use zkctl_proto::zxid::Epoch;
 
 /// Timeout for copying one file.
 const FILE_COPY_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
+
+/// The bytes that are copied at a time.
+const CHUNK: usize = 256 << 10;
 
 const LIST: &str = include_str!("fetch/list.sh");
 
@@ -170,7 +174,7 @@ pub(crate) async fn copy(job: &Job<'_>, node: &Node, file: &Listed, to: PathBuf)
 
 /// Decodes the output of `fetch/read.sh` into the original file.
 fn expand(part: &Path, to: &Path) -> io::Result<()> {
-    let mut from = BufReader::with_capacity(1 << 18, File::open(part)?);
+    let mut from = BufReader::with_capacity(CHUNK, File::open(part)?);
     let mut line = Vec::new();
     let is_compressed = loop {
         line.clear();
@@ -184,12 +188,24 @@ fn expand(part: &Path, to: &Path) -> io::Result<()> {
         }
     };
     let mut file = File::create(to)?;
-    let copied = match is_compressed {
-        true => io::copy(&mut GzDecoder::new(from), &mut file),
-        false => io::copy(&mut from, &mut file),
-    };
+    let mut from: Box<dyn Read> = if is_compressed { Box::new(GzDecoder::new(from)) } else { Box::new(from) };
+    let is_log = to.file_name().is_some_and(|name| parse(&name.to_string_lossy(), "log").is_some());
+    let copied = if is_log { copy_log(&mut from, &file) } else { io::copy(&mut from, &mut file).map(drop) };
     copied.inspect_err(|_| drop(fs::remove_file(to)))?;
     fs::remove_file(part)
+}
+
+/// Leaves out most of the zeros at the end of a log. They can be hundreds of megabytes, which every later step would read again.
+fn copy_log(from: &mut dyn Read, to: &File) -> io::Result<()> {
+    let (mut chunk, mut offset) = (Vec::with_capacity(CHUNK), 0);
+    while from.take(CHUNK as u64).read_to_end(&mut chunk)? > 0 {
+        if !is_zero(&chunk) {
+            to.write_all_at(&chunk, offset)?;
+        }
+        offset += chunk.len() as u64;
+        chunk.clear();
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -222,6 +238,18 @@ mod tests {
         let start = |head: &[u8]| start_of(&format!("{} log.200000001", STANDARD.encode(head)));
         assert_eq!(start(&log[..FIRST_TXN + TxnHeader::LEN]), Some(("log.200000001".into(), times[0])));
         assert_eq!([start(&log[..HEADER_LEN]), start(&[0; FIRST_TXN + TxnHeader::LEN])], [None, None]);
+    }
+
+    #[test]
+    fn a_log_loses_only_the_zeros_at_its_end() {
+        let dir = crate::base::scratch::dir("expand-log");
+        let (part, zeros) = (dir.join("part"), vec![0; 3 * CHUNK]);
+        let content = [b"ZKLG", &zeros[..], b"B", &zeros].concat();
+        for (name, len) in [("log.5", 4 * CHUNK), ("snapshot.5", content.len())] {
+            fs::write(&part, [b"zkctl-file plain\n", &content[..]].concat()).unwrap();
+            expand(&part, &dir.join(name)).unwrap();
+            assert!(fs::read(dir.join(name)).unwrap() == content[..len], "{name}");
+        }
     }
 
     #[test]
