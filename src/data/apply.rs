@@ -20,7 +20,7 @@ use zkctl_proto::wire::reply::{put_multi_end, put_multi_header};
 use zkctl_proto::wire::request::{CreateRequest, MultiOp, PathIntRequest, WatchedRequest};
 
 /// The most operations and bytes of a multi, well below any usual `jute.maxbuffer`. A longer request goes alone.
-const MULTI_MAX: (usize, usize) = (500, 64 << 10);
+const MULTI_MAX: (usize, usize) = (1000, 64 << 10);
 /// The child that is created and deleted in one multi to raise a sequence counter.
 const COUNTER_CHILD: &str = "/zkctl-advance-counter";
 
