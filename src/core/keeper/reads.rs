@@ -3,7 +3,7 @@
 use super::extension::Extension;
 use crate::pipeline::read::{Answered, MULTI_READ_CHILDREN_MAX, MULTI_READ_UNSIZED, ReadJob};
 use crate::pipeline::{ReadRequest, Reading};
-use crate::tree::{ChosenChildren, Column, Gap, OwnerKind, Tree, WatchMode, WatchTable, Znode};
+use crate::tree::{ChosenChildren, Column, Gap, OwnerKind, PREFETCHED, Tree, WatchMode, WatchTable, Znode};
 use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::wire::acl::perms;
 use zkctl_proto::wire::errcode::ErrorCode;
@@ -16,6 +16,9 @@ use zkctl_proto::wire::request::{MultiOp, WatchedRequest};
 const PART_BYTES: usize = 96;
 /// A multiRead fails beyond this many bytes. The rest of what a frame can hold is for its headers.
 const ANSWER_BYTES_MAX: usize = i32::MAX as usize - 1024;
+
+/// The znodes of a longer multiRead are unlikely to be in the processor's cache.
+const PREFETCHED_REQUEST_BYTES: usize = 256 << 10;
 
 type Reads<'a> = Reading<'a, WatchTable>;
 
@@ -114,7 +117,12 @@ impl Read<'_, '_, '_> {
     ) -> Answered {
         let (from, configured) = (out.len(), self.reads.multi_limits);
         let (mut gaps, mut gap_memory) = (0, 0);
+        let is_long = self.job.body.len() > PREFETCHED_REQUEST_BYTES;
+        let mut ahead = Operations::new(self.job.body).flatten().map(|operation| operation.path().as_bytes());
         for (done, operation) in Operations::new(self.job.body).enumerate() {
+            if is_long && done.is_multiple_of(PREFETCHED) {
+                self.reads.tree.prefetch_paths(ahead.by_ref());
+            }
             let operation = operation.ok().filter(|it| it.as_plain().is_read());
             let operation = operation.ok_or(ErrorCode::MARSHALLINGERROR)?;
             let is_too_much_work = done + self.listed > MULTI_READ_CHILDREN_MAX;

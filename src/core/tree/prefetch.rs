@@ -1,4 +1,4 @@
-//! Reads the znodes that the next txns will change, so that the processor waits for their cache misses together.
+//! Reads the znodes that the next txns will change, or the next parts of a request will read, so that the processor waits for their cache misses together.
 //!
 //! A lookup misses the cache at the index, at the slot, and at the details and data, each after the other. A few lookups
 //! side by side take hardly longer than one.
@@ -22,8 +22,13 @@ fn touch(bytes: &[u8]) -> u8 {
 impl Tree {
     /// Has no effect but on the cache. Most txns begin with a path; what others begin with is only a useless guess.
     pub(crate) fn prefetch<'a>(&self, txns: impl Iterator<Item = &'a [u8]>) {
+        self.prefetch_paths(txns.filter_map(|txn| Reader::new(txn.get(TxnHeader::LEN..)?).buffer().ok()?));
+    }
+
+    /// Takes the next `PREFETCHED` paths.
+    #[inline]
+    pub(crate) fn prefetch_paths<'a>(&self, paths: impl Iterator<Item = &'a [u8]>) {
         let (arena, mut hashes, mut count) = (&self.arena, [0; PREFETCHED], 0);
-        let paths = txns.filter_map(|txn| Reader::new(txn.get(TxnHeader::LEN..)?).buffer().ok()?);
         for (hash, path) in hashes.iter_mut().zip(paths) {
             (*hash, count) = (arena.hasher.hash(path), count + 1);
         }
