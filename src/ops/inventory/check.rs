@@ -60,6 +60,7 @@ fn settings(top: &At<'_>, ensemble: &Ensemble) {
     let members: String = members.flat_map(|line| [line, "\n"]).collect();
     let nodes = top.get("nodes").map(|nodes| nodes.items()).unwrap_or_default();
     let is_ours = |(node, _): &(&Node, At<'_>)| node.engine.profile().reads_zkctl_settings;
+    let mut accepted = BTreeSet::new();
     for (node, at) in ensemble.nodes.iter().zip(nodes).filter(is_ours) {
         let line = |(key, value): (&String, &String)| match key.as_str() {
             // Other settings are refused without a key, so use a placeholder.
@@ -72,8 +73,15 @@ fn settings(top: &At<'_>, ensemble: &Ensemble) {
         let fixed: String = fixed.map(|(key, value)| format!("{key}={value}\n")).collect();
         // `keyFrom` may be meant for the key of the ensemble's secret.
         let key = if super::session_key::has_key(node) { "" } else { "zkctl.session.keyFile=/key\n" };
-        let text = format!("dataDir=/\nclientPort={}\n{fixed}{key}{own}{members}", node.client_port);
-        let Err(refused) = Draft::read("", &text, &[]).finish(MyId::Unchecked, None) else { continue };
+        let text = format!("dataDir=/\nclientPort={}\n{fixed}{key}{own}", node.client_port);
+        if accepted.contains(&text) {
+            continue;
+        }
+        let Err(refused) = Draft::read("", &format!("{text}{members}"), &[]).finish(MyId::Unchecked, None)
+        else {
+            accepted.insert(text);
+            continue;
+        };
         for problem in refused.errors {
             let Some(key) = problem.key.filter(|key| node.config.contains_key(key)) else { continue };
             // In order of precedence.
