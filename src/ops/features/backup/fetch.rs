@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, BufRead as _, BufReader, Read};
-use std::os::unix::fs::FileExt as _;
+use std::io::{self, BufRead as _, BufReader, Read as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ use crate::hosts::transport::Command;
 use crate::inventory::{Connection, Node};
 use crate::runner::job::Job;
 use zkctl_proto::format::files::parse;
-use zkctl_proto::format::txn_log::{HEADER_LEN, RECORD_OVERHEAD, is_zero};
+use zkctl_proto::format::txn_log::{HEADER_LEN, RECORD_OVERHEAD};
 use zkctl_proto::jute::Reader;
 use zkctl_proto::wire::txn::TxnHeader;
 use zkctl_proto::zxid::Epoch;
@@ -26,9 +25,7 @@ use zkctl_proto::zxid::Epoch;
 /// Timeout for copying one file.
 const FILE_COPY_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 
-/// The bytes that are copied at a time.
-const CHUNK: usize = 256 << 10;
-
+const READ: &str = include_str!("fetch/read.sh");
 const LIST: &str = include_str!("fetch/list.sh");
 
 /// Where a log has the header of its first txn. One byte of a record's overhead is at its end.
@@ -159,7 +156,8 @@ pub(crate) async fn copy(job: &Job<'_>, node: &Node, file: &Listed, to: PathBuf)
     part.push(".part");
     let part = PathBuf::from(part);
     let encoding = if job.ensemble.connection == Connection::Local { "plain" } else { "gzip" };
-    let command = Command::host_script(include_str!("fetch/read.sh"), [file.path.as_str(), encoding])
+    let log_bytes = parse(file.name(), "log").map_or(0, |_| file.bytes).to_string();
+    let command = Command::host_script(READ, [file.path.as_str(), encoding, &log_bytes])
         .timeout(FILE_COPY_TIMEOUT)
         .output_to(part.clone());
     job.fleet
@@ -174,7 +172,7 @@ pub(crate) async fn copy(job: &Job<'_>, node: &Node, file: &Listed, to: PathBuf)
 
 /// Decodes the output of `fetch/read.sh` into the original file.
 fn expand(part: &Path, to: &Path) -> io::Result<()> {
-    let mut from = BufReader::with_capacity(CHUNK, File::open(part)?);
+    let mut from = BufReader::with_capacity(1 << 18, File::open(part)?);
     let mut line = Vec::new();
     let is_compressed = loop {
         line.clear();
@@ -188,24 +186,12 @@ fn expand(part: &Path, to: &Path) -> io::Result<()> {
         }
     };
     let mut file = File::create(to)?;
-    let mut from: Box<dyn Read> = if is_compressed { Box::new(GzDecoder::new(from)) } else { Box::new(from) };
-    let is_log = to.file_name().is_some_and(|name| parse(&name.to_string_lossy(), "log").is_some());
-    let copied = if is_log { copy_log(&mut from, &file) } else { io::copy(&mut from, &mut file).map(drop) };
+    let copied = match is_compressed {
+        true => io::copy(&mut GzDecoder::new(from), &mut file),
+        false => io::copy(&mut from, &mut file),
+    };
     copied.inspect_err(|_| drop(fs::remove_file(to)))?;
     fs::remove_file(part)
-}
-
-/// Leaves out most of the zeros at the end of a log. They can be hundreds of megabytes, which every later step would read again.
-fn copy_log(from: &mut dyn Read, to: &File) -> io::Result<()> {
-    let (mut chunk, mut offset) = (Vec::with_capacity(CHUNK), 0);
-    while from.take(CHUNK as u64).read_to_end(&mut chunk)? > 0 {
-        if !is_zero(&chunk) {
-            to.write_all_at(&chunk, offset)?;
-        }
-        offset += chunk.len() as u64;
-        chunk.clear();
-    }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -241,14 +227,27 @@ mod tests {
     }
 
     #[test]
-    fn a_log_loses_only_the_zeros_at_its_end() {
-        let dir = crate::base::scratch::dir("expand-log");
-        let (part, zeros) = (dir.join("part"), vec![0; 3 * CHUNK]);
+    fn a_host_sends_all_of_a_log_but_the_zeros_at_its_end() {
+        let dir = crate::base::scratch::dir("read");
+        let (log, part, to, zeros) = (dir.join("log.5"), dir.join("part"), dir.join("to"), vec![0; 3 << 20]);
         let content = [b"ZKLG", &zeros[..], b"B", &zeros].concat();
-        for (name, len) in [("log.5", 4 * CHUNK), ("snapshot.5", content.len())] {
-            fs::write(&part, [b"zkctl-file plain\n", &content[..]].concat()).unwrap();
-            expand(&part, &dir.join(name)).unwrap();
-            assert!(fs::read(dir.join(name)).unwrap() == content[..len], "{name}");
+        fs::write(&log, &content).unwrap();
+        let send = |file: &Path, encoding: &str, log_bytes: usize| {
+            let words =
+                Command::host_script(READ, [file.to_str().unwrap(), encoding, &log_bytes.to_string()]).words;
+            std::process::Command::new(&words[0]).args(&words[1..]).output().unwrap()
+        };
+        for encoding in ["plain", "gzip"] {
+            for (log_bytes, len) in [(content.len(), 4 << 20), (0, content.len())] {
+                let sent = send(&log, encoding, log_bytes);
+                fs::write(&part, sent.stdout).unwrap();
+                expand(&part, &to).unwrap();
+                assert!(
+                    sent.status.success() && fs::read(&to).unwrap() == content[..len],
+                    "{encoding} {log_bytes}"
+                );
+                assert!(!send(&dir, encoding, log_bytes).status.success(), "a directory cannot be read");
+            }
         }
     }
 
