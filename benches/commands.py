@@ -21,7 +21,7 @@ COMMANDS = ["deploy", "status", "backup", "data export", "recover"]
 
 
 def inventory(free: list[int]) -> str:
-    """Three local nodes on nine ports. The first is a client port."""
+    """Three local nodes on nine ports. The first, and every third after it, is a client port."""
     ports = iter(free)
     text = "cluster: bench\nconnection: local\nservice: { manager: process }\npaths: { base: nodes }\nnodes:\n"
     for sid in (1, 2, 3):

@@ -40,9 +40,11 @@ class Project:
 
     def run(self, *arguments: object) -> Figures:
         command = [self.binary, *map(str, arguments)]
+        # Undo files shall not outlast the project.
+        environment = os.environ | {"XDG_STATE_HOME": str(self.directory)}
         with tempfile.TemporaryFile("w+") as errors:
             began = time.monotonic()
-            process = subprocess.Popen(command, cwd=self.directory, stdout=subprocess.DEVNULL, stderr=errors)
+            process = subprocess.Popen(command, cwd=self.directory, env=environment, stdout=subprocess.DEVNULL, stderr=errors)
             _, process.returncode, usage = os.wait4(process.pid, 0)
             ms = 1000 * (time.monotonic() - began)
             if process.returncode != 0:
@@ -63,8 +65,8 @@ class Project:
         for name, arguments in (("import", (file, "--to", top)), ("du", (top,)), ("find", (top,)), ("export", (top,)),
                                 ("copy", (top, copy)), ("diff", (top, copy))):
             self.timings[f"data {name}"] = self.run("data", name, *arguments, "--yes", *rate)
-        self.timings["ls -R"] = self.run("ls", "-R", "--server", server, "/t", *rate)
-        self.timings["delete -R"] = self.run("delete", "-R", "--server", server, "/copy", "--yes", *rate)
+        self.timings["ls -R"] = self.run("ls", "-R", "--server", server, "/t")
+        self.timings["delete -R"] = self.run("delete", "-R", "--server", server, "/copy", "--yes")
         self.run("data", "copy", top, copy, "--yes", "--rate", 0)
         self.timings["shell ls -R"] = self.run("shell", "--server", server, "ls", "-R", "/copy")
         self.timings["shell deleteall"] = self.run("shell", "--server", server, "deleteall", "/copy")
@@ -82,10 +84,10 @@ class Project:
         self.timings["backup"] = self.operate("backup", "--to", "backups")
         backup = self.newest("backups/*.tar.gz")
         self.timings["backup verify"] = self.run("backup", "verify", backup)
-        self.operate("delete", "-R", "/t", "--rate", 0)
-        self.timings["recover without a path"] = self.operate("recover")
+        self.operate("shell", "deleteall", "/t")
+        self.timings["recover without a path"] = self.run("--inventory", "bench.yaml", "recover")
         self.timings["recover"] = self.operate("recover", "/t", "--rate", 0)
-        self.timings["restore"] = self.operate("restore", backup)
+        self.timings["restore"] = self.operate("restore", backup, "--confirm", "bench")
 
     def time_lint(self, nodes: int) -> None:
         lines = (f"  - {{ name: zk{sid}, id: {sid}, host: 192.0.2.{sid}, role: {'participant' if sid <= 5 else 'observer'} }}\n"
@@ -143,7 +145,7 @@ def flagged(rows: Rows) -> list[str]:
 
 
 def command_growth(parts: Parts) -> None:
-    znodes = max(parts.scale.znodes // 25, 100)
+    znodes = max(parts.scale.znodes // 100, 100)
     for turn in range(parts.scale.few):
         for place, measure in (("", partial(near, znodes)), (" from far", partial(far, min(znodes, FAR_ZNODES)))):
             for size, times in (("small", 1), ("large", FACTOR)):

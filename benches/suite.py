@@ -32,9 +32,11 @@ from keeper import beside_keeper
 from large_values import large_values
 from parts import FULL, SMOKE, USUAL_PARTS, Parts
 from results import Results, Setup, save
+from snapshots import during_snapshots
 from versus import ROOT
 
-PARTS = USUAL_PARTS | CONDITION_PARTS | {"large-values": large_values, "keeper": beside_keeper, "commands": command_growth}
+PARTS = USUAL_PARTS | CONDITION_PARTS | {"large-values": large_values, "keeper": beside_keeper, "commands": command_growth,
+                                       "snapshots": during_snapshots}
 
 
 def build() -> str:
