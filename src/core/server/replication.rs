@@ -222,7 +222,7 @@ impl Server {
         if is_log {
             self.metrics.on_log_write_done(now, out);
         }
-        for event in self.db.on_disk_done(now.mono, done) {
+        for event in self.db.on_disk_done(done) {
             match event {
                 StorageEvent::Done(ticket) => self.replica.input(now, Input::DiskDone(ticket)),
                 StorageEvent::Reloaded(recovered) => {

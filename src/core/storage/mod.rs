@@ -38,6 +38,7 @@ mod small_files;
 mod snapshot_file;
 mod snapshot_reader;
 mod snapshots;
+mod spare;
 mod untrusted;
 
 pub use disk::{ApplyPart, Dir, Disk, DiskError, FileRef, ReadPart, SafetyCopy, read_all, write_zeros};
@@ -67,6 +68,7 @@ use needed_files::Listing;
 use safety_copy::AloneState;
 use segment::{EXTENSION_MAX, LogEnd, Spare};
 use small_files::{SmallFiles, epoch_file};
+use spare::{Room, SpareWriter, ZERO_SLICE};
 use std::collections::VecDeque;
 use zkctl_proto::format::compressed::Compression;
 use zkctl_proto::ids::LinkId;
@@ -80,8 +82,6 @@ use zkctl_proto::zxid::{Epoch, Zxid};
 const BATCH_BYTES_MAX: usize = 4 << 20;
 /// Milliseconds between updates of the durable mark (`zkctl.durable`) while the log grows.
 const MARK_EVERY_MS: u64 = 1000;
-/// Zeros written per bulk batch while a segment is preallocated, so that other bulk work need not wait long.
-const ZERO_SLICE: u64 = 4 << 20;
 /// The longest spare, unless `preAllocSize` is larger. Earlier releases take a torn tail before more zeros for corruption.
 const SPARE_BYTES_MAX: u64 = 512 << 20;
 /// A small tree gets no snapshot for fewer txns, unless they fill the longest segment.
@@ -168,8 +168,8 @@ struct LogInFlight {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BulkWork {
-    /// Preallocate a log segment (a spare). Holds how many of its bytes are zeroed after this batch.
-    Spare(u64),
+    /// Preallocate a part of a log segment (a spare).
+    Spare,
     Snapshot,
     /// Write the last part and give the snapshot its name.
     SnapshotEnd(Zxid),
@@ -214,15 +214,11 @@ pub struct Storage {
     next_bulk_id: u64,
     /// The server stops: only durable marks are written on the bulk lane.
     stopping: bool,
-    preparing_spare: bool,
+    spare_writer: Option<SpareWriter>,
     /// No spare is begun before this time.
     spare_from: Option<Millis>,
     /// Number of spares so far. It is part of their temporary names, so that no name is used twice.
     spare_count: u64,
-    spare_len: u64,
-    /// The bytes that the spare will still take from the disk, beyond those of the queued operations.
-    spare_unallocated: u64,
-    spare_is_reserved: bool,
     pub(crate) gauge: DiskSpaceGauge,
     snapshot: Option<SnapshotSink>,
     incoming: Option<SnapshotSink>,
@@ -294,12 +290,9 @@ impl Storage {
             bulk_in_flight: VecDeque::new(),
             next_bulk_id: 1,
             stopping: false,
-            preparing_spare: false,
+            spare_writer: None,
             spare_from: (options.prealloc_bytes > ZERO_SLICE).then_some(options.preallocate_from),
             spare_count: 0,
-            spare_len: 0,
-            spare_unallocated: 0,
-            spare_is_reserved: false,
             gauge: DiskSpaceGauge::new(options.disk_space),
             snapshot: None,
             incoming: None,
@@ -351,6 +344,10 @@ impl Storage {
         if self.spare_from.is_none() {
             self.prepare_spare();
         }
+        let room = self.log_room();
+        if self.spare_writer.as_mut().is_some_and(|writer| writer.resumes(now, room)) {
+            self.continue_spare();
+        }
         if now >= self.next_mark && self.durable != self.written_mark {
             self.next_mark = now + MARK_EVERY_MS;
             self.queue_mark();
@@ -393,6 +390,7 @@ impl Storage {
             .chain(self.next_purge())
             .chain(measure)
             .chain(self.spare_from)
+            .chain(self.spare_writer.as_ref().and_then(|writer| writer.pause_end))
             .chain(self.next_listing())
             .min()
     }
@@ -566,37 +564,26 @@ impl Storage {
     fn prepare_spare(&mut self) {
         let reserve = self.log.has_large_writes();
         let should_zero = |spare: &Spare| spare.is_reserved && !reserve && self.can_do_without(spare.len);
-        if self.log.spare.as_ref().is_some_and(should_zero)
+        let (len, unallocated) = if self.log.spare.as_ref().is_some_and(should_zero)
             && let Some(spare) = self.log.spare.take()
         {
-            self.preparing_spare = true;
-            self.spare_len = spare.len;
-            self.spare_is_reserved = false;
-            return self.continue_spare(0);
-        }
-        if self.preparing_spare || self.log.spare.is_some() || self.options.prealloc_bytes == 0 {
-            return;
-        }
-        let wanted = self.wanted_spare_len();
-        if !self.log.needed.has_room_for_segment() && !self.has_plenty_for(wanted) {
-            // The newest segment needs that space to grow.
-            return;
-        }
-        let Some(len) = self.gauge.preallocation(wanted) else { return };
-        self.preparing_spare = true;
-        self.spare_len = len;
-        self.spare_unallocated = len;
-        self.spare_is_reserved = reserve;
-        self.spare_count = mutant!(self.spare_count + 1, SpareNameReused => 0);
-        self.continue_spare(0);
-    }
-
-    fn can_do_without(&self, bytes: u64) -> bool {
-        bytes == 0 || self.gauge.can_do_without(bytes)
-    }
-
-    fn has_plenty_for(&self, bytes: u64) -> bool {
-        self.gauge.plenty().is_none_or(|plenty| bytes <= plenty)
+            (spare.len, 0)
+        } else {
+            if self.spare_writer.is_some() || self.log.spare.is_some() || self.options.prealloc_bytes == 0 {
+                return;
+            }
+            let wanted = self.wanted_spare_len();
+            if !self.log.needed.has_room_for_segment() && !self.has_plenty_for(wanted) {
+                // The newest segment needs that space to grow.
+                return;
+            }
+            let Some(len) = self.gauge.preallocation(wanted) else { return };
+            self.spare_count = mutant!(self.spare_count + 1, SpareNameReused => 0);
+            (len, len)
+        };
+        self.spare_writer = Some(SpareWriter::new(self.spare_count, len, reserve, unallocated));
+        self.gauge.count_unusable(len);
+        self.continue_spare();
     }
 
     /// A segment should hold the log between two snapshots, as long as the disk has plenty of space for that.
@@ -608,37 +595,36 @@ impl Storage {
         (len - len % ZERO_SLICE).max(self.options.prealloc_bytes)
     }
 
-    /// Queues the next part of a spare of which `done` bytes are written. When all are written, the log can use it.
-    fn continue_spare(&mut self, done: u64) {
-        let name = names::spare_name(self.spare_count);
-        if done > 0 && done < self.spare_len && self.disk_space() == DiskSpace::Full {
-            // The disk has become full: use the spare with the length that it has now.
-            (self.spare_len, self.spare_unallocated) = (done, 0);
-            self.bulk_queue.push_back((BulkWork::Spare(done), vec![DiskOp::Sync(FileRef::log(name))]));
-            return;
+    /// Queues the next part of the spare. When all are written, the log can use it.
+    fn continue_spare(&mut self) {
+        let (room, is_full) = (self.log_room(), self.disk_space() == DiskSpace::Full);
+        if let Some(SpareWriter { spare, .. }) =
+            self.spare_writer.take_if(|writer| writer.done == writer.spare.len)
+        {
+            self.gauge.count_ready_spare(spare.len);
+            self.log.spare = Some(spare);
+        } else if let Some(writer) = &mut self.spare_writer {
+            self.bulk_queue.push_back((BulkWork::Spare, writer.next_part(room, is_full && writer.done > 0)));
         }
-        let all = self.spare_len;
-        if done == 0 {
-            self.gauge.count_unusable(all);
-        }
-        if done == all {
-            self.gauge.count_ready_spare(all);
-            self.preparing_spare = false;
-            self.log.spare = Some(Spare { name, len: all, is_reserved: self.spare_is_reserved });
-            return;
-        }
-        let file = FileRef::log(name);
-        let len = ZERO_SLICE.min(all - done);
-        self.spare_unallocated = self.spare_unallocated.saturating_sub(len);
-        let (spare, offset) = (file.clone(), done);
-        let mut ops = vec![match self.spare_is_reserved {
-            true => DiskOp::Reserve { file: spare, offset, len },
-            false => DiskOp::Zero { file: spare, offset, len },
-        }];
-        if done + len == all {
-            ops.push(DiskOp::Sync(file));
-        }
-        self.bulk_queue.push_back((BulkWork::Spare(done + len), ops));
+    }
+
+    fn log_room(&self) -> Room {
+        let segment = self.log.segment.filter(|_| !self.log.roll)?;
+        let len = segment.zeroed?.min(self.options.log_bytes.unwrap_or(u64::MAX));
+        // A snapshot that the settings ask for begins a new segment too.
+        let LogAmount { txns, bytes } = self.since_snapshot;
+        let txns_left = self.options.snap_count.map(|count| self.share_of(count).saturating_sub(txns));
+        let by_count = txns_left.map_or(u64::MAX, |left| left.saturating_mul(bytes / txns.max(1)));
+        let by_bytes = self.share_of(self.options.snap_bytes).saturating_sub(bytes);
+        Some((len, len.saturating_sub(segment.offset).min(by_count).min(by_bytes)))
+    }
+
+    fn can_do_without(&self, bytes: u64) -> bool {
+        bytes == 0 || self.gauge.can_do_without(bytes)
+    }
+
+    fn has_plenty_for(&self, bytes: u64) -> bool {
+        self.gauge.plenty().is_none_or(|plenty| bytes <= plenty)
     }
 
     pub fn on_done(&mut self, done: BatchDone, events: &mut Vec<StorageEvent>) {
@@ -674,7 +660,12 @@ impl Storage {
 
     fn on_bulk_done(&mut self, work: BulkWork, found: Option<Found>, events: &mut Vec<StorageEvent>) {
         match work {
-            BulkWork::Spare(zeroed) => self.continue_spare(zeroed),
+            BulkWork::Spare => {
+                let room = self.log_room();
+                if self.spare_writer.as_mut().is_some_and(|writer| !writer.pauses(room)) {
+                    self.continue_spare();
+                }
+            }
             BulkWork::SnapshotEnd(zxid) => {
                 self.snapshot = None;
                 self.purge_waits = false;
@@ -794,7 +785,8 @@ impl Storage {
         let unwritten =
             self.queued_txn_bytes as u64 + self.log_in_flight.as_ref().map_or(0, |batch| batch.bytes);
         if self.gauge.is_due(now) {
-            self.gauge.begin_measuring(now, unwritten + self.spare_unallocated, self.log.preallocated());
+            let of_spare = self.spare_writer.as_ref().map_or(0, |writer| writer.unallocated);
+            self.gauge.begin_measuring(now, unwritten + of_spare, self.log.preallocated());
             self.bulk_queue.push_back((BulkWork::Measure, vec![DiskOp::Measure]));
         }
     }
@@ -885,6 +877,24 @@ impl Storage {
     pub(crate) fn can_take_snapshot_bytes(&self) -> bool {
         let others = self.bulk_queue.iter().filter(|(work, _)| !matches!(work, BulkWork::ReadLog(_)));
         self.is_writing_snapshot() && others.count() < 2
+    }
+
+    /// Whether bytes of the snapshot wait for the disk.
+    pub(crate) fn has_unwritten_snapshot_bytes(&self) -> bool {
+        let queued = self.bulk_queue.iter().map(|(work, _)| work);
+        queued.chain(self.bulk_in_flight.iter().map(|(_, work)| work)).any(|work| *work == BulkWork::Snapshot)
+    }
+
+    /// Makes the disk sync the snapshot after the bytes that were just added.
+    pub(crate) fn sync_snapshot(&mut self) {
+        if let Some((BulkWork::Snapshot, ops)) = self.bulk_queue.back_mut() {
+            ops.push(DiskOp::Sync(FileRef::data(snapshot_file::OUTGOING)));
+        }
+    }
+
+    /// The bytes of txns since the last snapshot began.
+    pub(crate) fn logged_since_snapshot(&self) -> u64 {
+        self.since_snapshot.bytes
     }
 
     /// Reads up to `bytes` of the txns that a learner lacks, for `StorageEvent::LogRead`.

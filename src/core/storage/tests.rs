@@ -142,7 +142,7 @@ fn new_log_files_are_reserved_while_writes_are_large_and_zeroed_while_they_are_s
     let prepared: Vec<_> = (0..24).flat_map(|_| write(large)).collect();
     assert_eq!(prepared, ["begin", "reserve", "reserve", "begin", "reserve", "reserve"]);
     let prepared: Vec<_> = (0..40).flat_map(|_| write(100)).collect();
-    assert_eq!(prepared, ["zero", "zero", "begin", "zero", "zero"], "the reserved file is left");
+    assert_eq!(prepared, ["zero", "zero", "begin", "zero"], "the reserved file is left, and zeros trickle");
 }
 
 #[test]
@@ -171,6 +171,26 @@ fn a_spare_holds_the_log_between_two_snapshots() {
         storage.begin_snapshot(Zxid(1));
         assert_eq!(storage.wanted_spare_len(), len);
     }
+}
+
+#[test]
+fn a_spare_is_zeroed_as_the_log_needs_it_and_otherwise_in_a_trickle() {
+    let mut storage = begin(StorageOptions { prealloc_bytes: 64 * MB, ..storage(None).options });
+    // The zeros that are written at this time, when the log has used these megabytes of its segment.
+    let mut zeros = |now, used| {
+        storage.log.segment =
+            Some(Segment { first: Zxid(1), offset: used * MB, zeroed: Some(64 * MB), checksum: 0 });
+        let (mut batches, mut sum) = (Vec::new(), 0);
+        loop {
+            storage.flush(Millis(now), &mut batches);
+            let Some(Batch { lane, id, ops }) = batches.pop() else { return sum };
+            sum += ops.iter().map(|op| if let DiskOp::Zero { len, .. } = op { *len } else { 0 }).sum::<u64>();
+            storage.on_done(BatchDone { lane, id, result: Ok(None) }, &mut Vec::new());
+        }
+    };
+    let written = [(0, 0), (49, 0), (50, 0), (51, 8), (52, 32)].map(|(now, used)| zeros(now, used));
+    assert_eq!(written, [MB / 2, 0, MB / 2, 15 * MB + MB / 2, 47 * MB + MB / 2]);
+    assert!(storage.log.spare.is_some());
 }
 
 #[test]

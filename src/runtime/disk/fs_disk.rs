@@ -111,6 +111,7 @@ impl FsDisk {
 
     fn sync_file(&mut self, file: &FileRef) -> Result<(), DiskError> {
         let force_sync = self.force_sync;
+        self.unsynced = 0;
         self.with(file, "fdatasync", false, |file| file_system::sync_file(file, force_sync))
     }
 
@@ -287,7 +288,6 @@ impl Disk for FsDisk {
         if self.unsynced < UNSYNCED_MAX {
             return Ok(());
         }
-        self.unsynced = 0;
         self.sync_file(file)
     }
 

@@ -64,11 +64,11 @@ fn share_of_disk(batch_ms: u64, has_writer: bool) -> usize {
 }
 
 #[test]
-fn a_snapshot_leaves_half_of_a_slow_disk_to_the_log() {
+fn a_snapshot_leaves_most_of_a_slow_disk_to_the_log() {
     let share = share_of_disk(30, true);
-    assert!((45..=60).contains(&share), "{share}");
-    assert_eq!(share_of_disk(30, false), 100, "nothing else needs the disk");
-    assert_eq!(share_of_disk(2, true), 100, "the disk is fast");
+    assert!((20..=40).contains(&share), "{share}");
+    assert_eq!(share_of_disk(200, false), 100, "nothing else needs the disk");
+    assert_eq!(share_of_disk(0, true), 100, "the disk is fast");
 }
 
 /// A SNAP that an unauthenticated peer sent to the quorum port once ended the snapshot that the leader was writing, and made room for

@@ -191,10 +191,7 @@ impl Database {
         self.storage.read_log(link, from, upto, bytes);
     }
 
-    pub(crate) fn on_disk_done(&mut self, now: Millis, done: BatchDone) -> Vec<StorageEvent> {
-        if done.lane == Lane::Bulk {
-            self.snapshot_pace.on_bulk_done(now);
-        }
+    pub(crate) fn on_disk_done(&mut self, done: BatchDone) -> Vec<StorageEvent> {
         let mut events = Vec::new();
         self.storage.on_done(done, &mut events);
         events
@@ -210,7 +207,9 @@ impl Database {
     ) -> bool {
         self.warn_of_memory(now.mono, false, out);
         self.storage.flush(now.mono, &mut self.batches);
-        self.snapshot_pace.on_flushed(now.mono, !self.storage.bulk_is_idle(), !self.storage.is_idle());
+        if !self.storage.is_idle() {
+            self.snapshot_pace.on_log_busy(now.mono);
+        }
         if stopping && self.storage.is_idle() && !self.storage.is_checking_files() {
             self.storage.stop(&mut self.batches);
             if self.batches.is_empty() {

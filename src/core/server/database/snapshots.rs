@@ -1,6 +1,7 @@
 //! Snapshots, in slices: writing this server's own to disk, reading the tree for a learner, and loading the leader's.
 
 use super::Database;
+use super::snapshot_pace::SnapshotPace;
 use crate::server::common::{Action, CommandId, ConfFacts, Level};
 use crate::server::metrics::Metrics;
 use crate::session::SessionTable;
@@ -13,13 +14,15 @@ use zkctl_proto::time::Millis;
 use zkctl_proto::wire::quorum::SNAP_SIGNATURE;
 use zkctl_proto::zxid::Zxid;
 
-/// If more than `SAVED_BYTES_MAX` of before-images are held, one turn reads up to this many slices of this server's own
+/// If more than `saved_bytes_max` of before-images are held, one turn reads up to this many slices of this server's own
 /// snapshot without waiting for the disk.
 const HURRY_SLICES: usize = 4;
 /// Bytes of before-images held for a cursor, above which the cursor is read faster.
 pub(crate) const SAVED_BYTES_MAX: usize = 64 << 20;
 /// A snapshot rests only while its before-images take less than this part of their room, so that rests do not get it postponed.
 const RESTING_SAVED_PART: usize = 8;
+/// It rests only while the log has grown by less than this part of what the snapshot has written.
+const RESTING_LOG_PART: u64 = 2;
 /// Estimated bytes of a znode in a snapshot, beside path and data.
 const ZNODE_BYTES: u64 = 96;
 
@@ -195,6 +198,7 @@ impl Database {
             self.storage.begin_snapshot(self.tree.last_zxid());
             metrics.on_snapshot_begun(self.tree.last_zxid());
             self.snapshot_cursor = Some(self.open_cursor());
+            self.snapshot_pace = SnapshotPace::default();
         }
         let Some(cursor) = self.snapshot_cursor else { return };
         if mutant!(self.tree.saved_bytes(cursor) > self.budget().snapshot_max(), BeforeImagesUnbounded => false)
@@ -204,12 +208,12 @@ impl Database {
             out.push(Action::Log(Level::Warn, text.into()));
             return self.abandon_snapshot();
         }
-        let may_rest = !stopping && !self.is_snapshot_urgent(cursor);
-        if self.snapshot_pace.rests(now, may_rest) {
+        let is_paced = !stopping && self.snapshot_pace.is_log_in_use(now) && !self.is_snapshot_urgent(cursor);
+        if self.snapshot_pace.waits(now, is_paced, self.storage.has_unwritten_snapshot_bytes()) {
             return;
         }
         for slice in 0.. {
-            let hurry = slice < HURRY_SLICES && self.tree.saved_bytes(cursor) > SAVED_BYTES_MAX;
+            let hurry = slice < HURRY_SLICES && self.tree.saved_bytes(cursor) > self.saved_bytes_max();
             if !hurry && !self.storage.can_take_snapshot_bytes() {
                 return;
             }
@@ -217,19 +221,32 @@ impl Database {
             let border = self.tree.image_point(cursor);
             let done = self.read_cursor(cursor, slice_bytes, &mut body);
             let end = if done { border.map(|b| b.digest) } else { None };
+            let completes_piece = self.snapshot_pace.on_slice(now, body.len() as u64, is_paced);
             self.storage.snapshot_bytes(body, end);
             if done {
                 self.close_cursor(cursor);
                 self.snapshot_cursor = None;
                 return;
             }
+            if completes_piece {
+                return self.storage.sync_snapshot();
+            }
         }
     }
 
-    /// Whether the snapshot that is being written must not rest: its old values take much memory, or it replaces a deleted file.
+    /// The bytes of before-images above which this server's own snapshot hurries. A larger tree takes longer, so it needs more.
+    fn saved_bytes_max(&self) -> usize {
+        let room = self.budget().snapshot_max() / RESTING_SAVED_PART;
+        SAVED_BYTES_MAX.max((self.snapshot_bytes() as usize / RESTING_SAVED_PART).min(room))
+    }
+
+    /// Whether the snapshot that is being written must not rest: its old values take much memory, the log grows too fast beside it, or it
+    /// replaces a deleted file.
     fn is_snapshot_urgent(&self, cursor: CursorId) -> bool {
-        let saved_max = SAVED_BYTES_MAX.min(self.budget().snapshot_max() / RESTING_SAVED_PART);
-        self.tree.saved_bytes(cursor) > saved_max || self.storage.lacks_file()
+        let saved_max = self.saved_bytes_max().min(self.budget().snapshot_max() / RESTING_SAVED_PART);
+        self.tree.saved_bytes(cursor) > saved_max
+            || self.storage.logged_since_snapshot() > self.snapshot_pace.written() / RESTING_LOG_PART
+            || self.storage.lacks_file()
     }
 
     /// Stops writing this server's own snapshot: the tree is about to be replaced, the disk is full, or the server stops.
