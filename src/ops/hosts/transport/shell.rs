@@ -221,7 +221,8 @@ async fn drain(mut from: impl AsyncRead + Unpin) -> Vec<u8> {
 async fn collect(mut from: Reader, into: Option<&Path>) -> Result<Vec<u8>, String> {
     let Some(path) = into else { return Ok(drain(from).await) };
     let copied = async {
-        let mut file = tokio::fs::File::create(path).await?;
+        // Each write to the file is a call of another thread.
+        let mut file = tokio::io::BufWriter::with_capacity(1 << 20, tokio::fs::File::create(path).await?);
         tokio::io::copy(&mut from, &mut file).await?;
         file.flush().await
     };
