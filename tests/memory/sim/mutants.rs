@@ -80,7 +80,8 @@ const OF_FAILOVER: [Mutant; 14] = [
 ];
 
 /// Bugs that a script shows, whatever the seed is.
-const SCRIPTS: [(Mutant, fn()); 26] = [
+const SCRIPTS: [(Mutant, fn()); 27] = [
+    (Mutant::TruncKeepsNewerSnapshot, scripts::a_trunc_deletes_the_snapshots_after_it),
     (Mutant::FailedCutIgnored, scripts::a_server_exits_if_its_log_cannot_be_truncated),
     (Mutant::SyncWithoutQuorum, hiccups::a_sync_waits_until_a_quorum_confirms_the_leader),
     (Mutant::JoiningRenewsSessions, hiccups::a_flapping_member_delays_no_session_of_another_server),

@@ -9,6 +9,7 @@ use harness::memory::earlier_release::MissingFeatures;
 use harness::memory::scripted_leader::{LEARNER, Leader};
 use harness::memory::settings::TICK_MS;
 use zkctl_core::server::{Event, Intake, IoThreadReader, Server, ServerParts};
+use zkctl_core::storage::{Dir, Disk, FileRef, SnapshotName};
 use zkctl_core::zab::Failover;
 use zkctl_core::zab::{Message, Proposal};
 use zkctl_proto::ids::{ConnId, SessionId, Sid};
@@ -163,6 +164,15 @@ pub(crate) fn a_tail_is_copied_before_it_is_truncated() {
     let (mut stage, leader, kept) = before_a_trunc();
     leader.say(&mut stage, &[Message::Trunc(kept)]);
     assert_eq!(stage.disk(LEARNER).copies, [(kept, Zxid(kept.0 + 1))]);
+}
+
+#[test]
+pub(crate) fn a_trunc_deletes_the_snapshots_after_it() {
+    let (mut stage, leader, kept) = before_a_trunc();
+    let name = SnapshotName::plain(Zxid(kept.0 + 1)).to_string();
+    stage.disk(LEARNER).write(&FileRef::data(&name), 0, b"with the truncated txn").unwrap();
+    leader.say(&mut stage, &[Message::Trunc(kept)]);
+    assert!(!stage.disk(LEARNER).list(Dir::Data).unwrap().contains(&name));
 }
 
 #[test]
