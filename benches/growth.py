@@ -14,10 +14,11 @@ from functools import partial
 from pathlib import Path
 
 from commands import inventory
-from data import VALUE_BYTES, free_ports, write_export
 from parts import Parts
 from relay import Link
 from results import Figures, Rows
+
+from data import VALUE_BYTES, free_ports, write_export
 
 ROUND_TRIP_MS = 30
 # The znodes of the smaller tree that is read from far away, and the nodes of the smaller inventory that is linted.
