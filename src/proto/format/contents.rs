@@ -52,7 +52,7 @@ pub enum ReadError {
     /// The files may be valid, and another copy of them would fail too.
     #[error(
         "reading the database takes as much memory as a server, and there is too little free memory: less than an eighth of \
-         the limit (of the cgroup, or of `ulimit`) is left. Raise the limit; give a server's container twice the memory (in the \
+         the limit (of the cgroup, or of `ulimit`) is left. Raise the limit. Beside a server, give the container twice the memory (in the \
          Helm chart, resources.limits.memory)"
     )]
     TooLittleMemory,
