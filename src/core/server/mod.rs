@@ -165,7 +165,7 @@ impl Server {
         self.metrics.on_start(now);
         self.review_fit(out);
         self.replica.drive(|zab, actions| zab.start(now.mono, actions));
-        self.replica.save_members(&self.settings, out);
+        self.replica.save_members(&self.settings, None, out);
         self.end_turn(now, out);
     }
 

@@ -78,7 +78,7 @@ impl Server {
             Z::WriteMembers { ticket, stored } => {
                 self.db.submit(ticket, LogItem::Members(stored));
                 self.db.review_voters(self.replica.zab(), &self.settings);
-                self.replica.save_members(&self.settings, out);
+                self.replica.save_members(&self.settings, Some(ticket), out);
                 self.admin.review_reconfig(ctx!(self, now, out));
             }
             Z::Deliver(proposal) => self.deliver(now, &proposal, out),
@@ -224,7 +224,10 @@ impl Server {
         }
         for event in self.db.on_disk_done(done) {
             match event {
-                StorageEvent::Done(ticket) => self.replica.input(now, Input::DiskDone(ticket)),
+                StorageEvent::Done(ticket) => {
+                    self.replica.save_removal(ticket, out);
+                    self.replica.input(now, Input::DiskDone(ticket));
+                }
                 StorageEvent::Reloaded(recovered) => {
                     self.on_tree_replaced(now, out);
                     self.db.abandon_snapshot();

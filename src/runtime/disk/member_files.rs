@@ -35,8 +35,9 @@ pub(crate) struct MemberFiles {
     /// The `version-2` of `dataDir`.
     database: PathBuf,
     record: Arc<dyn Record>,
-    /// The version that was written last. Each list is written by a thread of its own: a disk may hang.
-    written: Mutex<u64>,
+    /// The versions that were last recorded, and last written to the configuration. Each list is written by a thread of its own: a
+    /// disk may hang.
+    written: Mutex<(u64, u64)>,
     /// The thread of the newest list.
     writer: Mutex<Option<JoinHandle<()>>>,
 }
@@ -53,7 +54,7 @@ impl MemberFiles {
             zoo_cfg,
             database,
             record,
-            written: Mutex::new(0),
+            written: Mutex::new((0, 0)),
             writer: Mutex::new(None),
         })
     }
@@ -68,17 +69,20 @@ impl MemberFiles {
     pub(crate) fn save(self: &Arc<MemberFiles>, list: MemberList, to_config: bool) {
         let files = Arc::clone(self);
         let write = move || {
-            let mut written = lock(&files.written);
-            if list.version <= *written {
-                return;
-            }
-            let is_first = std::mem::replace(&mut *written, list.version) == 0;
-            if let Err(e) = files.record.members(files.me, &list) {
+            let (recorded, configured) = &mut *lock(&files.written);
+            let raise = |version: &mut u64| std::mem::replace(version, list.version.max(*version));
+            if raise(recorded) < list.version
+                && let Err(e) = files.record.members(files.me, &list)
+            {
                 logging::warn(&format!(
                     "cannot record the new member list, so `zkctl status` shows the old members: {e}"
                 ));
             }
-            if to_config && let Err(e) = files.write(&list, is_first) {
+            if to_config
+                && let before = raise(configured)
+                && before < list.version
+                && let Err(e) = files.write(&list, before == 0)
+            {
                 logging::warn(&format!(
                     "{} still names the old members: {e}. This server uses the new members, but Apache \
                      ZooKeeper would use the old members if it were started with this file",

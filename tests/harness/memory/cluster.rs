@@ -80,6 +80,8 @@ pub struct MemoryCluster {
     pub log: Vec<String>,
     /// How often a client was sent shared events.
     pub shared_sends: usize,
+    /// The servers that have had a member list written to their configuration files.
+    pub reconfigured: BTreeSet<i64>,
     /// The GSSAPI calls that the servers have asked for, and the test has not taken.
     pub gss_actions: Vec<GssAction>,
     /// The servers that appear as earlier releases.
@@ -109,6 +111,7 @@ impl MemoryCluster {
             not_reading: BTreeSet::new(),
             log: Vec::new(),
             shared_sends: 0,
+            reconfigured: BTreeSet::new(),
             gss_actions: Vec::new(),
             earlier_releases: BTreeMap::new(),
             disturbances: Disturbances::default(),
@@ -317,6 +320,7 @@ impl MemoryCluster {
                 }
                 Action::Disk(batch) => self.execute(sid, batch),
                 Action::GatherFacts => self.due.push_back((sid, Pending::Facts)),
+                Action::SaveMembers { to_config: true, .. } => _ = self.reconfigured.insert(sid),
                 Action::SaveMembers { .. } | Action::Answer { .. } | Action::Audit(_) => {}
                 Action::Exit { code, reason } => drop(self.exits.insert(sid, (code, reason))),
                 Action::Listen(_) => drop(self.listening.insert(sid)),

@@ -7,7 +7,7 @@ mod warnings;
 pub(crate) use member_ports::own_ports;
 
 use crate::server::common::{Action, RareWarning, Settings};
-use crate::zab::{self, Input, Service, TxnBlocks, Zab, encode_session_pairs};
+use crate::zab::{self, Input, Service, Ticket, TxnBlocks, Zab, encode_session_pairs};
 use bytes::Bytes;
 use member_ports::MemberPorts;
 use read_only::ReadOnly;
@@ -37,6 +37,8 @@ pub(crate) struct Replica {
     stuck_learners: BTreeSet<LinkId>,
     /// The version of the member list that is recorded in files.
     saved_members: u64,
+    /// The write after which the configuration files get a list that lacks this server.
+    storing_removal: Option<Ticket>,
     kept_out_warning: RareWarning,
     /// This server stops as soon as its leadership transfer has ended.
     stops_after_transfer: bool,
@@ -57,6 +59,7 @@ impl Replica {
             read_only: ReadOnly::Off,
             stuck_learners: BTreeSet::new(),
             saved_members: 0,
+            storing_removal: None,
             kept_out_warning: RareWarning::new(limits::LINK_WARNING_MS),
             stops_after_transfer: false,
             stopping: false,
@@ -185,12 +188,29 @@ impl Replica {
         }
     }
 
-    /// Has the decided list recorded for the operator, and written to the configuration files if clients may change it.
-    pub(crate) fn save_members(&mut self, settings: &Settings, out: &mut Vec<Action>) {
+    /// Has the decided list recorded for the operator, and written to the configuration files if clients may change it. `storing` is
+    /// the write that puts the list into the database directory.
+    pub(crate) fn save_members(
+        &mut self,
+        settings: &Settings,
+        storing: Option<Ticket>,
+        out: &mut Vec<Action>,
+    ) {
         let list = self.zab.members().list();
         let is_new = list.version != std::mem::replace(&mut self.saved_members, list.version);
         if is_new && list.is_from_reconfig() {
-            out.push(Action::SaveMembers { list: list.clone(), to_config: settings.zab.reconfig });
+            // Once its configuration lacks its line, a server can start only with the copy that this write stores.
+            self.storing_removal =
+                storing.filter(|_| settings.zab.reconfig && list.get(settings.me).is_none());
+            let to_config = settings.zab.reconfig && self.storing_removal.is_none();
+            out.push(Action::SaveMembers { list: list.clone(), to_config });
+        }
+    }
+
+    /// The writes up to `done` are on disk.
+    pub(crate) fn save_removal(&mut self, done: Ticket, out: &mut Vec<Action>) {
+        if self.storing_removal.take_if(|ticket| *ticket <= done).is_some() {
+            out.push(Action::SaveMembers { list: self.zab.members().list().clone(), to_config: true });
         }
     }
 
