@@ -15,7 +15,7 @@ use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
 use crate::hosts::agent::secret::{self, SESSION_KEY, SecretFacts};
 use crate::hosts::agent::server_release::precedes;
-use crate::hosts::facts::{NodeView, Service};
+use crate::hosts::facts::{NodeView, Service, Standing};
 use crate::identity::{self, Intent, MemberHistory};
 use crate::inventory::kerberos::JAAS;
 use crate::inventory::session_key::{KEY, KEY_FILE, KEY_FROM, KEY_OPTIONAL, NEVER, has_key};
@@ -78,7 +78,9 @@ pub(super) fn home(view: &NodeView) -> &NodeView {
 /// The settings that show a node's stage. `None` for a new node, and for one that is not the ensemble's as it is.
 pub(super) fn settings(view: &NodeView) -> Option<Properties> {
     let zoo_cfg = deployed_zoo_cfg(view).or(view.is_running().then_some(""))?;
-    let is_own = identity::permits(Intent::Deploy, view);
+    // Wrong `paths` keep a node from being deployed, but its server still goes by its zoo.cfg.
+    let is_misplaced = view.judgement.standing == Standing::Misplaced && deployed_zoo_cfg(view).is_some();
+    let is_own = identity::permits(Intent::Deploy, view) || is_misplaced;
     is_own.then(|| Properties::parse("zoo.cfg", zoo_cfg).unwrap_or_default())
 }
 

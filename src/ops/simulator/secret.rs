@@ -178,8 +178,10 @@ impl Network {
         }
         let fault = match machine.load(dir, self.counter as i32 + 1) {
             Ok(new) => {
+                // Hosts that were declared lost may serve by themselves. They are meant to be locked out.
+                let is_peer = |it: &ServerProcess| it.sid != new.sid && new.members.get(it.sid).is_some();
                 let is_refused =
-                    |it: &&&ServerProcess| it.sid != new.sid && !it.credentials.can_connect(&new.credentials);
+                    |it: &&&ServerProcess| is_peer(it) && !it.credentials.can_connect(&new.credentials);
                 serving
                     .iter()
                     .find(is_refused)

@@ -6,7 +6,7 @@ use super::commands::Line;
 use super::edits::Edit;
 use super::events::Event;
 use super::moves::Move::{Deploys, Edits, FreshClone, Happens, Runs};
-use super::moves::{MOVE, NEW_BASE, NEW_TXLOG, REPLACE, Start, set};
+use super::moves::{MOVE, MOVE_AND_KEEP, NEW_BASE, NEW_TXLOG, REPLACE, Start, set};
 use super::network::CLUSTER;
 use super::samples::after;
 use super::secret::Credentials;
@@ -167,6 +167,17 @@ fn no_value_is_drawn_while_the_nodes_directories_may_only_have_moved() {
 #[test]
 fn a_new_server_does_not_start_without_the_password_that_an_unreachable_one_requires() {
     after(Start::HalfReplaced, &[Happens(Event::BlockSsh(1)), Edits(NEW_TXLOG), Runs("remove zk2")]);
+}
+
+#[test]
+fn new_nodes_get_the_password_of_a_server_whose_paths_were_edited() {
+    after(Start::Recovered, &[Edits(NEW_TXLOG), Runs(MOVE_AND_KEEP)]).finish().unwrap();
+}
+
+#[test]
+fn the_password_changes_although_lost_hosts_have_returned() {
+    let returned = Happens(Event::Reboot(&[2, 3]));
+    after(Start::Recovered, &[Deploys(Edit::RespellHosts), returned, Runs("deploy")]);
 }
 
 #[test]
