@@ -252,6 +252,20 @@ mod tests {
     }
 
     #[test]
+    fn a_log_is_sent_whole_if_the_search_for_its_end_fails() {
+        let dir = crate::base::scratch::dir("read-whole");
+        let (log, content) = (dir.join("log.5"), vec![7; 3 << 20]);
+        fs::write(&log, &content).unwrap();
+        for command in ["tail", "tr", "wc"] {
+            let script = [&format!("{command}() {{ return 1; }}\n"), READ];
+            let values = [log.to_str().unwrap(), "plain", &content.len().to_string()];
+            let words = Command::host_scripts(&script, values).words;
+            let sent = std::process::Command::new(&words[0]).args(&words[1..]).output().unwrap();
+            assert!(sent.stdout.ends_with(&content), "without {command}: {} bytes", sent.stdout.len());
+        }
+    }
+
+    #[test]
     fn a_file_arrives_as_it_was_whatever_comes_before_it() {
         let dir = crate::base::scratch::dir("expand");
         let (part, to) = (dir.join("part"), dir.join("to"));

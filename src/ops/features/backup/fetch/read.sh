@@ -4,9 +4,11 @@
 # `$3` is the length of a txn log, and 0 for another file. Most of the zeros at the end of a log are left out: they can be
 # hundreds of megabytes, which every later step would handle again.
 length=1048576
-# A file that cannot be read does not pass for zeros.
-while [ "$length" -lt "$3" ] &&
-  [ "$({ tail -c "+$((length + 1))" <"$1" || echo failed; } 2>/dev/null | LC_ALL=C tr -d '\000' | head -c 1 | wc -c)" -gt 0 ]; do
+# Only the dot may arrive, so a command that fails does not pass for zeros.
+is_rest_zero() {
+  [ "$({ tail -c "+$((length + 1))" <"$1" && printf .; } | LC_ALL=C tr -d '\000' | head -c 2 | wc -c)" -eq 1 ]
+} 2>/dev/null
+while [ "$length" -lt "$3" ] && ! is_rest_zero "$1"; do
   length=$((length * 2))
 done
 content() {
