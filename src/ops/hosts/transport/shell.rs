@@ -199,12 +199,15 @@ pub(super) async fn within<T>(limit: Duration, work: impl Future<Output = T>) ->
     timeout(limit, work).await.map_err(|_| format!("nothing came back within {} s", limit.as_secs()))
 }
 
+/// Each read or write of a file is a call of another thread, so they are large.
+const FILE_BUFFER: usize = 1 << 20;
+
 async fn feed(mut stdin: Writer, input: &Input) -> io::Result<()> {
     match input {
         Input::None => {}
         Input::Bytes(bytes) => stdin.write_all(bytes).await?,
         Input::File(path) => {
-            let mut file = tokio::fs::File::open(path).await?;
+            let mut file = BufReader::with_capacity(FILE_BUFFER, tokio::fs::File::open(path).await?);
             tokio::io::copy(&mut file, &mut stdin).await?;
         }
     }
@@ -221,8 +224,7 @@ async fn drain(mut from: impl AsyncRead + Unpin) -> Vec<u8> {
 async fn collect(mut from: Reader, into: Option<&Path>) -> Result<Vec<u8>, String> {
     let Some(path) = into else { return Ok(drain(from).await) };
     let copied = async {
-        // Each write to the file is a call of another thread.
-        let mut file = tokio::io::BufWriter::with_capacity(1 << 20, tokio::fs::File::create(path).await?);
+        let mut file = tokio::io::BufWriter::with_capacity(FILE_BUFFER, tokio::fs::File::create(path).await?);
         tokio::io::copy(&mut from, &mut file).await?;
         file.flush().await
     };
