@@ -175,7 +175,7 @@ fn new_nodes_get_the_password_of_a_server_whose_paths_were_edited() {
 }
 
 #[test]
-fn the_password_changes_although_lost_hosts_have_returned() {
+fn a_deploy_after_lost_hosts_have_returned_breaks_no_rule() {
     let returned = Happens(Event::Reboot(&[2, 3]));
     after(Start::Recovered, &[Deploys(Edit::RespellHosts), returned, Runs("deploy")]);
 }
