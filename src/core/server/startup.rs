@@ -131,6 +131,7 @@ fn storage_options(config: &ServerConfig, seed: u64) -> StorageOptions {
         snap_count: config.snap_count,
         snap_bytes: from_kb(config.snap_size_limit_kb).unwrap_or(u64::MAX),
         log_bytes: from_kb(config.txn_log_size_limit_kb),
+        index_spacing: 2 << 20,
         prealloc_bytes: config.prealloc_bytes,
         preallocate_from: Millis(if config.is_standalone() { 0 } else { limits::PREALLOCATE_AFTER_MS }),
         disk_space: DiskSpaceThresholds {

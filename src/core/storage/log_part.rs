@@ -6,6 +6,8 @@
 //! on writing to the same file after a SNAP, so a later epoch in its files proves nothing.
 
 use super::disk::{Dir, Disk, DiskError, FileRef};
+use super::durable_mark::DurableMark;
+use super::log_index::LogIndex;
 use super::log_reader::LogReader;
 use super::names;
 use super::needed_files::Listing;
@@ -17,6 +19,8 @@ use zkctl_proto::zxid::Zxid;
 pub struct LogPosition {
     /// The last txn that the learner has.
     after: Zxid,
+    /// A record up to `after` begins here, so what stands before it in its segment need not be read.
+    start: Option<DurableMark>,
     last: Option<Zxid>,
     /// The segment being read. Its reader keeps the bytes that it has read ahead for the next part.
     segment: Option<(Zxid, Box<LogReader>)>,
@@ -42,6 +46,10 @@ pub struct LogPart {
 impl LogPosition {
     pub fn after(zxid: Zxid) -> LogPosition {
         LogPosition { after: zxid, ..LogPosition::default() }
+    }
+
+    pub(super) fn with_start_from(self, index: &LogIndex) -> LogPosition {
+        LogPosition { start: self.segment.is_none().then(|| index.start_for(self.after)).flatten(), ..self }
     }
 
     pub(super) fn for_listing() -> LogPosition {
@@ -136,7 +144,10 @@ fn read_txns(
             let first = *next.ok_or_else(|| {
                 format!("the log has no continuous sequence of txns from {} to {upto}", position.after)
             })?;
-            let opened = LogReader::open_for_slices(disk, file(first), bytes).map_err(text)?;
+            let mut opened = LogReader::open_for_slices(disk, file(first), bytes).map_err(text)?;
+            if let Some(start) = position.start.take().filter(|start| start.segment == first) {
+                opened.skip_to(start.offset);
+            }
             position.is_own = opened.is_own();
             segment_after = Some(opened.after());
             position.segment = Some((first, Box::new(opened)));

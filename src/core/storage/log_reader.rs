@@ -121,6 +121,12 @@ impl LogReader {
         }
     }
 
+    /// Goes on with the record that begins at `offset`.
+    pub(super) fn skip_to(&mut self, offset: u64) {
+        self.buffer.clear();
+        (self.first, self.base, self.at, self.eof) = (None, offset, 0, false);
+    }
+
     /// The last txn before this segment; `None` if there is none, or an Apache server began the segment.
     pub(crate) fn after(&self) -> Option<Zxid> {
         Zxid::from_wire(self.header).filter(|after| *after != Zxid::ZERO)

@@ -10,6 +10,7 @@
 
 mod aside;
 mod awaited_log;
+mod bandwidth;
 mod cut;
 mod disk;
 mod disk_space;
@@ -20,12 +21,14 @@ mod file_copy;
 mod identity;
 mod install;
 mod known_segments;
+mod log_index;
 mod log_part;
 mod log_reader;
 mod member_file;
 mod names;
 mod needed_files;
 mod operation;
+mod options;
 mod purge;
 mod read_ahead;
 mod received;
@@ -54,6 +57,7 @@ pub use log_reader::{LogReader, Record};
 pub use names::{SnapshotName, TEMPORARY, log_name, parse as parse_name};
 pub(crate) use operation::OldFiles;
 pub use operation::{Batch, DiskOp, Lane, RecoveryOptions, Rest};
+pub use options::StorageOptions;
 pub(crate) use recovery::LogAmount;
 pub use recovery::{Recovered, initialise, is_left_by_apache, recover};
 pub use recovery_error::RecoveryError;
@@ -62,15 +66,16 @@ pub(crate) use segment::Segment;
 pub(crate) use snapshot_file::SnapshotSink;
 
 use crate::zab::{DiskSpace, Proposal, Ticket};
+use bandwidth::Bandwidth;
 use disk_space::{DiskSpaceGauge, FileSizes};
 use known_segments::KnownSegments;
+use log_index::LogIndex;
 use needed_files::Listing;
 use safety_copy::AloneState;
 use segment::{EXTENSION_MAX, LogEnd, Spare};
 use small_files::{SmallFiles, epoch_file};
 use spare::{Room, SpareWriter, ZERO_SLICE};
 use std::collections::VecDeque;
-use zkctl_proto::format::compressed::Compression;
 use zkctl_proto::ids::LinkId;
 use zkctl_proto::limits;
 use zkctl_proto::mutant;
@@ -86,32 +91,6 @@ const MARK_EVERY_MS: u64 = 1000;
 const SPARE_BYTES_MAX: u64 = 512 << 20;
 /// A small tree gets no snapshot for fewer txns, unless they fill the longest segment.
 const TXNS_BETWEEN_SNAPSHOTS: u64 = 8192;
-
-#[derive(Clone, Debug)]
-pub struct StorageOptions {
-    /// The most txns between two snapshots (`snapCount`); `None`: no limit.
-    pub snap_count: Option<u64>,
-    /// The most log bytes between two snapshots (`snapSizeLimitInKb`). Apart from both limits, a snapshot is due when
-    /// the log written since the last one has grown larger than the tree.
-    pub snap_bytes: u64,
-    /// Log bytes after which a new segment begins. `None`: only when the segment is full or a snapshot begins.
-    pub log_bytes: Option<u64>,
-    /// Least length of preallocated (zeroed) log segments; 0 turns preallocation off.
-    pub prealloc_bytes: u64,
-    /// No large segment is preallocated before this time. Its zeros would delay each of the syncs that a server needs to join.
-    pub preallocate_from: Millis,
-    pub disk_space: DiskSpaceThresholds,
-    /// How snapshots of this server's tree are compressed. One that a leader sends is written as it arrives.
-    pub compression: Option<Compression>,
-    /// Whether the log is synced (`forceSync`). Without it a power cut can lose acknowledged txns.
-    pub force_sync: bool,
-    /// Number of snapshots that a purge keeps, and milliseconds between purges (0: no purges).
-    pub purge: (usize, u64),
-    /// How to read the database back after a TRUNC.
-    pub recovery: RecoveryOptions,
-    /// Seed of the random part of the time between snapshots.
-    pub seed: u64,
-}
 
 /// A change for the log lane. Changes are made in the order in which they were submitted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -199,6 +178,7 @@ pub struct Storage {
     options: StorageOptions,
     queue: VecDeque<(Ticket, LogItem)>,
     log: LogEnd,
+    index: LogIndex,
     log_in_flight: Option<LogInFlight>,
     /// The log lane is deleting files. Until it is done, the bulk lane gets no new batches.
     truncating: bool,
@@ -215,6 +195,7 @@ pub struct Storage {
     /// The server stops: only durable marks are written on the bulk lane.
     stopping: bool,
     spare_writer: Option<SpareWriter>,
+    bandwidth: Bandwidth,
     /// No spare is begun before this time.
     spare_from: Option<Millis>,
     /// Number of spares so far. It is part of their temporary names, so that no name is used twice.
@@ -278,6 +259,7 @@ impl Storage {
         let snapshot_share = random_share(&mut prng);
         Storage {
             log: LogEnd::new(last, segment, options.force_sync, options.log_bytes),
+            index: LogIndex::new(options.index_spacing),
             queue: VecDeque::new(),
             log_in_flight: None,
             truncating: false,
@@ -291,6 +273,7 @@ impl Storage {
             next_bulk_id: 1,
             stopping: false,
             spare_writer: None,
+            bandwidth: Bandwidth::default(),
             spare_from: (options.prealloc_bytes > ZERO_SLICE).then_some(options.preallocate_from),
             spare_count: 0,
             gauge: DiskSpaceGauge::new(options.disk_space),
@@ -344,10 +327,13 @@ impl Storage {
         if self.spare_from.is_none() {
             self.prepare_spare();
         }
-        let room = self.log_room();
-        if self.spare_writer.as_mut().is_some_and(|writer| writer.resumes(now, room)) {
-            self.continue_spare();
+        if self.spare_writer.is_some() {
+            let room = self.log_room();
+            if self.spare_writer.as_mut().is_some_and(|writer| writer.resumes(now, room)) {
+                self.continue_spare();
+            }
         }
+        self.bandwidth.on_turn(now, self.spare_writer.as_ref().is_some_and(SpareWriter::is_zeroing));
         if now >= self.next_mark && self.durable != self.written_mark {
             self.next_mark = now + MARK_EVERY_MS;
             self.queue_mark();
@@ -524,6 +510,7 @@ impl Storage {
     /// after the next record.
     fn begin_cut(&mut self, after: Zxid, ops: &mut Vec<DiskOp>) {
         self.log.close(after, ops);
+        self.index.clear();
         self.durable = None;
         self.written_mark = None;
         self.bulk_queue
@@ -560,9 +547,9 @@ impl Storage {
     }
 
     /// Begins to preallocate the next spare, if there is none yet and the disk has space for it. A spare that was
-    /// reserved while writes were large is filled with zeros once they are small again.
+    /// reserved while writes were large or many is filled with zeros once they no longer are.
     fn prepare_spare(&mut self) {
-        let reserve = self.log.has_large_writes();
+        let reserve = self.log.has_large_writes() || self.bandwidth.is_scarce();
         let should_zero = |spare: &Spare| spare.is_reserved && !reserve && self.can_do_without(spare.len);
         let (len, unallocated) = if self.log.spare.as_ref().is_some_and(should_zero)
             && let Some(spare) = self.log.spare.take()
@@ -604,7 +591,11 @@ impl Storage {
             self.gauge.count_ready_spare(spare.len);
             self.log.spare = Some(spare);
         } else if let Some(writer) = &mut self.spare_writer {
-            self.bulk_queue.push_back((BulkWork::Spare, writer.next_part(room, is_full && writer.done > 0)));
+            let done = writer.done;
+            self.bulk_queue.push_back((BulkWork::Spare, writer.next_part(room, is_full && done > 0)));
+            if writer.is_zeroing() {
+                self.bandwidth.on_zeros_begun(writer.done - done);
+            }
         }
     }
 
@@ -648,6 +639,8 @@ impl Storage {
                     self.purge_waits = recovered.has_corrupt_snapshots;
                     events.push(StorageEvent::Reloaded(recovered));
                 }
+                self.bandwidth.on_log_written(batch.bytes);
+                self.index.add(batch.bytes, self.durable_last, self.durable);
                 events.extend(batch.ticket.map(StorageEvent::Done));
             }
             Lane::Bulk => {
@@ -899,7 +892,13 @@ impl Storage {
 
     /// Reads up to `bytes` of the txns that a learner lacks, for `StorageEvent::LogRead`.
     pub(crate) fn read_log(&mut self, link: LinkId, from: LogPosition, upto: Zxid, bytes: usize) {
+        let from = from.with_start_from(&self.index);
         self.bulk_queue.push_back((BulkWork::ReadLog(link), vec![DiskOp::ReadLog { from, upto, bytes }]));
+    }
+
+    /// The txns in the log after `after` up to `upto` have at least this many bytes.
+    pub(crate) fn logged_between(&self, after: Zxid, upto: Zxid) -> u64 {
+        self.index.bytes_between(after, upto)
     }
 
     /// Writes more of the snapshot's body. `end` is the tree's digest and marks the last part.

@@ -40,6 +40,11 @@ impl SpareWriter {
         SpareWriter { spare, done: 0, unallocated, is_paused: false, pause_end: None }
     }
 
+    /// Whether zeros are on their way to the disk. Those of a short spare do not count: their time says nothing of its bandwidth.
+    pub(super) fn is_zeroing(&self) -> bool {
+        !self.is_paused && !self.spare.is_reserved && self.spare.len > ZERO_SLICE
+    }
+
     /// How much must be written by now.
     fn due(&self, room: Room) -> u64 {
         match room.filter(|_| self.spare.len > ZERO_SLICE && !self.spare.is_reserved) {

@@ -17,6 +17,7 @@ fn storage(snap_count: Option<u64>) -> Storage {
         snap_count,
         snap_bytes: u64::MAX,
         log_bytes: None,
+        index_spacing: MB,
         prealloc_bytes: 0,
         preallocate_from: Millis(0),
         disk_space: DiskSpaceThresholds::default(),
@@ -143,6 +144,42 @@ fn new_log_files_are_reserved_while_writes_are_large_and_zeroed_while_they_are_s
     assert_eq!(prepared, ["begin", "reserve", "reserve", "begin", "reserve", "reserve"]);
     let prepared: Vec<_> = (0..40).flat_map(|_| write(100)).collect();
     assert_eq!(prepared, ["zero", "zero", "begin", "zero"], "the reserved file is left, and zeros trickle");
+}
+
+/// The log takes 10 MB a second in small writes. Returns the zeros in the second half of the run.
+fn zeros_on_a_disk_with(bytes_per_ms: u64) -> u64 {
+    let mut storage = begin(StorageOptions { prealloc_bytes: 4 * ZERO_SLICE, ..storage(None).options });
+    let (mut bulk, mut bulk_free, mut zeros) = (VecDeque::new(), 0, 0);
+    let record = bytes::Bytes::from(vec![1; 10_000]);
+    for ms in 1..=10_000 {
+        storage.reset_snapshot_counters();
+        storage.log.needed.on_snapshot_written(Zxid(ms));
+        storage.submit(Ticket(ms), LogItem::Append(Proposal { zxid: Zxid(ms), bytes: record.clone() }));
+        let mut batches = Vec::new();
+        storage.flush(Millis(ms), &mut batches);
+        for Batch { lane, id, ops } in batches {
+            let done = BatchDone { lane, id, result: Ok(None) };
+            if lane == Lane::Log {
+                storage.on_done(done, &mut Vec::new());
+                continue;
+            }
+            let len: u64 =
+                ops.iter().map(|op| if let DiskOp::Zero { len, .. } = op { *len } else { 0 }).sum();
+            zeros += if ms > 5000 { len } else { 0 };
+            bulk_free = ms.max(bulk_free) + len / bytes_per_ms;
+            bulk.push_back((bulk_free, done));
+        }
+        while let Some((_, done)) = bulk.pop_front_if(|(at, _)| *at <= ms) {
+            storage.on_done(done, &mut Vec::new());
+        }
+    }
+    zeros
+}
+
+#[test]
+fn no_zeros_are_written_while_the_log_needs_the_disks_bandwidth() {
+    assert_eq!(zeros_on_a_disk_with(30_000), 0);
+    assert!(zeros_on_a_disk_with(125_000) > 30 * MB);
 }
 
 #[test]

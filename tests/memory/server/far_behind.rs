@@ -25,10 +25,14 @@ fn with_a_short_memory(mut parts: ServerParts) -> Server {
 
 /// Server 3, which has two txns, connects to the leader.
 fn join(stage: &mut MemoryCluster) -> LinkId {
+    join_with(stage, 2)
+}
+
+fn join_with(stage: &mut MemoryCluster, txns: u32) -> LinkId {
     let link = stage.open_peer(LEADER, PeerPort::Quorum);
     let info =
         LearnerInfo { sid: Sid(3), protocol: 0x10000, config_version: 0, zkctl: true, joined: Some(0) };
-    let last = Some(Zxid::new(Epoch(1), 2));
+    let last = Some(Zxid::new(Epoch(1), txns));
     let mut bytes = Vec::new();
     Message::Info { accepted_epoch: Epoch(1), info, observer: false }.encode(&mut bytes);
     Message::AckEpoch { last, current_epoch: Some(Epoch(1)) }.encode(&mut bytes);
@@ -85,11 +89,11 @@ fn write_more_than(stage: &mut MemoryCluster, sid: i64, bytes: usize) -> usize {
     rounds * AT_ONCE
 }
 
-/// A small server reads its log in slices of 64 KB. It first checks that no txn is missing, and then sends the txns.
+/// The leader reads its log in parts of 64 KB. It first checks that no txn is missing, and then sends the txns.
 #[test]
 fn no_part_of_the_log_is_read_again_for_the_next_slice() {
     let mut stage = MemoryCluster::ensemble_made(&[1, LEADER], None, |mut parts| {
-        parts.settings.slice = 64 << 10;
+        parts.settings.slice = 8 << 10;
         parts.settings.snapshot_size_factor = Some(0.0);
         parts.settings.zab.window = (3, 1 << 20);
         Server::new(parts)
@@ -102,6 +106,26 @@ fn no_part_of_the_log_is_read_again_for_the_next_slice() {
     assert!(told(&stage, link).contains(&"NEWLEADER"));
     let (sent, read) = (stage.outside[&(LEADER, link)].bytes.len(), stage.disk(LEADER).bytes_read);
     assert!(sent > 3 << 20 && read <= 2 * sent, "{read} bytes were read to send {sent}");
+}
+
+/// The learner's last txn stands in the middle of a long segment, and the tree is small. Each read waits for a busy disk.
+#[test]
+fn a_snapshot_is_chosen_without_reading_the_log_around_the_learners_txn() {
+    let mut stage = MemoryCluster::ensemble_made(&[1, LEADER], None, |mut parts| {
+        (parts.settings.slice, parts.settings.storage.index_spacing) = (8 << 10, 64 << 10);
+        parts.settings.snapshot_size_factor = Some(25.0);
+        parts.settings.zab.window = (3, 1 << 20);
+        Server::new(parts)
+    });
+    stage.pass(3000);
+    connect(&mut stage, LEADER, 1);
+    let set = request(2, OpCode::SetData, &set_body("/", &[7; 60_000]));
+    (0..60).for_each(|_| stage.client_says(LEADER, 1, &set));
+    stage.disk(LEADER).bytes_read = 0;
+    let link = join_with(&mut stage, 25);
+    assert_eq!(told(&stage, link), ["LEADERINFO", "SNAP"]);
+    let read = stage.disk(LEADER).bytes_read;
+    assert!(read < 600_000, "{read} bytes were read of a log of 3.6 MB");
 }
 
 fn writes_follow_the_transfer_in_order(bytes: usize) {

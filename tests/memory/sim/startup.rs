@@ -49,6 +49,7 @@ impl World {
         let mut settings = settings::settings(&config, environment);
         // Sizes and times that are smaller than zoo.cfg can make them, so that their borders are reached often.
         (settings.slice, settings.turn_work) = (options.slice, options.turn_work);
+        settings.storage.index_spacing = options.slice as u64;
         (settings.zab.window, settings.zab.counter_max) = (options.window, options.counter_max);
         if !options.impatient {
             settings.zab.failover.silence_ms =

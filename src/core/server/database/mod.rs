@@ -191,6 +191,10 @@ impl Database {
         self.storage.read_log(link, from, upto, bytes);
     }
 
+    pub(crate) fn logged_between(&self, after: Zxid, upto: Zxid) -> u64 {
+        self.storage.logged_between(after, upto)
+    }
+
     pub(crate) fn on_disk_done(&mut self, done: BatchDone) -> Vec<StorageEvent> {
         let mut events = Vec::new();
         self.storage.on_done(done, &mut events);

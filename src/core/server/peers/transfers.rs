@@ -16,6 +16,9 @@ use zkctl_proto::wire::quorum::SNAP_SIGNATURE;
 use zkctl_proto::zxid::Zxid;
 use zkctl_proto::{jute, limits};
 
+/// The slices in one read of the log. Each read waits for the disk's other bulk work, which comes in parts of this size too.
+const LOG_READ_SLICES: usize = 8;
+
 #[derive(Debug)]
 enum Source {
     /// A SNAP stream.
@@ -76,6 +79,10 @@ fn log_diff_max(ctx: &PeerCtx<'_>, link: LinkId) -> Option<u64> {
     Some(if receiver == DiffReceiver::AppliesAtOnce { max.min(limits::LOG_DIFF_BYTES_MAX) } else { max })
 }
 
+fn read_log(ctx: &mut PeerCtx<'_>, link: LinkId, from: LogPosition, upto: Zxid) {
+    ctx.db.read_log(link, from, upto, LOG_READ_SLICES * ctx.settings.slice);
+}
+
 impl Peers {
     /// The memory that is held for the learners that are being synchronized.
     pub(crate) fn transfer_bytes(&self, tree: &Tree) -> usize {
@@ -103,10 +110,11 @@ impl Peers {
     ) {
         // Even if nothing can be sent, the search finds the txn that the learner compares with its own.
         let max = log_diff_max(ctx, link).map(|max| max.saturating_sub(in_memory));
+        let max = max.map(|max| if ctx.db.logged_between(after, upto) > max { 0 } else { max });
         match self.links.get_mut(link).zip(max) {
             Some((entry, left)) => {
                 entry.log_search = Some(LogSearch { upto, left });
-                ctx.db.read_log(link, LogPosition::after(after), upto, ctx.settings.slice);
+                read_log(ctx, link, LogPosition::after(after), upto);
             }
             None => ctx.input(Input::LogSearched { link, is_usable: false }),
         }
@@ -170,7 +178,7 @@ impl Peers {
                 if let Some(entry) = self.links.get_mut(link) {
                     entry.log_search = Some(LogSearch { left, ..search });
                 }
-                ctx.db.read_log(link, next, search.upto, ctx.settings.slice);
+                read_log(ctx, link, next, search.upto);
                 return ctx.input(Input::SnapshotProgress(link));
             }
             Ok(_) => true,
@@ -213,7 +221,7 @@ impl Peers {
                 Source::Tree(cursor) => *cursor,
                 Source::Log { next, upto } => {
                     if let Some(next) = next.take() {
-                        ctx.db.read_log(id, next, *upto, ctx.settings.slice);
+                        read_log(ctx, id, next, *upto);
                     }
                     continue;
                 }
