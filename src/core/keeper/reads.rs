@@ -55,11 +55,15 @@ pub(crate) fn answer_virtual(
 /// About how many bytes it takes to answer `answer_read`'s request, going by the present tree. Counting stops above `enough`.
 pub(crate) fn expected_bytes(tree: &Tree, extension: Option<Extension>, body: &[u8], enough: usize) -> usize {
     let bytes_of = |operation: Operation<'_>| {
-        let content = |node: Znode<'_>| match operation {
-            Operation::Plain(MultiOp::GetData(_)) => node.data().map_or(0, <[u8]>::len),
-            Operation::List(ListRequest { details: Some(_), .. }) => node.child_count() * 3 * PART_BYTES,
-            Operation::Plain(MultiOp::GetChildren(_)) | Operation::List(_) => node.child_count() * PART_BYTES,
-            _ => 0,
+        let content: fn(Znode<'_>) -> usize = match operation {
+            Operation::Plain(MultiOp::GetData(_)) => |node| node.data().map_or(0, <[u8]>::len),
+            Operation::List(ListRequest { details: Some(_), .. }) => {
+                |node| node.child_count() * 3 * PART_BYTES
+            }
+            Operation::Plain(MultiOp::GetChildren(_)) | Operation::List(_) => {
+                |node| node.child_count() * PART_BYTES
+            }
+            _ => return PART_BYTES,
         };
         PART_BYTES + tree.find(operation.path()).map_or(0, content)
     };
