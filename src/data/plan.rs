@@ -34,6 +34,8 @@ const AFTER_EPHEMERAL: &str =
 const SEQUENCE_DIGITS: usize = 10;
 /// If the sequence counters need longer, the user must say whether to advance them.
 const ADVANCE_SECONDS_MAX: u64 = 60;
+/// A subtree that takes more memory is not kept for the undo of its deletion, but read again.
+const KEPT_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Clone, Copy, Default)]
 pub struct PlanOptions {
@@ -87,6 +89,8 @@ pub struct Plan {
     pub(super) saves_before_creates: bool,
     /// The first znode that is deleted although this client cannot read all of it.
     pub(super) unreadable_deletion: Option<String>,
+    /// All znodes of the target, as the plan has seen them.
+    pub(super) kept: Option<Vec<Znode>>,
 }
 
 impl Plan {
@@ -221,6 +225,7 @@ pub async fn plan_deletion(
     if target.peek().await?.is_none() {
         return Err(Failure::new(exit::NO_ZNODE, format!("{top} does not exist")));
     }
+    let (mut kept, mut kept_bytes) = (Some(Vec::new()), 0);
     while let Some(found) = target.next().await? {
         planner.leave(Some(&found.path))?;
         if is_ephemeral(&found) {
@@ -239,8 +244,14 @@ pub async fn plan_deletion(
         planner.prune(&mut target, &found).map_err(|failure| {
             failure.state("nothing was changed").next("pass an identity with --auth, --user or --cert")
         })?;
+        kept_bytes += size_of::<Znode>() + found.path.len() + found.data.as_ref().map_or(0, Vec::len);
+        match &mut kept {
+            Some(znodes) if kept_bytes <= KEPT_BYTES_MAX => znodes.push(found),
+            _ => kept = None,
+        }
     }
     planner.leave(None)?;
+    planner.plan.kept = kept;
     target.end();
     let Planner { mut plan, checks, .. } = planner;
     plan.findings.extend(checks.finish(&servers.client).await?);

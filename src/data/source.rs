@@ -25,6 +25,8 @@ pub(super) enum Input {
     Live(Box<Walk>),
     Database(Box<Subtree>),
     Export(Export),
+    /// Znodes that were read before.
+    Kept(std::vec::IntoIter<Znode>),
 }
 
 pub struct Source {
@@ -122,6 +124,7 @@ impl Source {
                     .next_znode()
                     .map_err(|why| Failure::new(exit::FAILED, format!("{}: {why}", self.name)))?,
                 Input::Export(export) => export.next()?,
+                Input::Kept(znodes) => znodes.next(),
             };
             let Some(znode) = next else { return Ok(None) };
             self.count += 1;

@@ -1,6 +1,6 @@
 //! Saves the target of an import or copy as an export, with which it can be undone.
 //!
-//! It is read after the plan is made. Each znode that is changed or deleted is first verified to be as the plan saw it, so the
+//! It is read with the plan, or after it. Each znode that is changed or deleted is first verified to be as the plan saw it, so the
 //! export has it like that too.
 
 use std::fs::DirBuilder;
@@ -13,6 +13,7 @@ use super::export::export;
 use super::open::Reading;
 use super::plan::Plan;
 use super::progress::counted;
+use super::source::{Input, Source};
 use zkctl_ops::base::clock::utc_now;
 use zkctl_ops::base::durable::{Access, PendingFile};
 use zkctl_ops::base::failure::{Failure, exit};
@@ -81,7 +82,11 @@ impl Undo {
             Err(why) => return refuse(plan, &why.to_string(), ADVICE),
         };
         let context = &only_progress(reading.context);
-        let mut target = Reading { context, skips_unreadable: true, ..*reading }.live(servers, &plan.top)?;
+        let reading = Reading { context, skips_unreadable: true, ..*reading };
+        let mut target = match plan.kept.take() {
+            Some(znodes) => Source::new(&reading, &plan.top, &plan.top, Input::Kept(znodes.into_iter())),
+            None => reading.live(servers, &plan.top)?,
+        };
         let name = file.display().to_string();
         match export(context, &mut target, pending.file(), &name).await {
             Ok(_) => {}

@@ -226,6 +226,7 @@ async fn delete_remaining(client: &Client, paths: &[String], walk: &mut Walk) ->
     refusal.map_or(Ok(()), |code| Err(ClientError::Server(code)))
 }
 
+/// Waits for each znode: like Apache ZooKeeper, it changes none after the first that fails, and a multi cannot set ACLs.
 async fn set_acl_all(
     client: &Client,
     path: &str,

@@ -28,6 +28,8 @@ pub struct Detail {
     pub acl: bool,
 }
 
+type Answer<'a> = Result<Reader<'a>, ErrorCode>;
+
 enum State {
     Unlisted,
     /// The znode's children follow it in `Walk::pending`. It has their names only with `Walk::keeps_names`.
@@ -93,14 +95,37 @@ impl Walk {
         }
     }
 
-    /// Lists or reads the next pending znodes. The future is boxed so that it is compiled once, in this crate, and not in each
-    /// crate that awaits it.
+    /// Reads the next pending znodes that are listed, and lists those after them, in one round trip. The future is boxed so that it is
+    /// compiled once, in this crate, and not in each crate that awaits it.
     #[inline(never)]
     fn next_batch(&mut self) -> Pin<Box<dyn Future<Output = Result<(), ClientError>> + Send + Sync + '_>> {
-        match self.pending.last() {
-            Some((_, State::Unlisted)) => Box::pin(self.list()),
-            _ => Box::pin(self.read()),
-        }
+        Box::pin(async {
+            let (listed, bytes) = self.take_listed();
+            let ahead = match self.pending.last() {
+                Some((_, State::Unlisted)) => {
+                    self.pending.split_off(self.pending.len().saturating_sub(self.pace.znodes()))
+                }
+                _ => Vec::new(),
+            };
+            let (mut batch, mut count) = (Batch::default(), 0);
+            for (path, _) in ahead.iter().filter(|(_, state)| matches!(state, State::Unlisted)) {
+                self.ask(&mut batch, OpCode::GetChildren2, path);
+                count += 1;
+            }
+            for (znode, _) in listed.iter().filter(|(znode, _)| znode.hidden.is_none()) {
+                if self.detail.data {
+                    self.ask(&mut batch, OpCode::GetData, &znode.path);
+                }
+                if self.detail.acl {
+                    self.ask(&mut batch, OpCode::GetAcl, &znode.path);
+                }
+            }
+            self.pace.admit(count, bytes).await;
+            let answers = self.client.send_batch(batch).await?;
+            let mut answers = answers.iter();
+            self.on_lists(ahead, &mut answers)?;
+            self.on_details(listed, &mut answers)
+        })
     }
 
     /// Leaves out the descendants of `path`, which are the next znodes.
@@ -126,17 +151,12 @@ impl Walk {
         });
     }
 
-    /// Lists the children of the next znodes.
-    async fn list(&mut self) -> Result<(), ClientError> {
-        let next = self.pending.split_off(self.pending.len().saturating_sub(self.pace.znodes()));
-        let (mut batch, mut count) = (Batch::default(), 0);
-        for (path, _) in next.iter().filter(|(_, state)| matches!(state, State::Unlisted)) {
-            self.ask(&mut batch, OpCode::GetChildren2, path);
-            count += 1;
-        }
-        self.pace.admit(count, 0).await;
-        let answers = self.client.send_batch(batch).await?;
-        let mut answers = answers.iter();
+    /// Puts `next` back into `pending`, with the children of those that were not listed yet.
+    fn on_lists<'a>(
+        &mut self,
+        next: Vec<(String, State)>,
+        answers: &mut impl Iterator<Item = Answer<'a>>,
+    ) -> Result<(), ClientError> {
         for (path, mut state) in next {
             if matches!(state, State::Unlisted) {
                 state = match answers.next() {
@@ -159,9 +179,9 @@ impl Walk {
         Ok(())
     }
 
-    /// Reads the details of the next znodes that are listed.
-    async fn read(&mut self) -> Result<(), ClientError> {
-        let (mut znodes, mut batch, mut bytes) = (Vec::new(), Batch::default(), 0);
+    /// The next znodes that are listed, as many as a batch may read, and the bytes of their values that it will read.
+    fn take_listed(&mut self) -> (Vec<(Znode, Vec<String>)>, usize) {
+        let (mut znodes, mut bytes) = (Vec::new(), 0);
         let (most, most_bytes) = (self.pace.znodes(), self.pace.bytes());
         while znodes.len() < most
             && bytes < most_bytes
@@ -174,17 +194,18 @@ impl Walk {
             };
             let (stat, names) = *listed;
             if self.detail.data {
-                self.ask(&mut batch, OpCode::GetData, &path);
                 bytes += stat.data_length.max(0) as usize;
-            }
-            if self.detail.acl {
-                self.ask(&mut batch, OpCode::GetAcl, &path);
             }
             znodes.push((Znode { path, stat, ..Znode::default() }, names));
         }
-        self.pace.admit(0, bytes).await;
-        let answers = self.client.send_batch(batch).await?;
-        let mut answers = answers.iter();
+        (znodes, bytes)
+    }
+
+    fn on_details<'a>(
+        &mut self,
+        znodes: Vec<(Znode, Vec<String>)>,
+        answers: &mut impl Iterator<Item = Answer<'a>>,
+    ) -> Result<(), ClientError> {
         let mut lost: Option<String> = None;
         for (mut znode, names) in znodes {
             let mut take =
