@@ -78,7 +78,7 @@ pub fn main() -> ExitCode {
     zkctl_runtime::fit_allocator();
     invocation::complete::answer(definition);
     if let Some(code) = commands::run_alone(definition) {
-        return ExitCode::from(code);
+        return ExitCode::from(output::final_code(code));
     }
     let words: Vec<String> = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into()).collect();
     if words.is_empty() {
@@ -87,7 +87,7 @@ pub fn main() -> ExitCode {
     }
     let matches = definition().try_get_matches();
     let ran = matches.and_then(|matches| commands::run(&matches, Invocation::new(&matches, definition)?));
-    ExitCode::from(ran.unwrap_or_else(|error| {
+    ExitCode::from(ran.map(output::final_code).unwrap_or_else(|error| {
         let error = option_hints::add_to(suggestions::add_to(error, &definition()), definition(), &words);
         let _ = error.print();
         u8::try_from(error.exit_code()).unwrap_or(2)

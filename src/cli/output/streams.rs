@@ -2,11 +2,15 @@
 
 use std::fmt;
 use std::io::{self, IsTerminal, Write};
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 use serde::Serialize;
 
 use super::escape::{for_file, for_terminal, own_sequences};
+use zkctl_ops::base::failure::exit;
+
+/// Why a result could not be written to stdout, unless its reader had gone.
+static WRITE_FAILURE: OnceLock<String> = OnceLock::new();
 
 /// Writes to stdout. A closed pipe (as after `head`) is no error.
 pub(crate) fn out(text: &str) {
@@ -16,7 +20,21 @@ pub(crate) fn out(text: &str) {
 /// Like `out`, for a caller that must know whether the text was written.
 pub(crate) fn try_out(text: &str) -> io::Result<()> {
     static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
-    write(io::stdout().lock(), *IS_TERMINAL, text)
+    write(io::stdout().lock(), *IS_TERMINAL, text).inspect_err(|error| {
+        if error.kind() != io::ErrorKind::BrokenPipe {
+            WRITE_FAILURE.get_or_init(|| error.to_string());
+        }
+    })
+}
+
+/// The exit code of a command that has returned `code`. It has not succeeded if a part of its output was lost, as on a full disk.
+pub(crate) fn final_code(code: u8) -> u8 {
+    match WRITE_FAILURE.get() {
+        Some(why) => {
+            refuse(code.max(exit::FAILED), &format!("the output is incomplete: writing to stdout: {why}"))
+        }
+        None => code,
+    }
 }
 
 /// Many lines for stdout. They are written in large pieces, and when this is dropped.

@@ -3,7 +3,7 @@
 use harness::paths::zkctl;
 use harness::project::Project;
 use std::fs::{self, File};
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 use zkctl::format::compressed::{Compression, Compressor};
 use zkctl::format::snapshot::{END_MARK, NodeRecord, OPEN_ACL_ID, StoredStat, Writer};
 use zkctl::zxid::Zxid;
@@ -71,4 +71,19 @@ fn a_txn_log_is_streamed() {
     File::options().write(true).open(&log).unwrap().set_len((MEGABYTES as u64) << 20).unwrap();
     let output = capped(&project, "txnlog verify log.100000001");
     assert!(String::from_utf8_lossy(&output.stdout).contains("whole; 53 txns"), "{output:?}");
+}
+
+#[test]
+fn a_dump_fails_on_a_full_disk_but_not_in_a_closed_pipe() {
+    let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/golden/log.100000001");
+    let dump = |stdout: Stdio| {
+        Command::new(zkctl()).args(["txnlog", "dump", golden]).stdout(stdout).output().unwrap()
+    };
+    let output = dump(File::create("/dev/full").unwrap().into());
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(1) && said.contains("No space left"), "{output:?}");
+    let (reader, without_reader) = std::io::pipe().unwrap();
+    drop(reader);
+    let output = dump(without_reader.into());
+    assert!(output.status.success(), "{output:?}");
 }
