@@ -10,7 +10,7 @@ use super::interrupt::stop_on_interrupt;
 use super::prelude::*;
 use crate::cli::invocation::time;
 use zkctl_client::bench::scaling::{self, Row};
-use zkctl_client::bench::{BenchError, BenchOptions, Length, Mix, run_authenticated};
+use zkctl_client::bench::{Application, BenchError, BenchOptions, Length, Mix, run_authenticated};
 use zkctl_client::{Authentication, ServerList, Tls, mismatch};
 use zkctl_ops::features::ClientPorts;
 use zkctl_ops::features::direct::Login;
@@ -96,6 +96,8 @@ enum Operations {
     Mixed,
     /// Like an application: multis of small creates and deletes, child lists, watches, sessions that come and go
     App,
+    /// Like ClickHouse: getData, lists of 1,000 children, and multis of five operations
+    Clickhouse,
     /// Sessions that are opened and closed
     Connect,
     /// All sessions watch one znode; each change is timed until the last session is notified
@@ -135,7 +137,7 @@ impl Bench {
                 Operations::Set => Mix::Set,
                 Operations::Get => Mix::Get,
                 Operations::Create => Mix::Create,
-                Operations::Mixed | Operations::App => Mix::Mixed,
+                Operations::Mixed | Operations::App | Operations::Clickhouse => Mix::Mixed,
                 Operations::Connect => Mix::Connect,
                 Operations::Watch => Mix::Watch,
                 Operations::Idle => Mix::Idle,
@@ -239,10 +241,14 @@ impl Run for Bench {
         if let Err(error) = stop_on_interrupt(&options.stop) {
             return fail(&error.to_string(), 1);
         }
-        let is_app = self.mix == Operations::App;
-        if self.scaling && is_app {
+        let application = match self.mix {
+            Operations::App => Some(Application::Workers),
+            Operations::Clickhouse => Some(Application::ClickHouse),
+            _ => None,
+        };
+        if self.scaling && application.is_some() {
             return fail(
-                "--scaling does not support the `app` workload; use -m get, set, create or mixed",
+                "--scaling does not support the workloads `app` and `clickhouse`; use -m get, set, create or mixed",
                 2,
             );
         }
@@ -298,7 +304,7 @@ impl Run for Bench {
         {
             return fail(&format!("{}:{}: {why}", server.0, server.1), 1);
         }
-        match run_authenticated(&options, &Authentication { sasl, identities, ensemble: None }, is_app) {
+        match run_authenticated(&options, &Authentication { sasl, identities, ensemble: None }, application) {
             Ok(report) if cli.screen.json => out(&format!("{}\n", report.to_json())),
             Ok(report) => out(&report.to_table()),
             Err(error @ BenchError::Option(_)) => return fail(&error.to_string(), 2),

@@ -11,8 +11,6 @@ use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::reply::put_multi_end;
 use zkctl_proto::wire::request::{CreateRequest, MultiOp, PathIntRequest, WatchedRequest};
 
-/// The name of this load in reports.
-pub(super) const NAME: &str = "app";
 /// Rounds in the life of a session. Each has a multi, a child list and three requests for settings.
 const ROUNDS: u64 = 50;
 const ROUND_STEPS: u64 = 5;

@@ -3,12 +3,12 @@
 //! To save CPU time, all replies that arrive in one read share one reading of the clock, and all requests of one turn
 //! of the loop are sent with one write per connection.
 
-use super::app::{self, App};
 use super::connection::{Connection, InFlight, Kind, Received};
 use super::fan_out::{FanOut, Next};
 use super::replies::Head;
 use super::report::{Counted, Opening, Usage};
 use super::requests::{Templates, close, ping};
+use super::script::Script;
 use super::timer::Timer;
 use super::{BenchError, BenchOptions, BenchReport, Length, Mix};
 use mio::event::Event;
@@ -51,7 +51,7 @@ pub(super) struct Load<'a> {
     options: &'a BenchOptions,
     templates: Templates,
     /// Chooses the requests instead of `options.mix`.
-    app: Option<App>,
+    script: Option<Script>,
     poll: Poll,
     timer: Timer,
     connections: Vec<Connection>,
@@ -89,7 +89,7 @@ impl<'a> Load<'a> {
         servers: &[SocketAddr],
         root: &str,
         authentication: &crate::Authentication,
-        app: Option<App>,
+        script: Option<Script>,
     ) -> Result<Load<'a>, BenchError> {
         let poll = Poll::new()?;
         let timer = Timer::new(&poll, TIMER)?;
@@ -99,7 +99,7 @@ impl<'a> Load<'a> {
         Ok(Load {
             options,
             templates: Templates::new(options, root),
-            app,
+            script,
             poll,
             timer,
             connections: connections.collect(),
@@ -126,8 +126,10 @@ impl<'a> Load<'a> {
 
     /// Whether a session has asked to be closed, so that it sends nothing more and a new one follows it.
     fn is_leaving(&self, n: usize) -> bool {
-        let is_done = |app: &App| app.is_leaving(n, &self.connections[n]);
-        self.options.mix == Mix::Connect || self.app.as_ref().is_some_and(is_done)
+        match &self.script {
+            Some(Script::Workers(app)) => app.is_leaving(n, &self.connections[n]),
+            _ => self.options.mix == Mix::Connect,
+        }
     }
 
     fn now(&self) -> u64 {
@@ -270,7 +272,7 @@ impl<'a> Load<'a> {
         let seconds = (now - self.measuring_since) as f64 / 1e9;
         self.counted.end(now);
         let report = BenchReport::new(self.options, &self.counted, self.opening, seconds, &used);
-        Ok(if self.app.is_some() { BenchReport { mix: app::NAME, ..report } } else { report })
+        Ok(BenchReport { mix: self.script.as_ref().map_or(report.mix, Script::name), ..report })
     }
 
     /// Waits for the answers to all requests in flight, so that the servers are idle when the run ends.
@@ -507,8 +509,14 @@ impl<'a> Load<'a> {
 
     fn issue(&mut self, n: usize, at: u64) {
         let connection = &mut self.connections[n];
-        if let Some(app) = &mut self.app {
-            return app.issue(n, connection, at, &self.templates, self.prng.below(self.options.keys));
+        match &mut self.script {
+            Some(Script::Workers(app)) => {
+                return app.issue(n, connection, at, &self.templates, self.prng.below(self.options.keys));
+            }
+            Some(Script::ClickHouse(clickhouse)) => {
+                return clickhouse.issue(n, connection, at, &self.templates, &mut self.prng);
+            }
+            None => {}
         }
         let reads = match self.options.mix {
             Mix::Get => true,

@@ -1,6 +1,7 @@
 //! A load generator: many sessions in one thread. Requests are encoded once and then copied, to save CPU time.
 
 mod app;
+mod clickhouse;
 mod connection;
 mod fan_out;
 mod load;
@@ -9,20 +10,22 @@ mod replies;
 mod report;
 mod requests;
 pub mod scaling;
+mod script;
 mod socket;
 mod subtree;
 mod timer;
 mod usage;
 
 pub use report::{BenchReport, Latency, Opening, ServerUsage};
+pub use script::Application;
 pub use usage::thread_seconds;
 
 use crate::Authentication;
 use crate::routes::dial_any;
-use app::App;
 use load::Load;
 use null_server::NullServer;
 use rustix::process::{Resource, getrlimit};
+use script::Script;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
@@ -254,33 +257,32 @@ fn resolve(server: &String) -> Result<SocketAddr, BenchError> {
 /// # Errors
 /// See `BenchError`. Error codes in answers, and lost connections under load, are not errors: the report counts them.
 pub fn run(options: &BenchOptions) -> Result<BenchReport, BenchError> {
-    run_authenticated(options, &Authentication::default(), false)
+    run_authenticated(options, &Authentication::default(), None)
 }
 
-/// Like `run`, for sessions that authenticate. With `is_app`, which needs `Mix::Mixed`, they send the requests of an application:
-/// multis of small creates and deletes, child lists, watches, and sessions that come and go.
+/// Like `run`, for sessions that authenticate. An `application` needs `Mix::Mixed`.
 pub fn run_authenticated(
     options: &BenchOptions,
     authentication: &Authentication,
-    is_app: bool,
+    application: Option<Application>,
 ) -> Result<BenchReport, BenchError> {
     check(options)?;
-    let app = |root: &str| is_app.then(|| App::new(root, options.connections));
+    let script = |root: &str| application.map(|application| Script::new(application, root, options));
     if options.null {
         let root = "/zkctl-bench-null";
         let server = NullServer::start(options.value_bytes, options.mix == Mix::Watch)?;
         let servers = [server.address];
         let report =
-            Load::new(options, &servers, root, &Authentication::default(), app(root)).and_then(Load::run);
+            Load::new(options, &servers, root, &Authentication::default(), script(root)).and_then(Load::run);
         server.stop();
         return report;
     }
     let servers = options.servers.iter().map(resolve).collect::<Result<Vec<_>, _>>()?;
     let subtree = Subtree::make(options, &servers, authentication)?;
-    let app = app(&subtree.root);
-    let parents = app.iter().try_for_each(|app| subtree.add(app.parents()));
+    let script = script(&subtree.root);
+    let added = script.iter().try_for_each(|script| subtree.add(script.znodes()));
     let report =
-        parents.and_then(|()| Load::new(options, &servers, &subtree.root, authentication, app)?.run());
+        added.and_then(|()| Load::new(options, &servers, &subtree.root, authentication, script)?.run());
     let removed = if options.keep { Ok(()) } else { subtree.remove() };
     let report = report?;
     removed.map(|()| report)

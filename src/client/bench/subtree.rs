@@ -198,10 +198,12 @@ impl Subtree {
         made.map(|()| subtree)
     }
 
-    /// Creates more parents below the root.
+    /// Creates more znodes, at most two levels below the root.
     pub(super) fn add(&self, paths: impl Iterator<Item = String>) -> Result<(), BenchError> {
         let mut session = open_any(&self.servers, &self.access, RETRY_TIMEOUT, None)?;
-        self.create_all(&mut session, paths, b"").map(|()| session.close())
+        self.create_all(&mut session, paths, b"")?;
+        session.close();
+        self.sync_all()
     }
 
     fn failed(&self, what: &str, reason: impl ToString) -> BenchError {
@@ -223,7 +225,11 @@ impl Subtree {
             self.create_all(&mut session, dirs, b"")?;
         }
         session.close();
-        // Followers may lag behind. After a sync, no getData can miss a znode.
+        self.sync_all()
+    }
+
+    /// Followers may lag behind. After a sync, no read can miss a znode.
+    fn sync_all(&self) -> Result<(), BenchError> {
         for &server in BTreeSet::from_iter(&self.servers) {
             let mut session = open_any(&[server], &self.access, RETRY_TIMEOUT, None)?;
             session.send(&[sync()]).map_err(|e| self.failed("cannot sync", e))?;

@@ -106,6 +106,31 @@ fn the_sessions_of_an_application_fill_and_empty_their_queues() {
     assert!(changes("/made-00000") >= 2 * 120 * SESSIONS, "{}", changes("/made-00000"));
 }
 
+/// Only a multi that succeeds changes a key, so the versions of the keys count those.
+#[test]
+fn the_multis_of_the_clickhouse_load_succeed() {
+    let ensemble = Ensemble::standalone("bench-clickhouse", "");
+    let address = ensemble.servers[0].address();
+    let bench = |more: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_zkctl"));
+        command.args("bench -m clickhouse -c 2 -p 4 -k 5 -s 10 --warm-up 0 -o json -n 900".split(' '));
+        let done = command.args(more).arg(address.to_string()).output().unwrap();
+        assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+        let report: serde_json::Value = serde_json::from_slice(&done.stdout).unwrap();
+        assert_eq!(report["mix"], "clickhouse");
+        assert_eq!(report["errors"], serde_json::json!({}));
+    };
+    bench(&[]);
+    assert_clean(&ensemble);
+    bench(&["--keep"]);
+    let tree = dump(&mut Client::of(address));
+    let below = |dir: &'static str| tree.iter().filter(move |(path, _)| path.contains(dir));
+    let stat = |body: &[u8]| Stat::read(&mut Reader::new(&body[body.len() - Stat::LEN..])).unwrap();
+    let multis: i32 = below("/keys/").map(|(_, body)| stat(body).version).sum();
+    assert!((250..350).contains(&multis), "{multis} multis");
+    assert_eq!((below("/table-0/").count(), below("/made-00001/").count()), (1000, 2));
+}
+
 /// It once tried for 30 s, thousands of times a second, and then said only that the connection was reset.
 #[test]
 fn a_limit_of_connections_is_named() {
