@@ -51,10 +51,10 @@ def deep_sessions(parts: Parts) -> None:
                 parts.interleave(f"{shape}, {ms} ms", parts.scale.few, ensembles, partial(measure, shape))
 
 
-def size_apache(parts: Parts, heap: str) -> None:
+def size_apache(parts: Parts, heap: str, snap_count: int = 3_000_000) -> None:
     """Gives Apache the heap and the settings that its users choose for a large tree."""
     java, _, *rest = parts.commands["apache"]
-    parts.commands["apache"] = [java, f"-Xmx{heap}", "-Dzookeeper.snapCount=3000000", *rest]
+    parts.commands["apache"] = [java, f"-Xmx{heap}", f"-Dzookeeper.snapCount={snap_count}", *rest]
 
 
 def each_once(parts: Parts, row: str, measure: Callable[[Parts, str], Figures]) -> None:

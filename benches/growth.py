@@ -34,10 +34,12 @@ Timings = dict[str, Figures]
 class Project:
     """Three servers on this machine, and the commands of one build."""
 
-    def __init__(self, binary: str, directory: Path) -> None:
+    def __init__(self, binary: str, directory: Path, more_inventory: str) -> None:
         self.binary, self.directory, self.ports = binary, directory, free_ports(9)
         self.timings: Timings = {}
-        (directory / "bench.yaml").write_text(inventory(self.ports))
+        # Without inventories of its own, the directory would belong to the project above it: this repository.
+        (directory / "inventories").mkdir()
+        (directory / "inventories/bench.yaml").write_text(inventory(self.ports) + more_inventory)
 
     def run(self, *arguments: object) -> Figures:
         command = [self.binary, *map(str, arguments)]
@@ -54,7 +56,7 @@ class Project:
         return {"ms": ms, "resident_mib": usage.ru_maxrss / 1024}
 
     def operate(self, *arguments: object) -> Figures:
-        return self.run("--inventory", "bench.yaml", "--yes", *arguments)
+        return self.run("--yes", *arguments)
 
     def newest(self, pattern: str) -> Path:
         return max(self.directory.glob(pattern), key=lambda file: file.stat().st_mtime)
@@ -75,18 +77,18 @@ class Project:
     def time_files(self) -> None:
         """Uses the tree at /t, and the txns that have made it."""
         self.timings["snapshot take"] = self.operate("snapshot", "take", "zk1")
-        snapshot = self.newest("nodes/zk1/data/version-2/snapshot.*")
+        snapshot = self.newest("inventories/nodes/zk1/data/version-2/snapshot.*")
         self.timings["snapshot dump"] = self.run("snapshot", "dump", snapshot, "--data")
         self.timings["snapshot summary"] = self.run("snapshot", "summary", snapshot)
         self.timings["snapshot diff"] = self.run("snapshot", "diff", snapshot, snapshot)
         self.timings["data export of a snapshot"] = self.run("data", "export", snapshot)
         for name in ("dump", "verify"):
-            self.timings[f"txnlog {name}"] = self.run("txnlog", name, "nodes/zk1/data")
+            self.timings[f"txnlog {name}"] = self.run("txnlog", name, "inventories/nodes/zk1/data")
         self.timings["backup"] = self.operate("backup", "--to", "backups")
         backup = self.newest("backups/*.tar.gz")
         self.timings["backup verify"] = self.run("backup", "verify", backup)
         self.operate("shell", "deleteall", "/t")
-        self.timings["recover without a path"] = self.run("--inventory", "bench.yaml", "recover")
+        self.timings["recover without a path"] = self.run("recover")
         self.timings["recover"] = self.operate("recover", "/t", "--rate", 0)
         self.timings["restore"] = self.operate("restore", backup, "--confirm", "bench")
 
@@ -98,9 +100,9 @@ class Project:
 
 
 @contextmanager
-def deployed(binary: str, place: Path) -> Iterator[Project]:
+def deployed(binary: str, place: Path, more_inventory: str = "") -> Iterator[Project]:
     with tempfile.TemporaryDirectory(dir=place) as directory:
-        project = Project(binary, Path(directory))
+        project = Project(binary, Path(directory), more_inventory)
         try:
             project.operate("deploy")
             yield project

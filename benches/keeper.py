@@ -26,9 +26,9 @@ class Chdb:
     """A current ClickHouse in a process of its own. `servers` is `keeper`, or the address of a server."""
 
     def __init__(self, stack: ExitStack, place: Path, servers: str) -> None:
-        directory = stack.enter_context(tempfile.TemporaryDirectory(dir=place))
+        self.directory = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=place)))
         self.process = stack.enter_context(subprocess.Popen(
-            [PYTHON, CHDB / "session.py", directory, servers], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
+            [PYTHON, CHDB / "session.py", self.directory, servers], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
             preexec_fn=dies_with_us))  # noqa: PLW1509 - no threads
         stack.callback(self.process.kill)
 
@@ -47,31 +47,33 @@ class Chdb:
         return 1000 * (time.perf_counter() - began)
 
 
-class WithExtensions(Standalone):
-    def __init__(self, name: str, base: Path, command: list[str], apache: bool, pem: None) -> None:
-        super().__init__(name, base, command, apache, pem)
-        with (self.servers[0].dir / "zoo.cfg").open("a") as zoo_cfg:
-            zoo_cfg.write("zkctl.keeperExtensions=true\n")
-
-
 @dataclass(frozen=True)
 class OneServer:
     address: str
     pid: int
+    directory: Path
 
     def resident_bytes(self) -> int:
         return 1024 * int(Path(f"/proc/{self.pid}/status").read_text().split("VmRSS:")[1].split()[0])
 
 
 @contextmanager
-def running(parts: Parts, name: str) -> Iterator[OneServer]:
+def running(parts: Parts, name: str, settings: str = "zkctl.keeperExtensions=true\n") -> Iterator[OneServer]:
+    """`settings` are lines for zoo.cfg, which Keeper does not have."""
+    class Configured(Standalone):
+        def start(self) -> float:
+            with (self.servers[0].dir / "zoo.cfg").open("a") as zoo_cfg:
+                zoo_cfg.write(settings)
+            return float(super().start())
+
     with ExitStack() as stack:
         if name == "keeper":
             keeper = Chdb(stack, parts.on_disk, "keeper")
-            yield OneServer(f"127.0.0.1:{keeper.query('select port from system.zookeeper_connection')}", keeper.process.pid)
+            port = keeper.query("select port from system.zookeeper_connection")
+            yield OneServer(f"127.0.0.1:{port}", keeper.process.pid, keeper.directory)
         else:
-            ensemble, _ = stack.enter_context(parts.running(name, parts.on_disk, WithExtensions))
-            yield OneServer(ensemble.hosts(), pid_of(ensemble.servers[0]))
+            ensemble, _ = stack.enter_context(parts.running(name, parts.on_disk, Configured))
+            yield OneServer(ensemble.hosts(), pid_of(ensemble.servers[0]), ensemble.dir)
 
 
 def bench(parts: Parts, server: OneServer, *flags: object) -> Figures:

@@ -1,4 +1,4 @@
-"""The part of `make bench` with values of 100 and 900 KB, as Solr's states and configuration files have."""
+"""The part of `make bench` with values of up to 900 KB, as Solr's states and configuration files have."""
 
 # mypy: allow-untyped-calls
 

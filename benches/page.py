@@ -6,6 +6,7 @@ from pathlib import Path
 
 from deep_session import SHAPES, Shape
 from results import (
+    BOUNDED_KILOBYTES,
     CLIENTS,
     LARGE_LOADS,
     MIXES,
@@ -238,6 +239,13 @@ def large_values(results: Results) -> str:
     return (table(["load", "zkctl", "Apache", "ratio", SPREAD, *of_both("CPU per request", "busiest thread")], lines)
             + f"\nMeasured with {setup['build']}, and Apache ZooKeeper {setup['apache']}, on {setup['hardware']}.\n")
 
+def bounded_disk(results: Results) -> str:
+    lines = [[f"{kilobytes} KB", *(f"{results.median(f'{kilobytes} KB, bounded', key, name):.2f}"
+                                   for key in ("disk_share", "amplification") for name in COLOURS)] for kilobytes in BOUNDED_KILOBYTES]
+    setup = results.setups[0]
+    return (table(["value", *of_both("share of the disk's rate", "bytes on disk per byte of value")], lines)
+            + f"\nMeasured with {setup['build']}, and Apache ZooKeeper {setup['apache']}, on {setup['hardware']}.\n")
+
 def beside_keeper(results: Results) -> str:
     rows = (("reads", "gets beside Keeper", "per_second"), ("writes", "sets beside Keeper", "per_second"),
             ("median latency of a write, one at a time", "a lone set beside Keeper", "p50_ms"),
@@ -246,6 +254,28 @@ def beside_keeper(results: Results) -> str:
     lines = [[title, cell(results, row, key), cell(results, row, key, "keeper"), gain(results, row, key, "keeper")] for title, row, key in rows]
     setup = results.setups[0]
     return table(["figure", "zkctl", "Keeper", "ratio"], lines) + f"\nMeasured with {setup['build']}, on {setup['hardware']}.\n"
+
+def clickhouse_load(results: Results) -> str:
+    row, setup = "ClickHouse's load", results.setups[0]
+    lines = [[title, *(cell(results, row, key, name) for key in ("per_second", "p50_ms", "read_p999_ms", "write_p999_ms"))]
+             for name, title in (("zkctl", "zkctl"), ("apache", "Apache"), ("keeper", "Keeper"))]
+    return (table(["server", "answered", "p50", "p99.9 of reads", "p99.9 of multis"], lines)
+            + f"\nThe rate was {number(results.median(row, 'rate'))} requests a second. "
+            + f"Measured with {setup['build']}, and Apache ZooKeeper {setup['apache']}, on {setup['hardware']}.\n")
+
+def many_sessions(results: Results) -> str:
+    rows = {LOAD_NAMES[mix]: f"{mix}, 200 sessions" for mix in ("get", "set")}
+    lines = [[title, *(cell(results, row, "per_second", name) for name in (*COLOURS, "null")), gain(results, row, "per_second")]
+             for title, row in rows.items()]
+    setup = results.setups[0]
+    return (table(["load", "zkctl", "Apache", "null server", "ratio to Apache"], lines)
+            + f"\nMeasured with {setup['build']}, and Apache ZooKeeper {setup['apache']}, on {setup['hardware']}.\n")
+
+def snapshots(results: Results) -> str:
+    lines = [[row, *(cell(results, row, key) for key in ("set_p50_ms", "set_p999_ms", "get_p999_ms"))] for row in results.rows]
+    setup = results.setups[0]
+    return (table(["40 s", "sets: p50", "sets: p99.9", "gets: p99.9"], lines)
+            + f"\n`snapshot take` took {cell(results, 'with `snapshot take`', 'snapshot_s')}. Measured with {setup['build']}, on {setup['hardware']}.\n")
 
 def commands(results: Results) -> str:
     def time(row: str) -> str:
@@ -284,6 +314,22 @@ def write_conditions(results: Results, root: Path, to: Path) -> None:
 def write_commands(results: Results, root: Path, to: Path) -> None:
     fill("commands", {FURTHER_PAGE: commands(results)}, root, to)
     print(f"wrote the commands of {FURTHER_PAGE} in {to}")
+
+def write_bounded_disk(results: Results, root: Path, to: Path) -> None:
+    fill("bounded disk", {PAGE: bounded_disk(results)}, root, to)
+    print(f"wrote the bounded disk of {PAGE} in {to}")
+
+def write_snapshots(results: Results, root: Path, to: Path) -> None:
+    fill("snapshots", {FURTHER_PAGE: snapshots(results)}, root, to)
+    print(f"wrote the snapshots of {FURTHER_PAGE} in {to}")
+
+def write_clickhouse(results: Results, root: Path, to: Path) -> None:
+    fill("production load", {CLICKHOUSE: clickhouse_load(results)}, root, to)
+    print(f"wrote the production load of {CLICKHOUSE} in {to}")
+
+def write_many_sessions(results: Results, root: Path, to: Path) -> None:
+    fill("many sessions", {PAGE: many_sessions(results)}, root, to)
+    print(f"wrote the many sessions of {PAGE} in {to}")
 
 def write_keeper(results: Results, root: Path, to: Path) -> None:
     fill("keeper", {CLICKHOUSE: beside_keeper(results)}, root, to)

@@ -119,6 +119,12 @@ class Parts:
                 "p50_ms": report["latency"]["p50"], "p99_ms": report["latency"]["p99"], "p999_ms": report["latency"]["p99.9"],
                 "resident_mib": resident(ensemble)}
 
+    def null(self, shape: tuple[object, ...], mix: str) -> Figures:
+        """A load on the server that does nothing."""
+        flags = ("-m", mix, *shape, "-t", self.scale.seconds, "--warm-up", 0.25)
+        report = json.loads(subprocess.check_output([self.binary, "bench", "-o", "json", "--null", *map(str, flags)]))
+        return {"per_second": report["per_second"], "cpu_us": 10 * report["null_per_100k"]}
+
     def pipelined(self, mix: str, times: float = 1) -> Callable[[Ensemble], Figures]:
         return partial(self.load, mix, ("-c", 32, "-p", 16), times * self.scale.seconds)
 
@@ -154,15 +160,22 @@ class Parts:
 
     def tmpfs(self) -> None:
         """Each load at full speed, where no disk limits it."""
-        def null(_: None) -> Figures:
-            flags = f"bench -o json --null -m set -c 32 -p 16 -t {self.scale.seconds} --warm-up 0.25"
-            report = json.loads(subprocess.check_output([self.binary, *flags.split()]))
-            return {"per_second": report["per_second"], "cpu_us": 10 * report["null_per_100k"]}
         with self.all_running(self.on_tmpfs) as ensembles:
             self.warm(ensembles)
             for mix in MIXES:
                 self.interleave(f"{mix} on tmpfs", self.scale.many, ensembles, self.pipelined(mix), apache_every=2)
-        self.interleave("set, null server", self.scale.few, {"zkctl": None}, null)
+        self.interleave("set, null server", self.scale.few, {"zkctl": "set"}, partial(self.null, ("-c", 32, "-p", 16)))
+
+    def many_sessions(self) -> None:
+        """200 sessions with one request in flight each, as most clients have."""
+        def measure(mix: str, ensemble: Ensemble | None) -> Figures:
+            return self.load(mix, shape, self.scale.seconds, ensemble) if ensemble else self.null(shape, mix)
+
+        shape = ("-c", 200, "-p", 1)
+        with self.all_running(self.on_disk) as ensembles:
+            self.warm(ensembles)
+            for mix in ("get", "set"):
+                self.interleave(f"{mix}, 200 sessions", self.scale.many, {**ensembles, "null": None}, partial(measure, mix))
 
     def disk(self) -> None:
         """Writes at full speed and at a fixed rate, single requests, and failover."""

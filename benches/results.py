@@ -10,8 +10,13 @@ MIXES = ("get", "set", "create", "mixed", "app")
 CLIENTS, PLACES = ("Java", "Go", "kazoo"), ("follower", "leader")
 # The rows of large values: the load, the kilobytes of a value, and where the servers' data is.
 LARGE_LOADS = {f"{mix} of {kilobytes} KB on {place}": (mix, kilobytes, place)
-               for mix, place in (("get", "tmpfs"), ("set", "tmpfs"), ("set", "disk")) for kilobytes in (100, 900)}
-# What one run has measured. `per_second` is the only figure of which more is better.
+               for mix, place, sizes in (("get", "tmpfs", (100, 900)), ("set", "tmpfs", (100, 900)), ("set", "disk", (10, 100, 900)))
+               for kilobytes in sizes}
+# The values that are written to a disk with limited bandwidth.
+BOUNDED_KILOBYTES = (10, 100, 900)
+# The figures of which more is better.
+RATES = ("per_second", "disk_share")
+# What one run has measured.
 Figures = dict[str, float]
 # By row, then by `zkctl`, `apache` or `before`, then by the number of the round.
 Rows = dict[str, dict[str, dict[str, Figures]]]
@@ -47,7 +52,7 @@ class Results:
         """How many times better zkctl is: the median over the rounds in which both ran."""
         pairs = [(self.rows[row]["zkctl"][turn][key], run[key]) for turn, run in self.rows[row][rival].items()]
         # CPU times count in clock ticks, so that of a short run can be 0.
-        ratios = [a / b for a, b in (pairs if key == "per_second" else [(b, a) for a, b in pairs]) if b]
+        ratios = [a / b for a, b in (pairs if key in RATES else [(b, a) for a, b in pairs]) if b]
         return statistics.median(ratios) if ratios else 1
 
     def compare(self, file: Path) -> None:

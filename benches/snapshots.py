@@ -35,11 +35,13 @@ def load(stack: ExitStack, project: Project, mix: str, keys: int, seconds: float
     return process
 
 
-def measure(parts: Parts, takes_snapshot: bool, binary: str) -> Figures:
+def measure(parts: Parts, cause: str, binary: str) -> Figures:
     znodes, seconds, figures = 4 * parts.scale.znodes, parts.scale.seconds, {}
-    with deployed(binary, parts.on_disk) as project, ExitStack() as stack:
+    # Each server then begins a snapshot after a third to two thirds of a window's sets.
+    config = f"config: {{ snapCount: {round(RATE * WINDOW * seconds * 2 / 3)} }}\n" if cause == "snapCount" else ""
+    with deployed(binary, parts.on_disk, config) as project, ExitStack() as stack:
         loads = {mix: load(stack, project, mix, keys, seconds) for mix, keys in (("set", znodes), ("get", znodes // 400))}
-        if takes_snapshot:
+        if cause == "command":
             time.sleep(WARM_UP * seconds)
             figures["snapshot_s"] = project.operate("snapshot", "take")["ms"] / 1000
         for mix, process in loads.items():
@@ -51,5 +53,5 @@ def measure(parts: Parts, takes_snapshot: bool, binary: str) -> Figures:
 
 
 def during_snapshots(parts: Parts) -> None:
-    for row, takes_snapshot in (("without a snapshot", False), ("with a snapshot", True)):
-        parts.interleave(row, parts.scale.few, parts.builds, partial(measure, parts, takes_snapshot))
+    for row, cause in (("without a snapshot", "none"), ("with `snapshot take`", "command"), ("with the servers' own snapshots", "snapCount")):
+        parts.interleave(row, parts.scale.few, parts.builds, partial(measure, parts, cause))

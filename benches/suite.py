@@ -5,7 +5,7 @@
 
 Without --binary it builds the `dist` profile, as releases do; with PGO=1, with profile-guided optimization. Without ZK_CLASSPATH it
 fetches Apache ZooKeeper 3.10 with Maven. Each part's raw figures are saved in target/bench; each table is written when all its parts have
-some of the same binary. The parts cloud-disk and quota need root, and the part keeper fetches ClickHouse (480 MB) with pip.
+some of the same binary. The parts cloud-disk, bounded-disk and quota need root, and the parts keeper and clickhouse fetch ClickHouse (480 MB) with pip.
 With any option of benches/versus.py, such as
 --only, that program runs instead, and no page is written.
 """
@@ -25,6 +25,8 @@ import traceback
 from pathlib import Path
 
 import page
+from bounded_disk import bounded_disk
+from clickhouse import clickhouse_load
 from conditions import CONDITION_PARTS
 from failover import maven_jars
 from growth import command_growth
@@ -36,7 +38,8 @@ from snapshots import during_snapshots
 from versus import ROOT
 
 PARTS = USUAL_PARTS | CONDITION_PARTS | {"large-values": large_values, "keeper": beside_keeper, "commands": command_growth,
-                                       "snapshots": during_snapshots}
+                                       "snapshots": during_snapshots, "clickhouse": clickhouse_load, "many-sessions": Parts.many_sessions,
+                                       "bounded-disk": bounded_disk}
 
 
 def build() -> str:
@@ -135,7 +138,9 @@ def main() -> None:
     results = Results(out / f"{name}.json" for name in saved)
     results.compare(out / "comparison.json")
     for needed, write in ((["clients"], page.write_failover), (["large-values"], page.write_large_values), (["keeper"], page.write_keeper),
-                          (["commands"], page.write_commands), (CONDITION_PARTS, page.write_conditions), (USUAL_PARTS, page.write)):
+                          (["commands"], page.write_commands), (["snapshots"], page.write_snapshots), (["clickhouse"], page.write_clickhouse),
+                          (["many-sessions"], page.write_many_sessions), (["bounded-disk"], page.write_bounded_disk),
+                          (CONDITION_PARTS, page.write_conditions), (USUAL_PARTS, page.write)):
         if missing := [name for name in needed if name not in saved]:
             print(f"some figures are not written without those of: --parts {','.join(missing)}", file=sys.stderr)
             continue
