@@ -3,6 +3,9 @@
 //! `storage` measures the space, and learners report it to their leader. The leader takes writes while a quorum of
 //! voters has space for them. It closes the links of voters with full disks that the quorum does not need, and hands
 //! over to a voter with more space than itself. Safety never depends on any of this.
+//!
+//! A follower with a full disk cannot know whether the other voters still form a quorum, so it is the leader that closes the
+//! link. A candidate that is low on space merely waits for a limited time, so that another candidate can be elected first.
 
 use super::quorum::Majority;
 use zkctl_proto::ids::{LinkId, Sid};

@@ -6,6 +6,9 @@
 //! The rules are those of Apache ZooKeeper's FastLeaderElection, with one exception: its fixed wait of 200 ms for better
 //! votes ends early when all voters are known to run zkctl and no vote is missing. A vote is not missing if the voter
 //! was unreachable in this round, or is an observer by its own member list.
+//!
+//! A follower can receive votes before it has noticed that the leader has failed. The follower keeps these votes for the coming
+//! election, because waiting for the retransmission would add 200 ms to a failover.
 
 mod copies;
 

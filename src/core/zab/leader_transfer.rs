@@ -4,6 +4,10 @@
 //! the successor to all zkctl learners in broadcast, which join it at once. Safety does not depend on this: the
 //! successor needs the promises of a quorum, as after an election. If it does not serve soon, an ordinary election
 //! follows.
+//!
+//! A server that gets a snapshot from the next leader disconnects its clients, which would otherwise miss watch events. A leader
+//! that is shutting down exits right after the transfer, instead of following its successor. Otherwise the successor's majority
+//! could depend on a server that is about to exit.
 
 use super::action::{Action, Service};
 use super::election::next_round;

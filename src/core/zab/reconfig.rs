@@ -3,6 +3,17 @@
 //! A reconfig is a txn like any other. From the moment at which it is in a server's log, that server needs a majority of the
 //! old voters and of the new ones, for elections and for commits. When the txn is committed, the new voters decide alone.
 //! The lists are stored before the txn is written to the log, so that no server can forget whom to ask.
+//!
+//! A snapshot can include reconfigs that the receiving server has never seen. If that server crashed before it learned the new
+//! voters, no server could lead. So a zkctl leader sends its member lists with the SNAP, and the learner stores the lists first.
+//! An Apache leader sends no lists, so a server that got its snapshot from an Apache leader will not lead until a NEWLEADER has
+//! named the members.
+//!
+//! If only some servers have logged a reconfig, an election may need the votes of servers that have never heard of that
+//! reconfig. A server that receives a vote therefore uses its own member lists to decide whether the sender is a voter.
+//!
+//! A server that is no longer a voter may hold txns that the remaining voters lack. None of these txns has been committed, so a
+//! voter that lacks them is still allowed to become the leader.
 
 use super::action::Action;
 use super::history::Proposal;

@@ -2,6 +2,14 @@
 //!
 //! The first create of an ephemeral makes a local session global, if `localSessionsUpgradingEnabled` allows that: its
 //! createSession is proposed before the create.
+//!
+//! Only the leader knows which server owns a session, and that server may not notice that the client has left. The leader
+//! therefore logs a txn whenever a session moves to another server, so that the move is still known after a failover. While
+//! disks are full, the leader stops logging session moves, and notifies its learners that it has stopped.
+//!
+//! A client that resumes its session gets an answer only after a quorum has confirmed that the leader still leads. The client's
+//! server waits for the leader's answer even if the server applies the session's createSession in the meantime, because the
+//! session may have moved or expired since its creation.
 
 use super::Connections;
 use super::client::{Client, ClientStage};
@@ -124,6 +132,7 @@ impl Connections {
             if resumes { passwords.of_resumed(session, request.password) } else { passwords.of(session) };
         if resumes {
             if !ctx.settings.passwords.is_valid(session, request.password) {
+                // The session's present connection stays open: knowing a session id must not be enough to disconnect its client.
                 if unsupported.is_none() {
                     ctx.log(Level::Warn, "password", || {
                         format!("Incorrect password from {address} for session {session}")

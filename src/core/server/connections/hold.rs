@@ -3,6 +3,10 @@
 //! While this server has no leader, what clients send is kept unread, and nothing is sent to them. The next leader's history is
 //! applied as usual, which answers the writes that it contains and fires watches. The other writes can never be committed, and
 //! are resubmitted as after a leadership transfer. `failover::hold` says for how long, and which connections are closed instead.
+//!
+//! To send a snapshot, a newly elected leader may have to apply its history before a quorum has accepted that history. Clients
+//! must not see this uncommitted state, so replies are delayed until the server resumes serving, and I/O threads lose their
+//! permits.
 
 use super::Connections;
 use super::client::{Client, ClientStage, RequestState};
