@@ -2,6 +2,9 @@
 //!
 //! Holds the progress of each learner, and commits txns. The leader's own acknowledgement is the completion of its
 //! write to disk. Deliberately absent: clients, and what a txn means.
+//!
+//! At a low write rate, the largest cost is waking the other servers. The leader nevertheless sends each commit at once, because
+//! reads and watch events on the followers would otherwise lag.
 
 mod checks;
 mod promises;
@@ -34,7 +37,8 @@ const LEADING_TICKS_MIN: u64 = 4;
 
 /// How far a new leader's epoch follows the promises that voters claim, beyond its own promise. Each failed election
 /// raises the promises of the servers that took part by one, and a server that missed a few elections may lead next. If
-/// it missed more, the next elections close the gap in steps of this size.
+/// it missed more, the next elections close the gap in steps of this size. Without the limit, a forged
+/// message could use up the epochs.
 const EPOCH_CLAIM_MAX: u32 = 4;
 
 const NO_QUORUM: &str = "too few followers are connected for a quorum";

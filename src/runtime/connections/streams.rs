@@ -29,6 +29,7 @@ const EVENTS_PER_TURN: usize = 64;
 /// A client with this many bytes of watch events gets a write of its own, however many other clients wait.
 const EVENT_BYTES_WAITING_MAX: usize = 16 << 10;
 /// A turn serves this part of the connections that wait for events or long answers. So none waits for more than a few turns.
+/// If a turn read from only one such client, the sessions of the others would expire.
 const PARTS: usize = 8;
 /// A client that was sent this much at once probably asks for as much again.
 const LONG_ANSWER: usize = 128 << 10;

@@ -2,6 +2,9 @@
 //!
 //! An I/O thread answers only while its connection has a valid `Permit`. It forwards all other bytes to the core, which is always
 //! correct. The core learns of watches, sessions in use and counters from the I/O thread's notes (`notes`).
+//!
+//! Expensive reads go to the core, so that they cannot starve a thread's other sessions. Watches and authentication state stay
+//! in the core, so a connection can move to another thread between two requests.
 
 mod notes;
 mod permits;
