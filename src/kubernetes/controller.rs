@@ -1,5 +1,8 @@
 //! What the chart runs in the place of its hooks, with `hooks: false`. It takes their steps, and between them sets the
 //! StatefulSet's `replicas`, which the chart then leaves out.
+//!
+//! A Job could not do this work, because a Job's name derives from the chart's values. If the user reverted to earlier values,
+//! the Job of that name would already be complete, and would not run again.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::thread;

@@ -1,4 +1,8 @@
 //! Values that Kubernetes lets no upgrade change. It would refuse them only after the shrink hook has removed the members.
+//!
+//! The hook cannot use a dry run to predict the refusal. A dry run requires permission to change the StatefulSet, and that
+//! permission would let the hook run any pod. So the hook itself checks that the immutable fields are unchanged. In addition,
+//! Helm first creates a copy of the StatefulSet that has no pods, so that the API server validates the new specification.
 
 use serde::Deserialize;
 use serde_json::Value;

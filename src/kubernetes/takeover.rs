@@ -2,6 +2,10 @@
 //!
 //! An election cannot decide that. The volumes need not be those of one ensemble's last members, and the first majority that
 //! has loaded its data elects without the others. So only volumes with the newest history vote at first.
+//!
+//! One server may also have left the old ensemble and continued to accept writes on its own. That server has the newest data,
+//! but its zxids belong to an older epoch than those of the other voters, so it would lose an election to voters with stale
+//! data.
 
 use serde::de::DeserializeOwned;
 
