@@ -1,5 +1,8 @@
 //! Checks that a server is really gone before `replace`, `--gone` or `--allow-move` takes its id or its vote. If it still ran, two
 //! servers would have one id, or two ensembles would serve.
+//!
+//! An interrupted `replace` has already written the new host into the inventory. A repeated `replace` therefore finds the old
+//! server through the other hosts, and stops it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -8,6 +8,10 @@
 //! Servers that support dynamic reconfiguration need none of this; see `live`.
 //!
 //! `next` depends only on the current state, so a new run resumes from wherever an earlier one was interrupted.
+//!
+//! A user may move a node back to its previous host while the node's old server is still running there with stale data. To keep
+//! such a server from voting, zkctl restarts a server as an observer if the server is running but not serving. zkctl also never
+//! gives the old server the newer `joined` time of its id (`a_replaced_server_does_not_return_and_its_old_data_get_no_vote`).
 
 use std::sync::Arc;
 

@@ -1,4 +1,8 @@
 //! Translates the facts into the terms of `model`, and the model's moves into steps.
+//!
+//! A client can use up all connections, so that `srvr` is refused. If the planner mistook this for an outage, it would restart
+//! all servers at once. So the planner concludes nothing from a missing answer
+//! (`servers_that_do_not_say_whether_they_serve_are_not_restarted_at_once`).
 
 use std::collections::BTreeSet;
 

@@ -2,6 +2,10 @@
 //!
 //! Each node has a `Stage`, which is a fact in its zoo.cfg. `Rollout::next` says which stage a node gets at its next restart. It always
 //! fits the stages of all other nodes, so a run may end after any restart. `secret_values` says where the values come from.
+//!
+//! Passwords have numbers, and the cluster file has the number that the last loss of a host demands. In a rotation, all servers
+//! first accept the new password, then use it, and then drop the old one. A node that does not fit the serving ones, such as one
+//! from a snapshot of its host, starts at their stage.
 
 use std::collections::{BTreeMap, BTreeSet};
 

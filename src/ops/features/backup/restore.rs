@@ -1,4 +1,8 @@
 //! `zkctl restore`: replaces the database of every server with a backup.
+//!
+//! An interrupted restore leaves old data on some servers and new data on others, and either group could form a majority. So a
+//! restore prevents all servers from starting, from the moment it replaces the first database until it has replaced the last
+//! (`whatever_fails_no_ensemble_can_start_that_was_restored_in_part`).
 
 use std::sync::{Arc, Mutex, OnceLock};
 

@@ -1,4 +1,7 @@
 //! Answers one question: does this inventory descend from the one that was deployed?
+//!
+//! The history includes the file's earlier names, but no version of another cluster. A shallow clone cannot see which commit
+//! brought the content. After its deploy, every version counts that is newer than the commit of the previous record.
 
 use std::{fs, io};
 
