@@ -269,63 +269,110 @@ pub(super) const KNOWN: &[&str] = &[
     "znode.container.maxPerMinute",
 ];
 
-/// Keys of Apache ZooKeeper that tune parts which zkctl does not have. They are accepted without a warning. A name that
-/// ends with a dot stands for all keys that begin with it.
+/// Keys of Apache ZooKeeper that tune parts which zkctl does not have. They are accepted, with one warning that
+/// lists them. A name that ends with a dot stands for all keys that begin with it.
+///
+/// Here and in `ABSENT`, a comment gives the reason for all keys up to the next comment. `docs/site/reference.py` shows
+/// these comments on the manual's site.
 pub(super) const WITHOUT_EFFECT: &[&str] = &[
+    // The setting tunes Jetty.
     "admin.httpVersion",
+    // A connection carries only one request, and is closed after a few seconds.
     "admin.idleTimeout",
+    // The AdminServer changes nothing, so it has no such commands.
     "admin.rateLimiterIntervalInMS",
     "admin.restore.enabled",
     "admin.snapshot.enabled",
+    // There is only one watch table.
     "bitHashCacheSize",
+    // The server always keeps up to 25,000 transactions or 16 MB in memory, within a sixteenth of its capacity.
     "commitLogCount",
+    // `zkctl.fronts` sets the number of I/O threads.
     "commitProcessor.",
+    // The leader checks the ACL of a write anyway, and returns the same error as an early check would.
     "enableEagerACLCheck",
+    // A vote is repeated after 200 ms at first, and at least every 3.2 s.
     "fastleader.",
+    // The setting changes how Java does TLS. DIGEST-MD5 works without `fips-mode=false`.
     "fips-mode",
+    // Pending writes are always synced as one batch.
     "flushDelay",
+    // `nodelay` is always on, and requests do not pass through processor queues.
     "follower.",
+    // The setting is a switch for tests.
     "forceSnapshotSync",
+    // Requests do not pass through processor queues.
     "forward_learner_requests_to_commit_processor_disabled",
+    // The setting tunes Java buffers.
     "intBufferStartingSizeBytes",
+    // The system's GSSAPI library is always used.
     "javax.security.auth.useSubjectCredsOnly",
+    // There is no JVM.
     "jmx.",
     "jvm.pause.",
+    // The server renews its tickets from the keytab, and runs no `kinit`.
     "kerberos.kinit",
     "kerberos.minReLoginTimeMs",
     "kerberos.shutdownTimeoutMs",
     "kinit",
+    // `nodelay` is always on, and closing a connection never blocks. A leader that gets no followers gives up by
+    // itself. `ackLoggingFrequency` is for debugging.
     "leader.",
+    // A learner dials again by itself.
     "leaderConnectDelayDuringRetryMs",
+    // Neither sending nor closing a connection ever blocks.
     "learner.",
+    // Pending writes are always synced as one batch.
     "maxBatchSize",
+    // Answers are written straight from the tree.
     "maxGetChildrenResponseCacheSize",
+    // There is only one watch table.
     "maxInProcessingDeadWatchers",
+    // Answers are written straight from the tree.
     "maxResponseCacheSize",
+    // Pending writes are always synced as one batch.
     "maxWriteQueuePollTime",
+    // The feature is not implemented.
     "messageTracker.",
+    // The setting tunes Jetty.
     "metricsProvider.httpVersion",
+    // Measuring needs no threads.
     "metricsProvider.maxQueueSize",
     "metricsProvider.numWorkerThreads",
     "metricsProvider.prometheusMetricsSummaryRotateIntervalSeconds",
     "metricsProvider.workerShutdownTimeoutMs",
+    // Addresses are dialled in turn and not pinged, because networks often filter pings.
     "multiAddress.reachabilityCheckEnabled",
+    // The server always stops answering a client that does not read, and handshakes have threads of their own.
     "netty.",
+    // `zkctl.fronts` sets the number of I/O threads, and each thread has its own buffer.
     "nio.",
+    // Observers connect at once, and always keep their database on disk.
     "observer.",
+    // An observer master keeps as many transactions as a leader.
     "observerMaster.",
+    // The feature is not implemented.
     "pathStats.",
+    // No threads are needed.
     "quorum.cnxn.threads.size",
+    // A connection that sends nothing is closed after 10 s.
     "quorumCnxnTimeoutMs",
+    // Queued requests are dropped when their connection closes.
     "request_stale_connection_check",
     "request_stale_latency_check",
     "request_throttle_drop_stale",
+    // Throttling has no thread of its own, and blocks no thread.
     "request_throttle_stall_time",
     "request_throttler.shutdownTimeout",
+    // The zxid is always written.
     "serializeLastProcessedZxid.enabled",
+    // There is one kind of connection.
     "serverCnxnFactory",
+    // The system's GSSAPI library is always used.
     "sun.security.jgss.native",
+    // The GSSAPI library has its own trace: set `KRB5_TRACE=/dev/stderr`.
     "sun.security.krb5.debug",
+    // There is only one watch table.
     "watchManagerName",
     "watcherCleanIntervalInSeconds",
     "watcherCleanThreadsNum",
@@ -335,14 +382,22 @@ pub(super) const WITHOUT_EFFECT: &[&str] = &[
 /// Keys of features that zkctl does not support yet. They are accepted with a warning, since the operator may rely on
 /// the feature. A name that ends with a dot or an underscore stands for all keys that begin with it.
 pub(super) const ABSENT: &[&str] = &[
+    // The AdminServer has no authentication.
     "IPAuthenticationProvider.",
+    // The setting names a Java class.
     "audit.impl.class",
     "authProvider.",
+    // The GSSAPI library takes the KDCs from krb5.conf.
     "java.security.krb5.kdc",
+    // Metrics are served only over HTTP.
     "metricsProvider.",
+    // zkctl never performs reverse DNS lookups.
     "ssl.allowReverseDnsLookup",
+    // The setting names a Java class.
     "ssl.authProvider",
+    // zkctl never performs reverse DNS lookups.
     "ssl.quorum.allowReverseDnsLookup",
+    // The setting chooses between two Java TLS libraries.
     "ssl.sslProvider",
 ];
 
