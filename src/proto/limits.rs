@@ -15,6 +15,7 @@ pub const PEER_MESSAGE_BYTES_MIN: usize = 64 << 10;
 /// The largest encoded identities of one client connection, in bytes. A learner sends them along with every write.
 pub const IDENTITIES_BYTES_MAX: usize = 64 << 10;
 /// The most entries of a stored ACL. An `auth` entry becomes one entry for each identity of the client.
+/// ACLs are limited because each one is sent to every server and written to every log.
 pub const ACL_ENTRIES_MAX: usize = 4096;
 /// How much the ACL checks of one request, read or write, may cost, in comparisons of two ids: some tens of milliseconds.
 pub const READ_ACL_COST_MAX: usize = 5_000_000;
@@ -43,6 +44,7 @@ pub(crate) const ELECTION_HELLO_MAX: usize = 2048;
 pub const ELECTION_HELLO_MS: u64 = 10_000;
 /// How long a server that looks for a leader waits for a voter's first notification on a link, in milliseconds. Then it
 /// opens another link. Voters answer at once, or repeat their notifications every few seconds.
+/// A silent link must not keep the server from finding the leader.
 pub const ELECTION_ANSWER_MS: u64 = 5_000;
 /// With optional quorum authentication: how long a server waits for it on an election link before it sends its vote. Apache
 /// ZooKeeper begins to authenticate right after the hello, in a packet of its own.

@@ -21,7 +21,8 @@ pub struct StorageOptions {
     /// No large segment is preallocated before this time. Its zeros would delay each of the syncs that a server needs to join.
     pub preallocate_from: Millis,
     pub disk_space: DiskSpaceThresholds,
-    /// How snapshots of this server's tree are compressed. One that a leader sends is written as it arrives.
+    /// How snapshots of this server's tree are compressed. One that a leader sends is written as it arrives, so that
+    /// joining does not wait for compression.
     pub compression: Option<Compression>,
     /// Whether the log is synced (`forceSync`). Without it a power cut can lose acknowledged txns.
     pub force_sync: bool,

@@ -17,6 +17,7 @@ impl Zab {
     }
 
     /// Begins to decide alone if the other voter has been missing for syncLimit, and ceases to when it is back.
+    /// The wait is needed because the oracle may approve when the other voter is merely slow.
     pub(super) fn consult_oracle(&mut self, now: Millis, out: &mut Vec<Action>) {
         let approves = self.approved_until.is_some_and(|until| now < until);
         let members = &mut self.shared.members;

@@ -20,7 +20,7 @@ use zkctl_proto::zxid::Zxid;
 const LAST_LEADER_SKIPPED_MS: u64 = 500;
 
 /// The next observer master for this server to try; `None` if it learns from the leader itself. Observers with different ids
-/// begin with different ones.
+/// begin with different ones, so that the observers are spread evenly.
 pub(super) fn next_master(shared: &mut Shared, leader: Sid, searched_ms: u64) -> Option<(Sid, LearnerPort)> {
     if shared.is_follower() {
         return None;
