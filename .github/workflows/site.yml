@@ -3,7 +3,7 @@ name: Site
 on:
   push:
     branches: [main]
-    paths: ["docs/**", .github/workflows/site.yml]
+    paths: ["docs/**", "src/**", .github/workflows/site.yml]
   workflow_dispatch:
 
 permissions:
@@ -14,7 +14,7 @@ concurrency: site
 jobs:
   build:
     runs-on: ubuntu-latest
-    timeout-minutes: 10
+    timeout-minutes: 45
     permissions:
       contents: read
       pages: read
@@ -26,6 +26,7 @@ jobs:
         with:
           micromamba-binary-path: ${{ runner.temp }}/bin/micromamba
           init-shell: none
+      - run: rustup default "$(cat packaging/rust-version)"
       - run: PATH=$RUNNER_TEMP/bin:$PATH make site
         env:
           SOURCE_URL: ${{ github.server_url }}/${{ github.repository }}/blob/${{ github.sha }}
