@@ -316,8 +316,8 @@ def write_commands(results: Results, root: Path, to: Path) -> None:
     print(f"wrote the commands of {FURTHER_PAGE} in {to}")
 
 def write_bounded_disk(results: Results, root: Path, to: Path) -> None:
-    fill("bounded disk", {PAGE: bounded_disk(results)}, root, to)
-    print(f"wrote the bounded disk of {PAGE} in {to}")
+    fill("bounded disk", {FURTHER_PAGE: bounded_disk(results)}, root, to)
+    print(f"wrote the bounded disk of {FURTHER_PAGE} in {to}")
 
 def write_snapshots(results: Results, root: Path, to: Path) -> None:
     fill("snapshots", {FURTHER_PAGE: snapshots(results)}, root, to)
@@ -328,8 +328,8 @@ def write_clickhouse(results: Results, root: Path, to: Path) -> None:
     print(f"wrote the production load of {CLICKHOUSE} in {to}")
 
 def write_many_sessions(results: Results, root: Path, to: Path) -> None:
-    fill("many sessions", {PAGE: many_sessions(results)}, root, to)
-    print(f"wrote the many sessions of {PAGE} in {to}")
+    fill("many sessions", {FURTHER_PAGE: many_sessions(results)}, root, to)
+    print(f"wrote the many sessions of {FURTHER_PAGE} in {to}")
 
 def write_keeper(results: Results, root: Path, to: Path) -> None:
     fill("keeper", {CLICKHOUSE: beside_keeper(results)}, root, to)
