@@ -1,5 +1,7 @@
 """The part of `make bench` in which the disk's bandwidth limits large writes: one server, on a disk with the rate of a cloud's."""
 
+# mypy: allow-untyped-calls
+
 from contextlib import ExitStack
 from functools import partial
 
