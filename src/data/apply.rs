@@ -122,9 +122,7 @@ impl Writer<'_> {
             Phase::Prune => self.delete(&of(Stage::Write)).await?,
             _ => self.write(multis(&of(Stage::Write))).await?,
         }
-        for request in of(Stage::Advance) {
-            self.advance(request).await?;
-        }
+        self.advance(&of(Stage::Advance)).await?;
         self.write(of(Stage::Close).chunks(1).collect()).await
     }
 
@@ -192,30 +190,36 @@ impl Writer<'_> {
         }
     }
 
-    /// Only a create raises the counter. Other clients never see the child.
-    async fn advance(&mut self, request: &Request) -> Result<(), Failure> {
-        let path = &absolute(&request.path, COUNTER_CHILD);
-        let create = CreateRequest { path, data: None, acl: AclList::CLOSED, flags: 0, ttl_ms: None };
-        let mut step = Vec::new();
-        MultiOp::Create(OpCode::Create, create).encode(&mut step);
-        MultiOp::Delete(PathIntRequest { path, value: -1 }).encode(&mut step);
-        let most = self.pace.znodes().min(MULTI_MAX.1 / step.len()).max(1);
-        let mut left = Reader::new(&request.body).i64().unwrap_or(0) as usize;
+    /// Only a create raises a counter. Other clients never see the child. A multi has the steps of as many counters as fit.
+    async fn advance(&mut self, requests: &[&Request]) -> Result<(), Failure> {
+        let count = |request: &Request| Reader::new(&request.body).i64().unwrap_or(0) as usize;
+        let mut left: usize = requests.iter().map(|request| count(request)).sum();
+        let mut steps = requests.iter().flat_map(|request| std::iter::repeat_n(*request, count(request)));
         while left > 0 {
-            let steps = left.min(most);
-            self.admit(steps, 0).await?;
+            let (mut operations, mut parents, most) = (Vec::new(), Vec::new(), self.pace.znodes());
+            while parents.len() < most
+                && operations.len() < MULTI_MAX.1
+                && let Some(parent) = steps.next()
+            {
+                let path = &absolute(&parent.path, COUNTER_CHILD);
+                let create = CreateRequest { path, data: None, acl: AclList::CLOSED, flags: 0, ttl_ms: None };
+                MultiOp::Create(OpCode::Create, create).encode(&mut operations);
+                MultiOp::Delete(PathIntRequest { path, value: -1 }).encode(&mut operations);
+                parents.push(parent);
+            }
+            self.admit(parents.len(), 0).await?;
             let mut batch = Batch::default();
             batch.push(OpCode::Multi, |out| {
-                out.extend(step.repeat(steps));
+                out.extend(operations);
                 put_multi_end(out);
             });
             let answers = self.client.send_batch(batch).await.map_err(failure)?;
-            if let Some((.., code)) = first_error(&answers, |_| true) {
-                return Err(refused(request, code));
+            if let Some((_, part, code)) = first_error(&answers, |_| true) {
+                return Err(refused(parents.get(part / 2).unwrap_or(&parents[0]), code));
             }
-            left -= steps;
+            left -= parents.len();
             self.progress.report(|| {
-                format!("advancing the sequence counter of {}: {left} steps remain", request.path)
+                format!("advancing the sequence counter of {}: {left} steps remain", parents[0].path)
             });
         }
         Ok(())

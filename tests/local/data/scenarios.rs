@@ -312,6 +312,21 @@ fn sequence_counters_are_raised(s: &Setup) {
     assert_eq!(s.tree("/queue-2"), s.tree("/queue"));
     assert_eq!(next("/queue-2"), "/queue-2/n-0000000010");
 
+    // Many counters share a txn, since each one costs a round trip.
+    s.create(&["/locks"]);
+    for lock in 0..9 {
+        s.create(&[&format!("/locks/{lock}"), &format!("/locks/{lock}/n-000000000{}", lock + 1)]);
+    }
+    s.data("copy ZK/locks ZK/locks-2 -y", 0);
+    let changed =
+        |lock| s.runtime.block_on(s.client.exists(&format!("/locks-2/{lock}"))).unwrap().unwrap().pzxid;
+    let mut txns: Vec<i64> = (0..9).map(changed).collect();
+    txns.dedup();
+    assert!(txns.len() <= 2, "{txns:?}");
+    for lock in 0..9 {
+        assert_eq!(next(&format!("/locks-2/{lock}")), format!("/locks-2/{lock}/n-{:010}", lock + 2));
+    }
+
     // An export has only the names. Advancing past this one takes 100 s.
     s.create(&["/old-queue", "/old-queue/n-0001000000"]);
     s.data("export ZK/old-queue --to queue.zk", 0);
