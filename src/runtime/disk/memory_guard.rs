@@ -19,6 +19,11 @@ fn read_text(file: &Path) -> Option<String> {
     fs::read_to_string(file).ok()
 }
 
+/// The lowest memory limit of this process, in bytes.
+pub(crate) fn limit() -> Option<u64> {
+    cgroup_limit("self", read_text).into_iter().chain(Limits::of("self", read_text).mapped).min()
+}
+
 /// A disk whose reads fail when memory is short.
 pub(super) struct MemoryGuard<'a> {
     disk: &'a mut dyn Disk,
@@ -33,9 +38,8 @@ impl MemoryGuard<'_> {
         disk: &mut dyn Disk,
         load: impl FnOnce(&mut dyn Disk) -> Result<T, ReadError>,
     ) -> Result<T, ReadError> {
+        let Some(limit) = limit() else { return load(disk) };
         let limits = Limits::of("self", read_text);
-        let limit = cgroup_limit("self", read_text).into_iter().chain(limits.mapped).min();
-        let Some(limit) = limit else { return load(disk) };
         let mut guard = MemoryGuard { disk, limits, limit, has_refused: false };
         let loaded = load(&mut guard);
         if guard.has_refused { Err(ReadError::TooLittleMemory) } else { loaded }

@@ -5,7 +5,7 @@ mod direct_log;
 pub(crate) mod directories;
 pub(crate) mod fs_disk;
 pub(crate) mod member_files;
-mod memory_guard;
+pub(crate) mod memory_guard;
 pub(crate) mod other_servers;
 mod read_ahead;
 mod safety_copy;

@@ -8,6 +8,7 @@ pub(crate) mod signals;
 
 use crate::clock;
 use crate::disk::fs_disk::{Directories, FsDisk};
+use crate::disk::memory_guard;
 use crate::failure::{ServeFailure, exit_code, refuse};
 use crate::logging;
 use accounts::Authentication;
@@ -178,6 +179,14 @@ fn with_repair(config: &ServerConfig, disk: &mut FsDisk, error: &storage::Recove
 /// Reads the database and the members back.
 pub(super) fn recover(config: &ServerConfig, settings: &Settings, dirs: &Directories) -> Result<StoredState> {
     let mut disk = FsDisk::new(dirs.clone(), false).with_force_sync(config.force_sync);
+    // A server that lacks the memory for its tree is killed, or aborts, without a word about the cause. It is not refused on an
+    // estimate, since it might have started.
+    if let Some(limit) = memory_guard::limit() {
+        tracing::info!(
+            "reading the database under a memory limit of {} MB; if the server exits now, raise that limit",
+            limit >> 20
+        );
+    }
     let stored = StoredState::read(&mut disk, settings).map_err(|error| match error {
         StartError::Disk(DiskError::Recovery(error)) => {
             ServeFailure::new(exit_code::DAMAGED, with_repair(config, &mut disk, &error))
