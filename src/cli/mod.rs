@@ -87,11 +87,14 @@ pub fn main() -> ExitCode {
     }
     let matches = definition().try_get_matches();
     let ran = matches.and_then(|matches| commands::run(&matches, Invocation::new(&matches, definition)?));
-    ExitCode::from(ran.map(output::final_code).unwrap_or_else(|error| {
+    let code = ran.unwrap_or_else(|error| {
         let error = option_hints::add_to(suggestions::add_to(error, &definition()), definition(), &words);
-        let _ = error.print();
+        if let (Err(failure), false) = (error.print(), error.use_stderr()) {
+            output::on_lost_output(&failure);
+        }
         u8::try_from(error.exit_code()).unwrap_or(2)
-    }))
+    });
+    ExitCode::from(output::final_code(code))
 }
 
 /// The whole command line as clap sees it.

@@ -15,6 +15,7 @@ use zkctl_ops::features::backup::history::{History, Moment, Rebuilt};
 use zkctl_ops::features::files::kind::{expanded, is_backup};
 use zkctl_ops::features::files::snapshot_file::Difference;
 use zkctl_ops::features::files::sorted_snapshot::{SortedSnapshot, StoredZnode, Subtree, compare};
+use zkctl_proto::format::contents::ReadError;
 use zkctl_proto::limits;
 use zkctl_proto::wire::order::Order;
 use zkctl_runtime::{Database, Until};
@@ -130,7 +131,11 @@ pub(super) fn rebuild(dir: &Path, moment: Option<Moment>) -> Result<Rebuilt, Str
         ));
     }
     let (contents, next) = (database.contents().clone(), database.next_zxid());
-    Ok(Rebuilt { snapshot: database.into_snapshot().map_err(|e| e.to_string())?, contents, next })
+    let snapshot = database.into_snapshot().map_err(|error| match error.kind() {
+        std::io::ErrorKind::OutOfMemory => ReadError::TooLittleMemory.to_string(),
+        _ => error.to_string(),
+    })?;
+    Ok(Rebuilt { snapshot, contents, next })
 }
 
 pub(super) fn until(moment: Option<Moment>) -> Until {
@@ -206,7 +211,8 @@ fn summary(file: &Path, path: &str, depth: usize, json: bool) -> Result<u8, u8> 
     while let Some(znode) = subtree.next_znode().map_err(|why| failed(file, why))? {
         sizes.add(&znode.path, znode.stat.data_length as u64);
     }
-    let mut subtrees = sizes.finish().subtrees;
+    let mut subtrees: Vec<_> =
+        sizes.finish().subtrees.into_iter().map(|(path, size)| (shown(&path).to_owned(), size)).collect();
     if subtrees.is_empty() {
         return Err(no_znode(file, path));
     }

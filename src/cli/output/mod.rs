@@ -14,7 +14,8 @@ pub(crate) mod top;
 use serde_json::{Value, json};
 
 pub(crate) use streams::{
-    Lines, can_redraw, err, final_code, json_text, out, paint, print_json, refuse, relay_err, try_out,
+    Lines, can_redraw, err, final_code, json_text, on_lost_output, out, paint, print_json, refuse, relay_err,
+    try_out,
 };
 pub(crate) use table::table;
 use zkctl_ops::base::failure::{Failure, exit};

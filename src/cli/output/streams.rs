@@ -20,11 +20,14 @@ pub(crate) fn out(text: &str) {
 /// Like `out`, for a caller that must know whether the text was written.
 pub(crate) fn try_out(text: &str) -> io::Result<()> {
     static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
-    write(io::stdout().lock(), *IS_TERMINAL, text).inspect_err(|error| {
-        if error.kind() != io::ErrorKind::BrokenPipe {
-            WRITE_FAILURE.get_or_init(|| error.to_string());
-        }
-    })
+    write(io::stdout().lock(), *IS_TERMINAL, text).inspect_err(on_lost_output)
+}
+
+/// A write to stdout has failed.
+pub(crate) fn on_lost_output(error: &io::Error) {
+    if error.kind() != io::ErrorKind::BrokenPipe {
+        WRITE_FAILURE.get_or_init(|| error.to_string());
+    }
 }
 
 /// The exit code of a command that has returned `code`. It has not succeeded if a part of its output was lost, as on a full disk.

@@ -87,3 +87,11 @@ fn a_dump_fails_on_a_full_disk_but_not_in_a_closed_pipe() {
     let output = dump(without_reader.into());
     assert!(output.status.success(), "{output:?}");
 }
+
+#[test]
+fn a_summary_names_the_root() {
+    let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/golden/snapshot.200000008");
+    let output = Command::new(zkctl()).args(["snapshot", "summary", golden, "-o", "json"]).output().unwrap();
+    let summary: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(summary["paths"][0]["path"], "/");
+}

@@ -90,9 +90,11 @@ fn values_make_the_round_trip(s: &Setup) {
     s.says("delete @ /app", 1, "--recursive");
     s.pipe(&[0; 2 << 20], "set @ /app/v", 4);
     assert_eq!(s.pipe(b"", "get @ /app/v", 0).stdout, binary);
-    assert!(
-        !s.command("get @ /app/v").stdout(fs::File::create("/dev/full").unwrap()).status().unwrap().success()
-    );
+    for line in ["get @ /app/v", "shell @ get /app/v", "shell @ ls -R /app", "--help"] {
+        let output = s.command(line).stdout(fs::File::create("/dev/full").unwrap()).output().unwrap();
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(1) && said.contains("No space left"), "{line}: {output:?}");
+    }
 
     s.says("set @ /app/v -1 --if-version 0", 0, &format!("{}: set /app/v", s.server.address()));
     let read: Value = serde_json::from_str(&s.stdout("get @/app /v -o json")).unwrap();

@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::prelude::*;
 use super::target::Target;
 use crate::cli::invocation::stdin::{Sharing, sharing};
+use crate::cli::output::on_lost_output;
 use zkctl_client::shell::{self, HardQuotas, Next, Output, OutputStyle};
 use zkctl_client::{Authentication, Options, ServerList};
 use zkctl_proto::text::{LAYOUT, escape_control};
@@ -216,7 +217,7 @@ fn print(output: Output<'_>) -> bool {
                 .is_terminal()
                 .then(|| escape_control(&String::from_utf8_lossy(data), LAYOUT).into_bytes());
             let data = escaped.as_deref().unwrap_or(data);
-            return stdout.write_all(data).and_then(|()| stdout.flush()).is_ok();
+            return stdout.write_all(data).and_then(|()| stdout.flush()).inspect_err(on_lost_output).is_ok();
         }
     }
     true
