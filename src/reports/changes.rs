@@ -1,6 +1,6 @@
 //! The last changes of znodes, from the end of a txn log. Apache's servers write the same log.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, Read, Seek, SeekFrom};
 
 use serde::{Deserialize, Serialize};
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::hex;
 use zkctl_proto::format::files;
 use zkctl_proto::format::txn_log::{Records, find_record};
-use zkctl_proto::wire::txn::{Txn, TxnHeader, TxnRecord};
+use zkctl_proto::wire::txn::{CreateKind, Txn, TxnHeader, TxnRecord};
 
 /// Changes that the web UI shows.
 pub const CHANGES: usize = 1000;
@@ -28,6 +28,9 @@ pub struct Change {
     /// `created`, `changed`, `deleted` or `acl`; `ended` is the end of the session that an ephemeral belonged to.
     pub what: String,
     pub path: String,
+    /// Whether a deleted znode is known to have been ephemeral, which takes its creation in the part of the log that was read.
+    #[serde(default)]
+    pub was_ephemeral: bool,
 }
 
 /// The last `count` changes, oldest first. `names` are the files of a log directory. Fails if one cannot be read.
@@ -80,33 +83,50 @@ fn last_used(bytes: &[u8]) -> Option<usize> {
 
 /// The last changes in these records.
 fn last_of(bytes: &[u8], count: usize) -> Vec<Change> {
-    let mut last = VecDeque::new();
+    let (mut last, mut ephemerals) = (VecDeque::new(), BTreeSet::new());
     // The server may be writing the last record. Those before it are whole.
     for record in Records::new(bytes, 0).filter_map(|(_, body)| TxnRecord::decode(body).ok()) {
-        put(&record.header, &record.txn, &mut last);
+        put(&record.header, &record.txn, &mut ephemerals, &mut last);
         last.drain(..last.len().saturating_sub(count));
     }
     last.into()
 }
 
-/// Adds the changes of a txn. `zkctl status` leaves some that only check something.
-fn put(header: &TxnHeader, txn: &Txn<'_>, out: &mut VecDeque<Change>) {
-    let mut add = |what: &str, path: &str| {
-        out.push_back(Change {
-            time: header.time,
-            zxid: hex(header.zxid.wire()),
-            session: hex(header.session.0),
-            what: what.to_owned(),
-            path: path.to_owned(),
-        });
+/// Adds the changes of a txn. `zkctl status` leaves some that only check something. `ephemerals` has the paths of the ephemeral
+/// znodes that earlier txns have created and not deleted.
+fn put<'a>(
+    header: &TxnHeader,
+    txn: &Txn<'a>,
+    ephemerals: &mut BTreeSet<&'a str>,
+    out: &mut VecDeque<Change>,
+) {
+    let change = |what: &str, path: &str| Change {
+        time: header.time,
+        zxid: hex(header.zxid.wire()),
+        session: hex(header.session.0),
+        what: what.to_owned(),
+        path: path.to_owned(),
+        was_ephemeral: false,
     };
     match txn {
-        Txn::Create(create) => add("created", create.path),
-        Txn::Delete { path } => add("deleted", path),
-        Txn::SetData { path, .. } => add("changed", path),
-        Txn::SetAcl { path, .. } => add("acl", path),
-        Txn::CloseSession { paths: Some(paths) } => paths.iter().for_each(|path| add("ended", path)),
-        Txn::Multi(multi) => multi.iter().for_each(|(_, txn)| put(header, &txn, out)),
+        Txn::Create(create) => {
+            if create.kind == (CreateKind::Plain { ephemeral: true }) {
+                ephemerals.insert(create.path);
+            } else {
+                ephemerals.remove(create.path);
+            }
+            out.push_back(change("created", create.path));
+        }
+        Txn::Delete { path } => {
+            out.push_back(Change { was_ephemeral: ephemerals.remove(path), ..change("deleted", path) });
+        }
+        Txn::SetData { path, .. } => out.push_back(change("changed", path)),
+        Txn::SetAcl { path, .. } => out.push_back(change("acl", path)),
+        Txn::CloseSession { paths: Some(paths) } => {
+            out.extend(paths.iter().map(|path| Change { was_ephemeral: true, ..change("ended", path) }));
+        }
+        Txn::Multi(multi) if multi.failed() => {}
+        Txn::Multi(multi) => multi.iter().for_each(|(_, txn)| put(header, &txn, ephemerals, out)),
         Txn::Check { .. }
         | Txn::CreateSession { .. }
         | Txn::CloseSession { paths: None }

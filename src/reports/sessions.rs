@@ -8,22 +8,36 @@ use serde_json::{Value, json};
 /// Paths that are listed of one session. It may have a million watches.
 const PATHS_MAX: usize = 100;
 
-/// Paths of which only the first are kept.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+/// The watched paths or the ephemerals of one session.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Paths {
+    /// Includes the paths that were hidden.
     pub count: usize,
-    pub first: Vec<String>,
+    /// A path on each line, which takes less memory than a string for each.
+    lines: String,
 }
 
 impl Paths {
     fn push(&mut self, path: &str) {
         self.count += 1;
-        if self.first.len() < PATHS_MAX {
-            self.first.push(path.to_owned());
-        }
+        self.lines.extend([path, "\n"]);
+    }
+
+    fn hide(&mut self, hidden: &BTreeSet<String>) {
+        let kept = self.lines.lines().filter(|path| !hidden.contains(*path));
+        self.lines = kept.flat_map(|path| [path, "\n"]).collect();
+    }
+
+    /// The paths that an answer lists. Those that contain `text` come first.
+    fn first<'a>(&'a self, text: &'a str) -> impl Iterator<Item = &'a str> {
+        let found = self.lines.lines().filter(move |path| path.contains(text));
+        let others = self.lines.lines().filter(move |path| !path.contains(text));
+        found.chain(others).take(PATHS_MAX)
     }
 }
 
+/// A client's connection. One whose `node` and `address` are empty stands for a session that owns ephemerals, and of which no
+/// server has listed a connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Connection {
     pub node: String,
@@ -41,31 +55,27 @@ pub struct Connection {
     since: Option<u64>,
     /// Mean latency in milliseconds.
     latency: Option<u64>,
+    #[serde(skip)]
     pub watches: Paths,
+    #[serde(skip)]
     pub ephemerals: Paths,
 }
 
 impl Connection {
-    fn keep_paths(&mut self, known: &BTreeSet<String>) {
-        for paths in [&mut self.watches, &mut self.ephemerals] {
-            paths.first.retain(|path| known.contains(path));
-        }
-    }
-
     fn is_called(&self, name: &str) -> bool {
         self.session.as_deref().unwrap_or(&self.address) == name
     }
 
-    /// Whether this text is in it, or in a path that is listed of it.
+    /// Whether this text is in it, or in one of its paths.
     fn has(&self, text: &str) -> bool {
         self.session.as_ref().is_some_and(|session| session.contains(text))
             || self.address.contains(text)
             || self.node.contains(text)
-            || self.paths().any(|path| path.contains(text))
+            || self.paths().iter().any(|paths| paths.lines.contains(text))
     }
 
-    fn paths(&self) -> impl Iterator<Item = &String> {
-        self.watches.first.iter().chain(&self.ephemerals.first)
+    fn paths(&self) -> [&Paths; 2] {
+        [&self.watches, &self.ephemerals]
     }
 }
 
@@ -131,7 +141,11 @@ pub struct Sessions {
     pub connections: Vec<Connection>,
     /// Words that they do not answer.
     pub refused: Vec<&'static str>,
+    /// Why sessions may be missing.
     pub problems: Vec<String>,
+    /// The ephemerals of sessions that are not connected to the server that has listed them. Every server lists all ephemerals.
+    owned_elsewhere: BTreeMap<String, Paths>,
+    has_hidden_paths: bool,
 }
 
 impl Sessions {
@@ -145,50 +159,85 @@ impl Sessions {
             }
             self.connections.push(connection);
         }
+        self.owned_elsewhere.extend(ephemerals);
     }
 
-    /// Puts connections in the order in which the web UI shows them.
-    pub fn sort(&mut self) {
+    /// Adds what another server has told.
+    pub fn merge(&mut self, other: Sessions) {
+        self.connections.extend(other.connections);
+        self.refused.extend(other.refused);
+        self.problems.extend(other.problems);
+        self.owned_elsewhere.extend(other.owned_elsewhere);
+    }
+
+    /// Ends the list after the last server: adds the sessions without a connection, and sorts it as the web UI shows it.
+    pub fn finish(&mut self) {
+        let mut unconnected = std::mem::take(&mut self.owned_elsewhere);
+        for connection in &mut self.connections {
+            if let Some(ephemerals) =
+                connection.session.as_ref().and_then(|session| unconnected.remove(session))
+            {
+                connection.ephemerals = ephemerals;
+            }
+        }
+        for (session, ephemerals) in unconnected {
+            self.connections.push(Connection { session: Some(session), ephemerals, ..Connection::default() });
+        }
         self.refused.sort_unstable();
         self.refused.dedup();
         self.connections
             .sort_by(|a, b| (&a.node, &a.session, &a.address).cmp(&(&b.node, &b.session, &b.address)));
     }
 
-    pub fn paths(&self) -> BTreeSet<String> {
-        self.connections.iter().flat_map(Connection::paths).cloned().collect()
+    pub fn paths(&self) -> impl Iterator<Item = &str> {
+        self.connections.iter().flat_map(Connection::paths).flat_map(|paths| paths.lines.lines())
     }
 
-    /// Leaves out all other paths. They are counted all the same.
-    pub fn keep_paths(&mut self, known: &BTreeSet<String>) {
-        self.connections.iter_mut().for_each(|connection| connection.keep_paths(known));
+    /// Neither lists nor searches these paths. They are counted all the same.
+    pub fn hide_paths(&mut self, hidden: &BTreeSet<String>) {
+        self.has_hidden_paths |= !hidden.is_empty();
+        for connection in &mut self.connections {
+            connection.watches.hide(hidden);
+            connection.ephemerals.hide(hidden);
+        }
     }
 
     /// The paths that the answer lists.
     pub fn listed(&self, wanted: &SessionsWanted) -> BTreeSet<String> {
         let open = self.connections.iter().filter(|connection| connection.is_called(&wanted.open));
-        open.flat_map(Connection::paths).cloned().collect()
+        open.flat_map(Connection::paths)
+            .flat_map(|paths| paths.first(&wanted.find))
+            .map(str::to_owned)
+            .collect()
     }
 
     /// The answer: the connections to show, and their total number. Only paths in `known` are listed.
     pub fn answer(&self, wanted: &SessionsWanted, known: Option<&BTreeSet<String>>) -> Value {
         let found: Vec<&Connection> = self.connections.iter().filter(|c| c.has(&wanted.find)).collect();
         let row = |connection: &&Connection| {
-            let mut shown = Connection::clone(connection);
-            if !shown.is_called(&wanted.open) {
-                shown.keep_paths(&BTreeSet::new());
-            } else if let Some(known) = known {
-                shown.keep_paths(known);
+            let mut row = json!(connection);
+            for (key, paths) in [("watches", &connection.watches), ("ephemerals", &connection.ephemerals)] {
+                let mut first = Vec::new();
+                if connection.is_called(&wanted.open) {
+                    let is_known = |path: &&str| known.is_none_or(|known| known.contains(*path));
+                    first.extend(paths.first(&wanted.find).filter(is_known));
+                }
+                row[key] = json!({ "count": paths.count, "first": first });
             }
-            json!(shown)
+            row
         };
         let rows: Vec<Value> = found.iter().take(wanted.count).map(row).collect();
+        let mut problems = self.problems.clone();
+        if self.has_hidden_paths && !wanted.find.is_empty() {
+            problems.push("Paths below protected znodes were not searched.".into());
+        }
         json!({
             "all": self.connections.len(),
+            "unconnected": self.connections.iter().filter(|connection| connection.address.is_empty()).count(),
             "found": found.len(),
             "connections": rows,
             "refused": self.refused,
-            "problems": self.problems,
+            "problems": problems,
         })
     }
 }
@@ -225,7 +274,7 @@ mod tests {
                     Sessions with Ephemerals (1):\n0x7:\n\t/a\n\t/b\n";
         let read = by_session(dump);
         assert_eq!(read.len(), 1);
-        assert_eq!(read["0x7"], Paths { count: 2, first: vec!["/a".into(), "/b".into()] });
+        assert_eq!(read["0x7"], Paths { count: 2, lines: "/a\n/b\n".into() });
         assert_eq!(by_session("0x7\n\t/a\n")["0x7"].count, 1);
     }
     #[test]
@@ -235,7 +284,7 @@ mod tests {
         let cons: String = (1..=10_000).map(line).collect();
         let watches: String = (1..=10_000).map(|n| format!("0x{n:x}\n\t/watched/{n}\n")).collect();
         all.add("zk1", &cons, &watches, "");
-        all.sort();
+        all.finish();
         let first =
             all.answer(&SessionsWanted { count: 200, open: "0x1".into(), ..SessionsWanted::default() }, None);
         assert_eq!((&first["all"], &first["found"]), (&json!(10_000), &json!(10_000)));

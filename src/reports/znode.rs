@@ -63,6 +63,8 @@ pub struct Search {
     left: VecDeque<String>,
     found: Vec<String>,
     seen: usize,
+    /// Znodes whose ACL does not permit listing their children.
+    unreadable: usize,
     /// Some znodes were left out, since there are too many.
     is_cut: bool,
 }
@@ -70,7 +72,7 @@ pub struct Search {
 impl Search {
     pub fn new(wanted: FindWanted) -> Search {
         let left = VecDeque::from([String::new()]);
-        Search { find: wanted.find, left, found: Vec::new(), seen: 0, is_cut: false }
+        Search { find: wanted.find, left, found: Vec::new(), seen: 0, unreadable: 0, is_cut: false }
     }
 
     /// The next znodes whose children are to be added, without a slash at the end. None if the search is over.
@@ -93,12 +95,23 @@ impl Search {
         }
     }
 
+    /// Counts a znode whose children may not be listed.
+    pub fn add_unreadable(&mut self) {
+        self.unreadable += 1;
+    }
+
+    /// Notes that only some children of a znode were added.
+    pub fn mark_cut(&mut self) {
+        self.is_cut = true;
+    }
+
     /// The paths that were found, how many znodes were looked at, and whether those are all.
     pub fn answer(&self) -> Value {
         let mut found: Vec<&String> = self.found.iter().collect();
         let depth = |path: &str| path.matches('/').count();
         found.sort_unstable_by(|a, b| depth(a).cmp(&depth(b)).then_with(|| natural_order(a, b)));
-        json!({ "found": found, "seen": self.seen, "is_whole": self.left.is_empty() && !self.is_cut })
+        let is_whole = self.left.is_empty() && !self.is_cut;
+        json!({ "found": found, "seen": self.seen, "is_whole": is_whole, "unreadable": self.unreadable })
     }
 }
 
@@ -187,7 +200,8 @@ mod tests {
         search.add("", ["a", "b"]);
         assert_eq!(search.next(1), ["/a"]);
         search.add("/a", ["bc"]);
-        assert_eq!(search.answer(), json!({ "found": ["/b", "/a/bc"], "seen": 3, "is_whole": false }));
+        let answer = json!({ "found": ["/b", "/a/bc"], "seen": 3, "is_whole": false, "unreadable": 0 });
+        assert_eq!(search.answer(), answer);
         assert_eq!(search.next(9), ["/b", "/a/bc"]);
         assert_eq!((search.next(9).len(), &search.answer()["is_whole"]), (0, &json!(true)));
     }

@@ -24,10 +24,10 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use zkctl_core::auth::{AuthRules, masked};
 use zkctl_core::server::{Listing, Server};
-use zkctl_core::tree::{Znode, path};
+use zkctl_core::tree::Znode;
 use zkctl_proto::config::ServerConfig;
 use zkctl_proto::wire::acl::perms;
-use zkctl_proto::wire::words::Word;
+use zkctl_proto::wire::words::{Mode, Word};
 use zkctl_reports::changes::{CHANGES, last};
 use zkctl_reports::ensemble::Status;
 use zkctl_reports::http::HEADERS;
@@ -94,6 +94,26 @@ pub(crate) struct WebUi {
 
 fn wanted<T: DeserializeOwned>(query: &str) -> Reply<T> {
     serde_urlencoded::from_str(query).map_err(|e| RequestError::For("400 Bad Request", e.to_string()))
+}
+
+fn not_serving() -> RequestError {
+    let why =
+        "This server is not currently serving requests. The Ensemble view shows whether there is a quorum.";
+    RequestError::For("503 Service Unavailable", why.into())
+}
+
+/// The names of at most `NAMES_MAX` children of `node`, whose path is `parent`. Beyond these, the child called `wanted` is listed.
+fn child_names(server: &Server, node: Znode<'_>, parent: &str, wanted: &str) -> Vec<String> {
+    let text = |name: &[u8]| String::from_utf8_lossy(name).into_owned();
+    let mut names: Vec<String> = node.children().take(NAMES_MAX).map(text).collect();
+    let may_be_left_out = node.child_count() > NAMES_MAX && !wanted.is_empty() && !wanted.contains('/');
+    if may_be_left_out
+        && server.tree().find(&format!("{parent}/{wanted}")).is_some()
+        && !names.iter().any(|name| name == wanted)
+    {
+        names.push(wanted.to_owned());
+    }
+    names
 }
 
 #[derive(Deserialize)]
@@ -185,33 +205,40 @@ impl WebUi {
         Ok(json!({ name: seconds }))
     }
 
-    /// Those of the paths that anyone may know.
-    fn known(&self, paths: BTreeSet<String>) -> Reply<BTreeSet<String>> {
-        let paths: Vec<String> = paths.into_iter().collect();
-        let mut known = BTreeSet::new();
-        for some in paths.chunks(PATHS) {
-            let (anonymous, some) = (self.anonymous.clone(), some.to_vec());
-            known.extend(self.inspector.look(move |server, _| {
-                let is_serving = server.srvr().is_some();
-                some.into_iter()
-                    .filter(|path| is_serving && anonymous.may_know(server, path))
-                    .collect::<Vec<_>>()
-            })?);
+    /// Those of the paths that an anonymous client may not know.
+    fn hidden<'a>(&self, paths: impl Iterator<Item = &'a str>) -> Reply<BTreeSet<String>> {
+        let (mut paths, mut hidden) = (paths.peekable(), BTreeSet::new());
+        while paths.peek().is_some() {
+            let mut some: Vec<String> = paths.by_ref().take(PATHS).map(str::to_owned).collect();
+            let anonymous = self.anonymous.clone();
+            let some = self.inspector.look(move |server, _| {
+                server.srvr()?;
+                some.retain(|path| !anonymous.may_know(server, path));
+                Some(some)
+            })?;
+            hidden.extend(some.ok_or_else(not_serving)?);
         }
-        Ok(known)
+        Ok(hidden)
+    }
+
+    /// The server's mode. Fails unless it serves: its sessions and its log may then be out of date.
+    fn serving_mode(&self) -> Reply<Mode> {
+        self.inspector.look(|server, _| server.srvr().map(|report| report.mode))?.ok_or_else(not_serving)
     }
 
     fn changes(&self) -> Reply {
         self.admit()?;
+        self.serving_mode()?;
         let unread =
             |e| RequestError::For("500 Internal Server Error", format!("The txn log cannot be read: {e}"));
         let entries = fs::read_dir(&self.log).map_err(unread)?.flatten();
         let names: Vec<String> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
         let open = |name: &str| File::open(self.log.join(name));
         let mut changes = last(&names, CHANGES, open).map_err(unread)?;
-        let known = self.known(changes.iter().map(|change| change.path.clone()).collect())?;
-        changes.retain(|change| known.contains(&change.path));
-        Ok(json!({ "changes": changes }))
+        let hidden = self.hidden(changes.iter().map(|change| change.path.as_str()))?;
+        let all = changes.len();
+        changes.retain(|change| !hidden.contains(&change.path));
+        Ok(json!({ "hidden": all - changes.len(), "changes": changes }))
     }
 
     fn sessions(&self, wanted: &SessionsWanted) -> Reply {
@@ -220,10 +247,14 @@ impl WebUi {
         let make = || {
             let name = self.name()?;
             let mut sessions = Sessions::default();
+            if self.serving_mode()? != Mode::Standalone {
+                let why = "The connections and watches of the other servers are not listed here; `zkctl ui` lists them.";
+                sessions.problems.push(why.into());
+            }
             sessions.add(&name, &list(Word::Cons)?, &list(Word::Wchc)?, &list(Word::Dump)?);
-            sessions.sort();
-            let known = self.known(sessions.paths())?;
-            sessions.keep_paths(&known);
+            sessions.finish();
+            let hidden = self.hidden(sessions.paths())?;
+            sessions.hide_paths(&hidden);
             Ok(sessions)
         };
         self.sessions.with(SESSIONS_CACHE_TTL, make, |sessions| sessions.answer(wanted, None))
@@ -254,10 +285,7 @@ impl WebUi {
             Some((node.is_some(), node.filter(|_| is_open).map(|node| look(server, &rules, node))))
         })?;
         match found {
-            None => Err(RequestError::For(
-                "503 Service Unavailable",
-                "This server is not currently serving requests".into(),
-            )),
+            None => Err(not_serving()),
             Some((false, _)) => Err(RequestError::For("404 Not Found", format!("{path} does not exist"))),
             Some((true, None)) => Err(RequestError::For(
                 "403 Forbidden",
@@ -272,18 +300,11 @@ impl WebUi {
 
     fn children(&self, wanted: &ChildrenWanted) -> Reply {
         let parent = wanted.path.trim_end_matches('/').to_owned();
-        let exact = format!("{parent}/{}", wanted.find);
-        let text = |name: &[u8]| String::from_utf8_lossy(name).into_owned();
+        let (above, find) = (parent.clone(), wanted.find.clone());
         let (all, mut names) = self.read(&wanted.path, move |server, _, node| {
-            let mut names: Vec<String> = node.children().take(NAMES_MAX).map(text).collect();
-            // The others can be found by their whole names.
-            if node.child_count() > NAMES_MAX && server.tree().find(&exact).is_some() {
-                names.extend(path::split(&exact).map(|(_, name)| name.to_owned()));
-            }
-            (node.child_count(), names)
+            (node.child_count(), child_names(server, node, &above, &find))
         })?;
         sort_naturally(&mut names);
-        names.dedup();
         let chosen = wanted.choose(&names);
         let paths: Vec<String> = chosen.names.iter().map(|name| format!("{parent}/{name}")).collect();
         let rules = self.anonymous.rules.clone();
@@ -303,23 +324,33 @@ impl WebUi {
     fn find(&self, wanted: FindWanted) -> Reply {
         self.admit()?;
         let until = Instant::now() + Duration::from_millis(wanted.ms());
-        let mut search = Search::new(wanted);
+        let mut search = Search::new(wanted.clone());
         let mut is_over = false;
         while !is_over && Instant::now() < until {
-            let rules = self.anonymous.rules.clone();
-            (search, is_over) = self.inspector.look(move |server, _| {
-                let mut left = if server.srvr().is_some() { SEARCHED } else { 0 };
+            let (rules, find) = (self.anonymous.rules.clone(), wanted.find.clone());
+            let progress = self.inspector.look(move |server, _| {
+                server.srvr()?;
+                let mut left = SEARCHED;
                 while left > 0 {
-                    let Some(parent) = search.next(1).pop() else { return (search, true) };
-                    let node = server.tree().find(if parent.is_empty() { "/" } else { &parent });
-                    let node = node.filter(|node| rules.allows(node.acl(), perms::READ, &[]));
-                    let names = node.into_iter().flat_map(|node| node.children().take(NAMES_MAX));
-                    let names: Vec<&str> = names.filter_map(|name| std::str::from_utf8(name).ok()).collect();
-                    left = left.saturating_sub(1 + names.len());
-                    search.add(&parent, names);
+                    let Some(parent) = search.next(1).pop() else { return Some((search, true)) };
+                    left -= 1;
+                    let Some(node) = server.tree().find(if parent.is_empty() { "/" } else { &parent }) else {
+                        continue;
+                    };
+                    if !rules.allows(node.acl(), perms::READ, &[]) {
+                        search.add_unreadable();
+                        continue;
+                    }
+                    let names = child_names(server, node, &parent, &find);
+                    if names.len() < node.child_count() {
+                        search.mark_cut();
+                    }
+                    left = left.saturating_sub(names.len());
+                    search.add(&parent, names.iter().map(String::as_str));
                 }
-                (search, false)
+                Some((search, false))
             })?;
+            (search, is_over) = progress.ok_or_else(not_serving)?;
         }
         Ok(search.answer())
     }

@@ -38,4 +38,10 @@ pub const FILES: &[File] = &[
     file!("/edits.js", "edits.js", SCRIPT),
     file!("/tree_layout.js", "tree_layout.js", SCRIPT),
     file!("/recover.js", "recover.js", SCRIPT),
+    file!("/review.js", "review.js", SCRIPT),
+    file!("/state.js", "state.js", SCRIPT),
+    file!("/feed.js", "feed.js", SCRIPT),
+    file!("/paths.js", "paths.js", SCRIPT),
+    file!("/branches.js", "branches.js", SCRIPT),
+    file!("/search.js", "search.js", SCRIPT),
 ];

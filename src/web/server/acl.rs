@@ -8,11 +8,12 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::tree::{explain, writer_of};
+use super::errors::explain;
+use super::lockout::acl_warning;
+use super::tree::writer_of;
 use super::{HttpError, Reply, Shared};
 use zkctl_client::subtree::acl_item;
 use zkctl_client::{AclItem, ClientError, ErrorCode};
-use zkctl_proto::wire::acl::perms;
 
 /// The length of a SHA-1 hash, the shortest that servers use for `digest`.
 const HASH_BYTES_MIN: usize = 20;
@@ -63,28 +64,16 @@ fn parse(text: &str) -> Result<Vec<AclItem>, String> {
     }
 }
 
-/// Whether a client with these identities, which may change the `old` ACL, is sure to be allowed to change the `new` one.
-fn keeps_admin(old: &[AclItem], new: &[AclItem], identities: &[(String, String)]) -> bool {
-    let admins = |acl: &[AclItem]| {
-        let admins = acl.iter().filter(|item| item.perms & perms::ADMIN != 0);
-        admins.map(|item| (item.scheme.clone(), item.id.clone())).collect::<Vec<_>>()
-    };
-    let (old, new) = (admins(old), admins(new));
-    // Servers tell a digest identity without its hash, and do not check passwords, so its name proves nothing.
-    let is_own = |admin: &(String, String)| {
-        ["world", "auth"].contains(&admin.0.as_str()) || identities.contains(admin)
-    };
-    new.iter().any(is_own) || !old.is_empty() && old.iter().all(|admin| new.contains(admin))
-}
-
 pub(super) async fn set_acl(State(site): Shared, Json(edit): Json<AclEdit>) -> Reply {
     let (client, path) = (writer_of(&site, &edit.path, edit.czxid.as_deref()).await?, &edit.path);
     let new = parse(&edit.acl).map_err(|why| HttpError(StatusCode::BAD_REQUEST, why))?;
     let (old, _) = client.acl(path).await.map_err(|error| explain(&error, path))?;
-    if !edit.force && !keeps_admin(&old, &new, &client.who_am_i().await.unwrap_or_default()) {
-        let warning =
-            "With this ACL you may lose the permission ADMIN (a), which you need to change the ACL back.";
-        return Ok(Json(json!({ "warning": warning })));
+    if !edit.force {
+        let identities = client.who_am_i().await.unwrap_or_default();
+        if let Some(warning) = acl_warning(&old, &new, &identities, site.tree.has_unchecked_password().await)
+        {
+            return Ok(Json(json!({ "warning": warning })));
+        }
     }
     match client.set_acl(path, &new, edit.aversion).await {
         Ok(stat) => Ok(Json(json!({ "aversion": stat.aversion }))),
@@ -100,8 +89,6 @@ pub(super) async fn set_acl(State(site): Shared, Json(edit): Json<AclEdit>) -> R
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const BOB: &str = "digest:bob:fyVmFCwVbTJYrznoSu1koqYEYF0=:cdrwa";
 
     #[test]
     fn a_password_or_a_masked_hash_is_no_digest_id() {
@@ -119,21 +106,5 @@ mod tests {
             Vec::from_iter(items.iter().map(|item| item.id.as_str())),
             ["anna", "bob", "CN=a,O=b", "::1"]
         );
-    }
-
-    #[test]
-    fn losing_the_permission_admin_is_foreseen() {
-        let identities = [("digest".into(), "bob".into()), ("sasl".into(), "anna".into())];
-        for (old, new, keeps) in [
-            ("world:anyone:cdrwa", "world:anyone:r", false),
-            ("world:anyone:cdrwa", "world:anyone:ra", true),
-            ("world:anyone:cdrwa", "auth::cdrwa", true),
-            ("world:anyone:cdrwa", "sasl:anna:a", true),
-            ("world:anyone:cdrwa", "sasl:ana:a", false),
-            ("world:anyone:cdrwa", BOB, false),
-            (BOB, &format!("{BOB}\nworld:anyone:r"), true),
-        ] {
-            assert_eq!(keeps_admin(&parse(old).unwrap(), &parse(new).unwrap(), &identities), keeps, "{new}");
-        }
     }
 }

@@ -1,4 +1,4 @@
-//! The state of all servers, as `zkctl status` shows it, the last hour of each, and what was changed last.
+//! The state of all servers, as `zkctl status` shows it, and the last hour of each.
 
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
-use super::tree::explain;
+use super::errors::explain;
 use super::{HttpError, Reply, Shared};
 use zkctl_client::{Tls, four_letter_word};
 use zkctl_ops::base::stragglers::{Requests, STRAGGLER_TIMEOUT, SUSPECT_TIMEOUT};
@@ -26,6 +26,7 @@ use zkctl_ops::inventory::Ensemble;
 use zkctl_ops::planner::status::{NodeState, Row};
 use zkctl_proto::wire::order::Order;
 use zkctl_proto::wire::words::{ServerReport, Word};
+use zkctl_reports::changes::{CHANGES, Change};
 use zkctl_reports::znode::{MODE_COMMAND, ZnodeWanted};
 
 /// Browser tabs that ask within this time get the same answer, so more tabs put no more load on the servers.
@@ -35,8 +36,7 @@ const SLOW_CACHE_TTL: Duration = Duration::from_secs(60);
 /// How long the agent on a host may take, and a server for a four-letter word.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(5);
 const WORD_TIMEOUT: Duration = Duration::from_secs(3);
-const CHANGES_MAX: usize = 1000;
-const NO_HOSTS: &str =
+pub(super) const NO_HOSTS: &str =
     "this feature needs access to the servers' hosts; create an inventory with `zkctl import`";
 
 /// How the servers are asked.
@@ -79,7 +79,7 @@ impl Observer {
     }
 
     /// The state of all servers. It may be `within` old.
-    async fn look(&self, within: Duration) -> Result<Arc<EnsembleState>, HttpError> {
+    pub(super) async fn look(&self, within: Duration) -> Result<Arc<EnsembleState>, HttpError> {
         let known = || self.last().filter(|seen| seen.at.elapsed() < within);
         if let Some(seen) = known() {
             return Ok(seen);
@@ -150,7 +150,7 @@ impl EnsembleState {
     }
 
     /// The servers in the order in which to ask for what each of them has. The leader has it first.
-    fn by_preference(self: &Arc<EnsembleState>) -> Vec<ServerState> {
+    pub(super) fn by_preference(self: &Arc<EnsembleState>) -> Vec<ServerState> {
         let mut servers: Vec<ServerState> = self.servers().collect();
         servers.sort_by_key(|server| {
             (server.row().state != NodeState::Serving, server.row().mode.as_deref() != Some("leader"))
@@ -178,6 +178,14 @@ impl ServerState {
     pub(super) async fn tell<T: DeserializeOwned>(&self, order: String) -> Result<T, String> {
         match self.ask(|node| Request::Order { node, order }).await? {
             Response::Ordered(text) => serde_json::from_str(&text).map_err(|e| e.to_string()),
+            _ => Err("the agent sent an unexpected reply".into()),
+        }
+    }
+
+    /// The last changes in its txn log, oldest first.
+    pub(super) async fn changes(&self) -> Result<Vec<Change>, String> {
+        match self.ask(|node| Request::Changes { node, count: CHANGES }).await? {
+            Response::Changes(changes) => Ok(changes),
             _ => Err("the agent sent an unexpected reply".into()),
         }
     }
@@ -248,7 +256,7 @@ pub(super) async fn gauges(State(site): Shared, Query(wanted): Query<GaugesQuery
 
 /// Whether a znode is a container or has a TTL. Only the control sockets of zkctl's servers tell; else the mode is null.
 pub(super) async fn mode(State(site): Shared, Query(ZnodeWanted { path }): Query<ZnodeWanted>) -> Reply {
-    site.tree.client().await.acl(&path).await.map_err(|error| explain(&error, &path))?;
+    site.tree.client().await?.acl(&path).await.map_err(|error| explain(&error, &path))?;
     for server in site.observer.recent().await?.by_preference() {
         if let Ok(Ok(mode)) =
             timeout(WORD_TIMEOUT, server.tell(format!("{MODE_COMMAND}{}", json!(path)))).await
@@ -257,28 +265,4 @@ pub(super) async fn mode(State(site): Shared, Query(ZnodeWanted { path }): Query
         }
     }
     Ok(Json(json!({ "mode": null })))
-}
-
-/// The last changes of znodes.
-pub(super) async fn changes(State(site): Shared) -> Reply {
-    let (mut reasons, seen) = (Vec::new(), site.observer.recent().await?);
-    if seen.hosts.is_none() {
-        return Err(HttpError(StatusCode::NOT_FOUND, format!("No txn log can be read: {NO_HOSTS}")));
-    }
-    for server in seen.by_preference() {
-        let name = &server.row().node;
-        match server.ask(|node| Request::Changes { node, count: CHANGES_MAX }).await {
-            Ok(Response::Changes(mut changes)) => {
-                let paths = changes.iter().map(|change| change.path.clone()).collect();
-                let known = site.tree.known(paths).await;
-                changes.retain(|change| known.contains(&change.path));
-                return Ok(Json(json!({ "node": name, "changes": changes })));
-            }
-            Ok(_) => reasons.push(format!("{name}: the agent sent an unexpected reply")),
-            Err(why) => reasons.push(format!("{name}: {why}")),
-        }
-        // The next request then begins with a server that answers.
-        site.observer.look(AGENT_TIMEOUT).await?;
-    }
-    Err(HttpError(StatusCode::BAD_GATEWAY, format!("No txn log can be read. {}", reasons.join("; "))))
 }

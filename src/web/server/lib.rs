@@ -3,19 +3,25 @@
 //! Deliberately absent: any way to change the servers themselves. Commands do that, and show a plan first.
 
 mod acl;
+mod cache;
+mod changes;
 mod ensemble;
+mod errors;
 mod guard;
+mod identity;
+mod lockout;
 mod sessions;
 mod sizes;
 mod subtree;
 mod top;
 mod tree;
+mod write_rates;
 
 use std::io;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use axum::extract::State;
+use axum::extract::{DefaultBodyLimit, State};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
@@ -27,8 +33,8 @@ use tokio::sync::Mutex;
 
 use ensemble::{Channel, Observer};
 use guard::Guard;
+use identity::Tree;
 use sessions::SessionCache;
-use tree::Tree;
 use zkctl_client::Sasl;
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::features::direct::{Direct, Login, Survey};
@@ -160,15 +166,15 @@ fn routes() -> Router<Arc<Site>> {
         .route("/api/about", get(about))
         .route("/api/ensemble", get(ensemble::ensemble))
         .route("/api/history", get(ensemble::history))
-        .route("/api/changes", get(ensemble::changes))
+        .route("/api/changes", get(changes::changes))
         .route("/api/sessions", get(sessions::sessions))
         .route("/api/top", get(top::top))
         .route("/api/sizes", post(sizes::sizes))
         .route("/api/children", get(tree::children))
         .route("/api/find", get(tree::find))
         .route("/api/znode", get(tree::znode))
-        .route("/api/login", post(tree::log_in))
-        .route("/api/logout", post(tree::log_out))
+        .route("/api/login", post(identity::log_in))
+        .route("/api/logout", post(identity::log_out))
         .route("/api/create", post(tree::create))
         .route("/api/set", post(tree::set))
         .route("/api/delete", post(tree::delete))
@@ -179,6 +185,8 @@ fn routes() -> Router<Arc<Site>> {
         .route("/api/find-values", get(subtree::find_values))
         .route("/api/count", post(subtree::count))
         .route("/api/delete-all", post(subtree::delete_all))
+        // Only the servers know how long a value may be.
+        .layer(DefaultBodyLimit::disable())
 }
 
 async fn about(State(site): Shared) -> Json<Value> {

@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::{Query, State};
+use axum::http::StatusCode;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::ensemble::{EnsembleState, ServerState};
-use super::{Reply, Shared, Site};
+use super::tree::known;
+use super::{HttpError, Reply, Shared, Site};
 use zkctl_ops::base::stragglers::STRAGGLER_TIMEOUT;
 use zkctl_ops::features::direct::Login;
 use zkctl_ops::hosts::agent::earlier_wording::is_unknown_command;
@@ -38,14 +40,23 @@ async fn ask(server: ServerState, login: Arc<Login>) -> Result<Sessions, String>
     };
     let name = &server.row().node;
     let (cons, watches, dump) = tokio::join!(word(Word::Cons), word(Word::Wchc), word(Word::Dump));
-    let cons = Ok(cons?);
+    let cons = cons?;
+    // A whitelist refuses a word whether or not the server serves.
+    if cons == NOT_SERVING
+        || cons == refusal(Word::Cons) && server.word(login.tls.as_ref(), Word::Srvr).await? == NOT_SERVING
+    {
+        return Err("it runs, but has no quorum".into());
+    }
     let mut told = Sessions::default();
     let mut allowed = |word: Word, answer: Result<String, String>| match answer {
         Err(why) => {
             told.problems = vec![format!("{name}: {why}")];
             String::new()
         }
-        Ok(text) if text == NOT_SERVING => String::new(),
+        Ok(text) if text == NOT_SERVING => {
+            told.problems = vec![format!("{name}: it has stopped serving")];
+            String::new()
+        }
         Ok(text) if text == refusal(word) => {
             told.refused.push(word.text());
             String::new()
@@ -53,27 +64,31 @@ async fn ask(server: ServerState, login: Arc<Login>) -> Result<Sessions, String>
         Ok(text) => text,
     };
     let (mut cons, watches, dump) =
-        (allowed(Word::Cons, cons), allowed(Word::Wchc, watches), allowed(Word::Dump, dump));
+        (allowed(Word::Cons, Ok(cons)), allowed(Word::Wchc, watches), allowed(Word::Dump, dump));
     if told.refused.contains(&Word::Cons.text()) {
-        cons = word(Word::Stat).await.unwrap_or_default();
+        cons = word(Word::Stat).await?;
     }
     told.add(name, &cons, &watches, &dump);
     Ok(told)
 }
 
-async fn ask_all(site: &Site, seen: &Arc<EnsembleState>) -> Sessions {
+/// Fails if no server lists its sessions.
+async fn ask_all(site: &Site, seen: &Arc<EnsembleState>) -> Result<Sessions, HttpError> {
+    let answers = seen.ask_all(|server| ask(server, Arc::clone(&site.tree.login))).await;
+    let has_list = answers.iter().any(|(_, told)| told.is_ok());
     let mut all = Sessions::default();
-    for (name, told) in seen.ask_all(|server| ask(server, Arc::clone(&site.tree.login))).await {
-        let told = told.unwrap_or_else(|why| Sessions {
-            problems: vec![format!("{name}: {why}")],
-            ..Sessions::default()
-        });
-        all.connections.extend(told.connections);
-        all.refused.extend(told.refused);
-        all.problems.extend(told.problems);
+    for (name, told) in answers {
+        match told {
+            Ok(told) => all.merge(told),
+            Err(why) => all.problems.push(format!("{name}: {why}")),
+        }
     }
-    all.sort();
-    all
+    if !has_list {
+        let why = format!("No server lists its sessions. {}", all.problems.join("; "));
+        return Err(HttpError(StatusCode::SERVICE_UNAVAILABLE, why));
+    }
+    all.finish();
+    Ok(all)
 }
 
 pub(super) async fn sessions(State(site): Shared, Query(wanted): Query<SessionsWanted>) -> Reply {
@@ -82,7 +97,7 @@ pub(super) async fn sessions(State(site): Shared, Query(wanted): Query<SessionsW
         Some((until, all)) if Instant::now() < *until => Arc::clone(all),
         _ => {
             let (seen, begun) = (site.observer.recent().await?, Instant::now());
-            let all = Arc::new(ask_all(&site, &seen).await);
+            let all = Arc::new(ask_all(&site, &seen).await?);
             // Waiting for a server that hangs has cost the others nothing.
             let took = begun.elapsed().saturating_sub(if all.problems.is_empty() {
                 Duration::ZERO
@@ -94,6 +109,6 @@ pub(super) async fn sessions(State(site): Shared, Query(wanted): Query<SessionsW
         }
     };
     drop(told);
-    let known = site.tree.known(all.listed(&wanted)).await;
+    let known = known(&site, all.listed(&wanted)).await?;
     Ok(Json(all.answer(&wanted, Some(&known))))
 }

@@ -7,7 +7,8 @@ use axum::extract::State;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::tree::{Sizes, explain};
+use super::cache::Sizes;
+use super::errors::explain;
 use super::{Reply, Shared};
 use zkctl_client::subtree::path::relative;
 use zkctl_client::subtree::{DEFAULT_RATE, Usage, measure};
@@ -33,8 +34,8 @@ pub(super) struct SizesQuery {
 }
 
 pub(super) async fn sizes(State(site): Shared, Json(wanted): Json<SizesQuery>) -> Reply {
-    let (client, kept) = site.tree.client_and_sizes().await;
-    let mut kept = kept.lock().await;
+    let (client, cache) = site.tree.client_and_cache().await?;
+    let mut kept = cache.sizes.lock().await;
     let failed = |error| explain(&error, "/");
     let znodes = match (wanted.count, &*kept) {
         (Count::Always, _) | (Count::Never, Some(_)) => 0,

@@ -11,7 +11,8 @@ use serde_json::json;
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
-use super::tree::{explain, writer};
+use super::errors::explain;
+use super::tree::writer;
 use super::{HttpError, Reply, Shared};
 use zkctl_client::subtree::path::{absolute, relative};
 use zkctl_client::subtree::{DEFAULT_RATE, Detail, Mode, Walk};
@@ -71,7 +72,7 @@ pub(super) async fn export(
 /// The znodes whose values contain a text, as far as the search gets in its time.
 pub(super) async fn find_values(State(site): Shared, Query(wanted): Query<FindWanted>) -> Reply {
     let failed = |error| explain(&error, "/");
-    let client = site.tree.client().await;
+    let client = site.tree.client().await?;
     let mut walk =
         Walk::new(&client, "/", Detail { data: true, acl: false }, DEFAULT_RATE).map_err(failed)?;
     let until = Instant::now() + Duration::from_millis(wanted.ms());

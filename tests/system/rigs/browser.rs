@@ -48,7 +48,7 @@ pub(crate) fn http(port: u16, request: &str, lines: &[&str], body: &str) -> Answ
     Answer { status, head, body: String::from_utf8(body).unwrap() }
 }
 
-/// A browser with one window; it ends with the value.
+/// A browser; it ends with the value.
 pub(crate) struct Browser {
     driver: Child,
     port: u16,
@@ -80,6 +80,16 @@ impl Browser {
 
     pub(crate) fn open(&self, address: &str) {
         self.call("POST SESSION/url", &json!({ "url": address })).unwrap();
+    }
+
+    /// Does something in a second tab, and returns to the first.
+    pub(crate) fn in_new_tab(&self, action: impl FnOnce()) {
+        let first = self.call("GET SESSION/window", &json!({})).unwrap();
+        let second = self.call("POST SESSION/window/new", &json!({ "type": "tab" })).unwrap();
+        self.call("POST SESSION/window", &json!({ "handle": second["handle"] })).unwrap();
+        action();
+        self.call("DELETE SESSION/window", &json!({})).unwrap();
+        self.call("POST SESSION/window", &json!({ "handle": first })).unwrap();
     }
 
     /// Runs a function body in the page, and returns its result.
@@ -162,7 +172,9 @@ impl Browser {
     #[track_caller]
     pub(crate) fn sees(&self, text: &str) {
         self.insist(|| {
-            let shown = self.run("return document.body.innerText");
+            // This fails while the page is reloaded.
+            let script = json!({ "script": "return document.body.innerText", "args": [] });
+            let shown = self.call("POST SESSION/execute/sync", &script)?;
             if shown.as_str().unwrap().contains(text) { Ok(()) } else { Err(format!("there is no `{text}`")) }
         });
     }

@@ -7,6 +7,7 @@ mod missing_authority;
 mod realistic_tree;
 mod sasl_user;
 mod subtrees;
+pub(crate) mod truth;
 mod undo;
 
 use std::fs;

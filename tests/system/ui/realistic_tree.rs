@@ -13,7 +13,9 @@ const STATE: &str = r#"{"controller_epoch":9007199254740993, "leader":1,"share":
 /// Opens the editor of a znode, and replaces a text in it.
 fn edit(browser: &Browser, path: &str, from: &str, to: &str) {
     browser.run(&format!("location.hash = '#/tree{path}'"));
-    browser.sees(from);
+    until("the znode is shown", || {
+        browser.run("return document.querySelector('.path')?.textContent") == path
+    });
     browser.click("Edit");
     browser.run(&format!("const field = document.querySelector('.editor textarea'); field.value = field.value.replace('{from}', '{to}')"));
 }
@@ -61,7 +63,7 @@ fn names_charts_and_files_are_usable() {
     browser.click("Replace the data");
     browser.sees("solrconfig.xml has version 1 now");
 
-    edit(&browser, "/kafka/partitions/10", "\"leader\": 1", "\"leader\": 2");
+    edit(&browser, "/kafka/partitions/10", "\"leader\":1", "\"leader\":2");
     browser.click("Review the changes");
     browser.click("Replace the data");
     browser.sees("/10 has version 1 now");

@@ -33,7 +33,10 @@ fn a_deletion_shows_its_command_and_a_new_ensemble_is_found() {
 
     let command = || {
         until("a command", || {
-            browser.run("return document.querySelector('.command')?.textContent").as_str().map(str::to_owned)
+            browser
+                .run("return document.querySelector(':is(tbody, .recover) .command')?.textContent")
+                .as_str()
+                .map(str::to_owned)
         })
     };
     browser.click("Changes");

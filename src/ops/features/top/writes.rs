@@ -136,6 +136,7 @@ mod tests {
             session: "0x1".into(),
             what: what.into(),
             path: "/a".into(),
+            was_ephemeral: false,
         };
         let changes = [change(39, "changed"), change(40, "created"), change(40, "deleted")];
         assert_eq!([39, 38, 20].map(|after| scale(&changes, after, 1000)), [1.0, 1.0, 10.0]);

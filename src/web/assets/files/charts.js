@@ -49,12 +49,17 @@ export class Hour {
   mntr = true;
   /// The leader's epoch, if that server has started within the hour.
   young_epoch = undefined;
+  /// Why the last update has failed.
+  failure = undefined;
 
   /// Asks for what is new. A server that hangs holds up the lines, and nothing else.
   update(nodes) {
     const leader = nodes.find((node) => node.mode === "leader" && node.zxid && (node.uptime_ms ?? Infinity) < HOUR * 1000);
     this.young_epoch = leader && this.keepers.has(leader.node) ? Number(BigInt(leader.zxid) >> 32n) : undefined;
-    this.updating ??= this.ask(nodes).catch(() => {}).finally(() => { this.updating = undefined; });
+    this.updating ??= this.ask(nodes).then(() => undefined, (error) => error.message).then((failure) => {
+      this.failure = failure;
+      this.updating = undefined;
+    });
     return Promise.race([this.updating, new Promise((done) => { setTimeout(done, 1000); })]);
   }
 

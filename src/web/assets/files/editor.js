@@ -1,12 +1,10 @@
 // Edits a znode's text in the whole pane, and shows the changes before it saves them.
 
-import { diff, lines_of, with_line_ends, with_spacing } from "./edits.js";
-import { decide, el, notice, order, plural, prose } from "./parts.js";
+import { with_line_ends } from "./edits.js";
+import { decide, el, notice, order, prose } from "./parts.js";
+import { review_of } from "./review.js";
 
 /** @typedef {{ path: string, stat: { version: number, czxid: string } }} Znode */
-
-/// Unchanged lines around each change.
-const CONTEXT = 3;
 
 /**
  * The open editors by path. One stays open while other znodes or views are shown.
@@ -14,8 +12,13 @@ const CONTEXT = 3;
  */
 const editors = new Map();
 
+/** The paths of the znodes whose editors have changes that are not saved. */
+export const unsaved_paths = () => [...editors].filter(([, editor]) => editor.is_changed()).map(([path]) => path);
+
+export const discard_editors = () => editors.clear();
+
 addEventListener("beforeunload", (event) => {
-  if ([...editors.values()].some((editor) => editor.is_changed())) event.preventDefault();
+  if (unsaved_paths().length) event.preventDefault();
 });
 
 /**
@@ -42,42 +45,18 @@ function json_error(text) {
 }
 
 /**
- * The changed lines with their numbers and their context.
- * @param {string} before
- * @param {string} after
- * @returns {HTMLElement}
- */
-function changes(before, after) {
-  const [old, edited] = [lines_of(before), lines_of(after)];
-  const steps = diff(old, edited);
-  const tags = steps.map((step) => (step.old === undefined ? "ins" : step.edited === undefined ? "del" : "span"));
-  const list = el("pre", { tabindex: 0 });
-  let last = -1;
-  for (const [at, step] of steps.entries()) {
-    if (tags.slice(Math.max(0, at - CONTEXT), at + CONTEXT + 1).every((tag) => tag === "span")) continue;
-    if (at > last + 1) list.append(el("span.muted", {}, "…"));
-    const line = step.edited ?? step.old ?? 0;
-    list.append(el(tags[at], { "data-line": line + 1 }, (step.edited === undefined ? old : edited)[line]));
-    last = at;
-  }
-  const [added, removed] = ["ins", "del"].map((wanted) => plural(tags.filter((tag) => tag === wanted).length, "line"));
-  return el("div.diff", {}, el("p", {}, `${added} added, ${removed} removed`), list);
-}
-
-/**
  * @param {HTMLElement} pane
  * @param {Znode} znode
  * @param {string} stored Its text.
- * @param {string | undefined} indented The same on several lines, if it is JSON.
+ * @param {boolean} is_json Whether that is JSON.
  */
-export function open_editor(pane, { path, stat: { version, czxid } }, stored, indented) {
-  const is_reformatted = indented !== undefined && lines_of(stored.trim()).length === 1;
-  const field = el("textarea", { name: "data", "aria-label": "Data", spellcheck: "false" }, is_reformatted ? indented : stored);
+export function open_editor(pane, { path, stat: { version, czxid } }, stored, is_json) {
+  const field = el("textarea", { name: "data", "aria-label": "Data", spellcheck: "false" }, stored);
   const original = field.value;
   const [review, buttons, problem] = [el("div.review"), el("div.buttons"), el("p.problem", { role: "alert" })];
   const hint = `Saving replaces version ${version}, and fails if another client has changed the data in the meantime.`;
   const element = el("div.editor", {}, el("h1.path", {}, `Edit ${path}`),
-    el("p.muted", {}, hint, is_reformatted && " The JSON is stored on one line, like the current value."), field, review, problem, buttons);
+    el("p.muted", {}, hint), field, review, problem, buttons);
   const is_changed = () => field.value !== original;
 
   function close() {
@@ -114,14 +93,16 @@ export function open_editor(pane, { path, stat: { version, czxid } }, stored, in
   }
 
   function show_review() {
-    const why = indented !== undefined && json_error(field.value);
-    const data = is_reformatted && !why ? with_spacing(stored, field.value) : with_line_ends(stored, field.value);
+    // The review shows `data`, and nothing changes it from there to the server.
+    const data = with_line_ends(stored, field.value);
     if (data === stored) return notice("Nothing has changed");
-    review.replaceChildren(changes(is_reformatted && !why ? original : stored, field.value));
+    const why = is_json && json_error(data);
+    review.replaceChildren(review_of(stored, data));
     [field.hidden, review.hidden, problem.textContent] = [true, false, why ? `The stored data is valid JSON, but the edited data is not: ${why}` : ""];
     const saves = el("button.primary", { onclick: (/** @type {MouseEvent} */ click) => save(click, data) }, why ? "Save it anyway" : "Replace the data");
     buttons.replaceChildren(el("button", { onclick: show_field }, "Back to the editor"), saves, el("button", { onclick: cancel }, "Cancel"));
     review.querySelector("pre").focus();
+    review.querySelector("ins mark")?.scrollIntoView({ block: "nearest" });
   }
 
   editors.set(path, { element, is_changed });

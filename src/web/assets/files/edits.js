@@ -1,13 +1,10 @@
-// Finds what an edit has changed, and applies only that to the stored text. A text field shows other line ends than the stored
-// ones, and JSON of one line is indented for editing.
+// Finds what an edit has changed, and keeps the stored line ends, which a text field does not.
 
 /** @typedef {{ old?: number, edited?: number }} Step Positions of an item in both lists; one is missing if it was added or removed. */
 
 /// Beyond so many added and removed items the search ends, and the rest counts as replaced.
 const CHANGES_MAX = 3000;
 const LINE_END = /\r\n|\r|\n/g;
-/// A token of JSON, and the whitespace before it.
-const TOKEN = /(\s*)("(?:[^"\\]|\\.)*"|[[\]{},:]|[^\s[\]{},:"]+)/g;
 
 /**
  * The shortest way from one list to another, by Myers's algorithm.
@@ -48,7 +45,7 @@ export function diff(old, edited) {
 }
 
 /** @param {string} text */
-export const lines_of = (text) => text.split(LINE_END);
+const lines_of = (text) => text.split(LINE_END);
 
 /**
  * For each edited item, the position of the old item that it is or replaces.
@@ -85,18 +82,4 @@ export function with_line_ends(stored, edited) {
     end = ends[origin ?? -1] ?? end;
     return at < lines.length - 1 ? lines[at] + end : lines[at];
   }).join("");
-}
-
-/**
- * The edited JSON with the whitespace of the stored one. After a comma or a colon, a new token is spaced like the others.
- * @param {string} stored
- * @param {string} edited
- */
-export function with_spacing(stored, edited) {
-  const old = [...stored.matchAll(TOKEN)].map(([, space, token]) => ({ space, token }));
-  const tokens = [...edited.matchAll(TOKEN)].map(([, , token]) => token);
-  const usual = new Map([",", ":"].map((sign) => [sign, old.find((_, at) => old[at - 1]?.token === sign)?.space]));
-  const spaced = origins(old.map(({ token }) => token), tokens)
-    .map((origin, at) => (old[origin ?? -1]?.space ?? usual.get(tokens[at - 1]) ?? "") + tokens[at]);
-  return spaced.join("") + stored.slice(stored.trimEnd().length);
 }

@@ -1,7 +1,8 @@
 // How all servers are: as a whole, and one by one.
 
 import { Hour } from "./charts.js";
-import { ask, cell, duration, el, number, prose, repeat } from "./parts.js";
+import { Feed } from "./feed.js";
+import { ask, cell, duration, el, number, prose } from "./parts.js";
 
 const EVERY = 2000;
 const TONES = { healthy: "good", degraded: "warning", "no-quorum": "bad" };
@@ -66,12 +67,21 @@ export function ensemble(view, about, signal) {
   let before;
   const hour = new Hour();
   view.append(el("p.muted", {}, "Asking the servers …"));
-  repeat(signal, EVERY, async () => {
-    const status = await ask("ensemble");
-    await hour.update(status.nodes);
-    // Somebody may be copying text.
-    if (signal.aborted || !getSelection().isCollapsed) return;
-    view.replaceChildren(headline(status), table(status, before), hour.draw());
-    before = status.nodes.find(leads)?.zxid;
+  new Feed({
+    place: view, signal, every: EVERY,
+    read: async () => {
+      const status = await ask("ensemble");
+      await hour.update(status.nodes);
+      // The charts move on even if the status is the same.
+      const answer = { status, before, charts_failure: hour.failure, at: Date.now() };
+      before = status.nodes.find(leads)?.zxid;
+      return answer;
+    },
+    draw: ({ status, before, charts_failure }) => {
+      view.replaceChildren(headline(status), table(status, before), hour.draw());
+      if (charts_failure) view.lastChild.before(el("p.problem", {}, prose(`The charts are not updated: ${charts_failure}`)));
+    },
+    is_partial: ({ status, charts_failure }) => Boolean(charts_failure) || status.nodes.some((node) => ["unknown", "unreachable"].includes(node.state)),
+    is_urgent: (shown, { status }) => shown.status.health !== status.health,
   });
 }

@@ -1,6 +1,6 @@
 // What a znode's stat does not say: when the servers delete it, its quota, and how near it is to `jute.maxbuffer`.
 
-import { ask, bytes, duration, el, link, number, plural } from "./parts.js";
+import { ask, bytes, duration, el, link, number, plural, refusal } from "./parts.js";
 
 /** @typedef {{ bytes: number, children: number, owner: string | null }} Stat */
 /** @typedef {{ facts: [string, unknown][], warnings: string[] }} Limits */
@@ -20,7 +20,7 @@ export const share = (count) => `${Math.floor(count * 100 / MAX_BUFFER)}\u00a0%`
  */
 async function mode(path, stat) {
   if (stat.owner) return "ephemeral";
-  const { mode, ttl_ms } = await ask("mode", { path }).catch(() => ({}));
+  const { mode, ttl_ms } = await ask("mode", { path }).catch(refusal);
   if (mode === "container") return "container: deleted after its last child";
   if (mode === "ttl") return `TTL of ${ttl_ms < 1000 ? `${ttl_ms} ms` : duration(ttl_ms)}: deleted when it has no children and has not changed for that long`;
   return mode ?? "persistent, container or TTL: servers do not report the type to clients";
@@ -32,8 +32,9 @@ async function mode(path, stat) {
  * @returns {Promise<Record<string, number> | undefined>}
  */
 async function numbers(path) {
-  const found = await ask("znode", { path }).catch(() => undefined);
-  return found && Object.fromEntries([...atob(found.data ?? "").matchAll(/(\w+)=(-?\d+)/g)].map(([, key, value]) => [key, Number(value)]));
+  const found = await ask("znode", { path }).catch(refusal);
+  if (found.refused) return undefined;
+  return Object.fromEntries([...atob(found.data ?? "").matchAll(/(\w+)=(-?\d+)/g)].map(([, key, value]) => [key, Number(value)]));
 }
 
 /**
@@ -70,9 +71,9 @@ async function quota(path) {
  * @returns {Promise<string[]>}
  */
 async function sizes(path, stat) {
-  const list = stat.children > 0 && await ask("children", { path, from: stat.children }).catch(() => undefined);
+  const list = stat.children > 0 && await ask("children", { path, from: stat.children }).catch(refusal);
   // An admin port lists only the first names.
-  const list_bytes = list ? Math.round(list.list_bytes * list.all / (list.listed || list.all)) : 0;
+  const list_bytes = list?.all ? Math.round(list.list_bytes * list.all / (list.listed || list.all)) : 0;
   const parts = [
     { size: stat.bytes, what: "Its data", beyond: "Servers refuse data above that limit." },
     { size: list_bytes, what: `The list of its ${plural(stat.children, "child", "children")}`, beyond: "Java clients cannot read a list above that limit." },

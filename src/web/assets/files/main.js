@@ -2,7 +2,9 @@
 
 import { ask, decide, el, field, notice, order, prose } from "./parts.js";
 import { changes } from "./changes.js";
+import { discard_editors, unsaved_paths } from "./editor.js";
 import { ensemble } from "./ensemble.js";
+import { decoded } from "./paths.js";
 import { sessions } from "./sessions.js";
 import { top } from "./top.js";
 import { tree } from "./tree.js";
@@ -10,13 +12,15 @@ import { tree } from "./tree.js";
 const VIEWS = { ensemble, top, tree, sessions, changes };
 const view = document.getElementById("view");
 const identity = document.getElementById("identity");
+/// All tabs read as the same user, and tell each other when that changes.
+const tabs = new BroadcastChannel("identity");
 let shown = { name: "", ended: new AbortController(), go: undefined };
 let about = {};
 
 /// Shows what the address names: `#/ensemble`, `#/tree/app/config`, `#/sessions/0x1000`.
 function show() {
   const [, name = "", rest = ""] = location.hash.match(/^#\/(\w+)(.*)$/) ?? [];
-  if (!VIEWS[name] || (name === "top" && !about.top) || (name === "changes" && !about.hosts)) return location.replace("#/ensemble");
+  if (!Object.hasOwn(VIEWS, name) || (name === "top" && !about.top) || (name === "changes" && !about.hosts)) return location.replace("#/ensemble");
   for (const link of document.querySelectorAll("nav a")) {
     if (link.hash.startsWith(`#/${name}`)) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
@@ -28,7 +32,7 @@ function show() {
     const ended = new AbortController();
     shown = { name, ended, go: VIEWS[name](view, about, ended.signal) };
   }
-  const place = rest.split("/").map(decodeURIComponent).join("/");
+  const place = decoded(rest);
   document.title = `${name === "tree" ? place : name} – ${about.cluster}`;
   shown.go?.(place);
 }
@@ -46,10 +50,34 @@ async function restart() {
   show();
 }
 
-identity.addEventListener("click", async () => {
-  if (about.user) {
+/// Empties the page at once. The reload that must follow drops all else that the scripts have read.
+function blank() {
+  shown.ended.abort();
+  discard_editors();
+  document.body.replaceChildren();
+}
+
+async function sign_out() {
+  blank();
+  try {
     await order("logout");
-    return restart();
+  } finally {
+    tabs.postMessage("signed out");
+    location.reload();
+  }
+}
+
+tabs.onmessage = ({ data }) => {
+  if (data === "authenticated") return restart();
+  blank();
+  location.reload();
+};
+
+identity.addEventListener("click", () => {
+  if (about.user) {
+    const unsaved = unsaved_paths().join(", ");
+    if (!unsaved) return sign_out();
+    return decide({ question: `Discard your changes to ${unsaved}?`, button: "Discard them and sign out", danger: true, act: sign_out });
   }
   decide({
     question: "Authenticate",
@@ -61,6 +89,7 @@ identity.addEventListener("click", async () => {
     button: "Authenticate",
     act: async (login) => {
       await order("login", login);
+      tabs.postMessage("authenticated");
       await restart();
       notice(`Znodes are read as ${login.user} now`);
     },

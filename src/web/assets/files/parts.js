@@ -27,9 +27,16 @@ export async function fetched(request) {
   const response = await request.catch(() => { throw new Error(ENDED); });
   if (response.ok) return response;
   const text = await response.text();
-  let why = text;
+  let why;
   try { why = JSON.parse(text).error; } catch { /* plain text */ }
-  throw Object.assign(new Error(why), { status: response.status });
+  // Only an answer in JSON is about what was asked for. Others refuse the browser.
+  throw why === undefined ? new Error(text.trim() || response.statusText) : Object.assign(new Error(why), { status: response.status });
+}
+
+/// For `catch`: makes an answer of the error that a path is invalid, protected or missing. After other errors nothing is known.
+export function refusal(error) {
+  if (![400, 403, 404].includes(error.status)) throw error;
+  return { refused: error.message, status: error.status };
 }
 
 const answer = async (request) => (await fetched(request)).json();
@@ -44,23 +51,6 @@ export const order = (what, body = {}) => answer(fetch(`/api/${what}`, {
   body: JSON.stringify(body),
 }));
 
-/// Calls `look` now and then, while the page is visible, until `signal` is aborted. Shows why it fails.
-export async function repeat(signal, every, look) {
-  const trouble = document.getElementById("trouble");
-  while (!signal.aborted) {
-    if (!document.hidden) {
-      const why = await look().then(() => "", (error) => error.message);
-      if (signal.aborted) return;
-      trouble.replaceChildren(...prose(why));
-      trouble.hidden = !why;
-    }
-    await new Promise((resolve) => {
-      const timer = setTimeout(resolve, every);
-      signal.addEventListener("abort", () => { clearTimeout(timer); resolve(); }, { once: true });
-    });
-  }
-}
-
 /// Says for some seconds what was done.
 export function notice(text) {
   const place = document.getElementById("notice");
@@ -70,7 +60,7 @@ export function notice(text) {
 }
 
 /// Gives the focus to the button with this text, after a place was drawn anew.
-export function focus_again(place, text) {
+function focus_again(place, text) {
   if (text) [...place.querySelectorAll("button:not(:disabled)")].find((button) => button.textContent === text)?.focus();
 }
 
@@ -118,6 +108,8 @@ export function decide({ question, text, fields = [], button, danger = false, ac
   };
   const opener = document.activeElement?.textContent;
   dialog.onclose = () => {
+    // Its fields may hold a password.
+    if (!dialog.open) dialog.replaceChildren();
     // What has opened the dialog may have been drawn anew.
     if (document.activeElement === document.body) focus_again(document.querySelector("main"), opener);
   };

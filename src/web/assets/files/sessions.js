@@ -1,6 +1,7 @@
 // Sessions, what they watch and which ephemerals they have.
 
-import { ask, cell, duration, el, focus_again, link, number, plural, repeat } from "./parts.js";
+import { Feed } from "./feed.js";
+import { ask, cell, duration, el, link, number, plural, prose } from "./parts.js";
 
 const EVERY = 5000;
 /// Rows that are shown at first, and added by each click.
@@ -31,68 +32,64 @@ function hint(refused, about) {
 }
 
 export function sessions(view, about, signal) {
-  let all;
   let open = "";
   let limit = PAGE;
   const find = el("input", { type: "search", placeholder: "Session, client, server or path", "aria-label": "Find sessions", oninput: () => search() });
   const place = el("div", {}, el("p.muted", {}, "Asking the servers …"));
   view.append(el("div.bar", {}, find), place);
 
-  function row(connection) {
+  /// `no_address` stands in the row of a session that owns ephemerals, and of which no server has listed a connection.
+  function row(connection, no_address) {
     const { session, address } = connection;
     const is_open = open === (session ?? address);
-    const toggle = () => { open = is_open ? "" : session ?? address; look(); };
+    const toggle = () => { open = is_open ? "" : session ?? address; feed.update(); };
     const name = session ? el("button.link", { "aria-expanded": `${is_open}`, onclick: toggle }, session) : "–";
     return [el("tr", {},
       el("th", { scope: "row" }, name),
-      cell("Client", address),
+      cell("Client", address || no_address),
       cell("TLS", connection.tls === null ? "–" : connection.tls ? "yes" : "no"),
-      cell("Server", connection.node),
-      cell("Watches", session ? number(connection.watches.count) : "–"),
+      cell("Server", connection.node || "–"),
+      cell("Watches", session && address ? number(connection.watches.count) : "–"),
       cell("Ephemerals", session ? number(connection.ephemerals.count) : "–"),
-      cell("Requests", number(connection.received)),
+      cell("Requests", address ? number(connection.received) : "–"),
       cell("Latency", connection.latency === null ? "–" : `${number(connection.latency)} ms`),
       cell("Connected", connection.since === null ? "–" : duration(Date.now() - connection.since))),
     is_open && details(connection)];
   }
 
-  function show() {
+  function show(all) {
     const heads = ["Session", "Client", "TLS", "Server", "Watches", "Ephemerals", "Requests", "Latency", "Connected"];
     const more = all.found - all.connections.length;
-    const focused = place.contains(document.activeElement) && document.activeElement.textContent;
+    const no_address = all.problems.length || all.refused.includes("cons") ? "unknown" : "not connected";
+    const counted = plural(all.all - all.unconnected, "connection") + (all.unconnected ? ` and ${plural(all.unconnected, "other session")} with ephemeral znodes` : "");
     place.replaceChildren(...[
-      ...all.problems.map((text) => el("p.problem", {}, text)),
+      ...all.problems.map((text) => el("p.near", {}, prose(text))),
       hint(all.refused, about),
-      el("p.muted", {}, all.found === all.all ? plural(all.all, "connection") : `${number(all.found)} of ${plural(all.all, "connection")}`),
+      el("p.muted", {}, all.found === all.all ? counted : `${number(all.found)} found in ${counted}`),
       all.found > 0 && el("table.sessions", {},
         el("thead", {}, el("tr", {}, heads.map((head) => el("th", { scope: "col" }, head)))),
-        el("tbody", {}, all.connections.flatMap(row).filter(Boolean))),
-      more > 0 && el("button", { onclick: () => { limit += PAGE; look(); } }, `Show more (${number(more)} remaining)`),
+        el("tbody", {}, all.connections.flatMap((connection) => row(connection, no_address)).filter(Boolean))),
+      more > 0 && el("button", { onclick: () => { limit += PAGE; feed.update(); } }, `Show more (${number(more)} remaining)`),
     ].filter(Boolean));
-    focus_again(place, focused);
   }
 
-  /// Asks for what is shown. A later question makes earlier answers void.
-  async function look() {
-    const turn = look.turn = (look.turn ?? 0) + 1;
-    const answer = await ask("sessions", { find: find.value.trim(), count: limit, open });
-    if (signal.aborted || turn !== look.turn) return;
-    all = answer;
-    show();
-  }
+  const feed = new Feed({
+    place, signal, every: EVERY,
+    read: () => ask("sessions", { find: find.value.trim(), count: limit, open }),
+    draw: show,
+    is_partial: (all) => all.problems.length > 0 || all.refused.length > 0,
+  });
 
   function search() {
     limit = PAGE;
     clearTimeout(search.timer);
-    search.timer = setTimeout(() => look().catch(() => {}), 100);
+    search.timer = setTimeout(() => feed.update(), 100);
   }
 
-  // Somebody may be reading with the keyboard or selecting text.
-  repeat(signal, EVERY, async () => (place.contains(document.activeElement) || !getSelection().isCollapsed ? undefined : look()));
   return (rest) => {
     open = rest.slice(1);
     if (find.value === open) return;
     find.value = open;
-    look().catch(() => {});
+    feed.update();
   };
 }

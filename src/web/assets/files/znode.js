@@ -1,8 +1,10 @@
 // One znode: its data as what they are, its ACL, and its history in numbers. Changes are made here.
 
-import { ask, bytes, decide, el, field, focus_again, link, notice, number, order, plural, prose, repeat, time } from "./parts.js";
+import { ask, bytes, decide, el, field, link, notice, number, order, plural, prose, refusal, time } from "./parts.js";
 import { open_editor, shows_editor } from "./editor.js";
+import { Feed } from "./feed.js";
 import { limits } from "./limits.js";
+import { parent_of } from "./paths.js";
 import { recover_advice } from "./recover.js";
 import { delete_all, download } from "./subtree.js";
 
@@ -12,11 +14,11 @@ const HEX_MAX = 16 << 10;
 /// Levels of JSON that are indented.
 const DEPTH_MAX = 100;
 const PERMISSIONS = [[4, "create"], [8, "delete"], [1, "read"], [2, "write"], [16, "admin"]];
-/// A znode's quota and limits are read again at most so often while it changes.
+/// A znode's quota and limits are read again so often.
 const LIMITS_EVERY = 30000;
 
 /// Puts JSON on lines of its own. The text of each value stays as it is: numbers may have more digits than JavaScript keeps.
-export function indent(json) {
+function indent(json) {
   const tokens = json.match(/"(?:[^"\\]|\\.)*"|[[\]{},:]|[^\s[\]{},:"]+/g);
   let [out, depth] = ["", 0];
   const line = () => `\n${"  ".repeat(depth)}`;
@@ -106,8 +108,6 @@ function facts(stat, more) {
   return [list(pairs), el("details", {}, el("summary", {}, "Versions and zxids"), list(numbers))];
 }
 
-const parent_of = (path) => path.slice(0, path.lastIndexOf("/")) || "/";
-
 function crumbs(path) {
   const names = path.split("/").filter(Boolean);
   const links = names.map((name, at) => {
@@ -121,10 +121,9 @@ function crumbs(path) {
 export function znode(pane, about, signal, changed) {
   let shown = new AbortController();
   let form;
-  /// What `limits` has told of the znode that is shown.
-  let extra;
+  let feed;
 
-  const edit = (found, text) => open_editor(pane, found, text, new Map(forms(new TextEncoder().encode(text))).get("JSON"));
+  const edit = (found, text) => open_editor(pane, found, text, new Map(forms(new TextEncoder().encode(text))).has("JSON"));
   pane.addEventListener("editorclosed", (event) => go(event.detail));
 
   function edit_acl({ path, acl, stat }) {
@@ -139,7 +138,7 @@ export function znode(pane, about, signal, changed) {
         if (warning) return warning;
         notice(`The ACL of ${path} is replaced`);
         go(path);
-        await changed(parent_of(path));
+        changed(parent_of(path));
       },
     });
   }
@@ -157,11 +156,12 @@ export function znode(pane, about, signal, changed) {
           : el("p.muted", {}, "Anyone may read and change the new znode. To restrict it to one user, authenticate first."),
       ],
       button: "Create it",
-      act: async ({ name, data, sequential, own }) => {
+      act: async ({ name, data, sequential, own }, force) => {
         const path = `${found.path === "/" ? "" : found.path}/${name}`;
-        const made = await order("create", { path, data: data.replaceAll("\r\n", "\n"), sequential: sequential === "on", own: own === "on" });
+        const made = await order("create", { path, data: data.replaceAll("\r\n", "\n"), sequential: sequential === "on", own: own === "on", force });
+        if (made.warning) return made.warning;
         notice(`${made.path} is created`);
-        await changed(found.path);
+        changed(found.path);
         location.hash = link(made.path);
       },
     });
@@ -170,7 +170,7 @@ export function znode(pane, about, signal, changed) {
   function remove({ path, stat }) {
     const deleted = async () => {
       notice(`${path} is deleted`);
-      await changed(parent_of(path), path);
+      changed(parent_of(path));
       location.hash = link(parent_of(path));
     };
     if (stat.children) return delete_all(path, deleted).catch((error) => notice(error.message));
@@ -205,14 +205,12 @@ export function znode(pane, about, signal, changed) {
     if (!data.length) return [title(), el("p.muted", {}, found.data === null ? "None (null)" : "Empty")];
     const all = forms(data);
     const [current, text] = all.find(([name]) => name === form) ?? all[0];
-    const choose = (name) => { form = name; draw(found); };
+    const choose = (name) => { form = name; feed.redraw(); };
     const choice = all.map(([name]) => el("button", { "aria-pressed": `${name === current}`, onclick: () => choose(name) }, name));
     return [title(el("div.choice", { role: "group", "aria-label": "Shown as" }, choice)), el("pre", { tabindex: 0 }, text)];
   }
 
-  function draw(found) {
-    if (shows_editor(pane, found.path)) return;
-    const focused = pane.contains(document.activeElement) && document.activeElement.textContent;
+  function draw(found, extra) {
     const data = Uint8Array.from(atob(found.data ?? ""), (letter) => letter.charCodeAt(0));
     pane.replaceChildren(...[
       el("a.back", { href: "#/tree" }, "‹ Tree"),
@@ -225,42 +223,54 @@ export function znode(pane, about, signal, changed) {
       el("h2", {}, "Details"),
       ...facts(found.stat, extra?.facts ?? []),
     ].filter(Boolean));
-    focus_again(pane, focused);
+  }
+
+  function draw_refusal(path, { refused, status }, was_ephemeral) {
+    const is_gone = status === 404;
+    pane.replaceChildren(el("a.back", { href: "#/tree" }, "‹ Tree"), crumbs(path), el("p.problem", {}, is_gone ? refused : prose(refused)));
+    if (is_gone && !was_ephemeral) pane.append(recover_advice(about, path));
   }
 
   function go(path) {
     shown.abort();
     shown = new AbortController();
-    const own = shown.signal;
     form = undefined;
-    extra = undefined;
-    let [last, limits_due] = [undefined, 0];
-    let [last_error, was_ephemeral] = [undefined, false];
-    if (!pane.hasChildNodes()) pane.append(el("p.muted", {}, "Reading …"));
-    repeat(own, EVERY, async () => {
+    /// The znode's last stat, and what `limits` has told of it.
+    let stat, extra;
+    let limits_due = 0;
+
+    async function read_limits(found) {
+      limits_due = Date.now() + LIMITS_EVERY;
       try {
-        const found = await ask("znode", { path });
-        const text = JSON.stringify(found);
-        if (own.aborted || text === last) return;
-        if (last && JSON.parse(last).stat.cversion !== found.stat.cversion) changed(path);
-        [last, last_error, was_ephemeral] = [text, undefined, Boolean(found.stat.owner)];
-        draw(found);
-        if (Date.now() < limits_due) return;
-        limits_due = Date.now() + LIMITS_EVERY;
-        limits(found).then((told) => {
-          if (own.aborted || !last) return;
-          extra = told;
-          draw(JSON.parse(last));
-        });
+        extra = await limits(found);
       } catch (error) {
-        // Drawing the same again would end a selection of the command.
-        if (own.aborted || shows_editor(pane, path) || error.message === last_error) return;
-        [last, last_error] = [undefined, error.message];
-        const is_gone = error.status === 404;
-        pane.replaceChildren(el("a.back", { href: "#/tree" }, "‹ Tree"), crumbs(path), el("p.problem", {}, is_gone ? error.message : prose(error.message)));
-        if (is_gone && !was_ephemeral) pane.append(recover_advice(about, path));
+        extra = { warnings: [`Its mode, quota and limits are unknown. ${error.message}`], is_partial: true };
+        limits_due = Date.now() + EVERY;
       }
+      own_feed.refresh();
+    }
+
+    async function read() {
+      const found = await ask("znode", { path }).catch(refusal);
+      if (found.refused) return { found };
+      if (stat && stat.cversion !== found.stat.cversion) changed(path);
+      stat = found.stat;
+      // This may wait for a server that hangs, and must not hold up the data.
+      if (Date.now() >= limits_due) read_limits(found);
+      return { found, extra };
+    }
+
+    if (!shows_editor(pane, path) && !pane.hasChildNodes()) pane.append(el("p.muted", {}, "Reading …"));
+    const own_feed = new Feed({
+      place: pane, signal: shown.signal, every: EVERY, read,
+      draw: ({ found, extra }) => {
+        if (shows_editor(pane, path)) return;
+        if (found.refused) draw_refusal(path, found, Boolean(stat?.owner));
+        else draw(found, extra);
+      },
+      is_partial: ({ extra }) => Boolean(extra?.is_partial),
     });
+    feed = own_feed;
   }
 
   signal.addEventListener("abort", () => shown.abort(), { once: true });

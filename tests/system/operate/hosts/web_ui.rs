@@ -5,7 +5,9 @@ use std::io::{BufRead as _, BufReader};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::operate::hosts::{HOSTS, json, shipped};
+use crate::rigs::browser::Browser;
 use crate::rigs::ssh_hosts::SshHosts;
+use crate::ui::truth::{BOB, edits, users};
 use harness::command::program;
 use harness::wait::until;
 
@@ -51,12 +53,44 @@ fn the_page_reaches_hosts_over_ssh_and_servers_that_demand_tls() {
     assert_eq!(get("changes")["changes"].as_array().unwrap().last().unwrap()["path"], "/seen");
 
     mistakes_are_undone(&world);
+    std::thread::scope(|scope| {
+        scope.spawn(|| a_user_edits_and_signs_out_in_chromium(&world)).join().unwrap()
+    });
     world.zkctl("destroy --data --confirm prod").expect(0);
     world.zkctl("deploy --yes").expect(0);
     until("the web UI reads the new ensemble", || get("children?path=/")["all"] == 1);
     until("the web UI asks the new agents", || {
         get("history?after=0").as_object().is_some_and(|all| all.len() == 3)
     });
+    page.kill().unwrap();
+    page.wait().unwrap();
+}
+
+/// Moves the calling thread into the operator's network.
+fn a_user_edits_and_signs_out_in_chromium(world: &SshHosts) {
+    world.zkctl(&format!("shell create /vault {{\"for\":\"bob\"}} {BOB}")).expect(0);
+    let words = [&program(), "ui", "--allow-changes", "--auth", "digest:bob:secret"];
+    let mut page = world.operator_command(&words).spawn().unwrap();
+    let mut address = String::new();
+    BufReader::new(page.stdout.take().unwrap()).read_line(&mut address).unwrap();
+    world.join_operators_network();
+    let browser = Browser::start();
+    browser.resize(1200, 900, false);
+    browser.open(&format!("{}#/tree/vault", address.trim()));
+
+    let typed = r#"{"for": "only-bob" }"#;
+    assert_eq!(edits::review(&browser, typed), typed);
+    browser.click("Replace the data");
+    browser.sees("/vault has version 1 now");
+    world.zkctl("shell --auth digest:bob:secret get /vault").expect(0).says(typed);
+
+    browser.click("Edit");
+    browser.click("bob – sign out");
+    users::is_refused_without(&browser, "only-bob");
+
+    // The client certificate is an identity too, but not the one that bob's applications have.
+    browser.run("location.hash = '#/tree/app'");
+    users::is_warned_of_a_lockout(&browser);
     page.kill().unwrap();
     page.wait().unwrap();
 }
