@@ -65,6 +65,11 @@ fn quoted(word: &str) -> String {
     }
 }
 
+/// Whether `without_secrets` has hidden a part of this line.
+pub(crate) fn has_hidden_part(line: &str) -> bool {
+    line.contains(HIDDEN)
+}
+
 /// `words` are the arguments from which `command` has made `matches`.
 pub(super) fn without_secrets(command: &Command, matches: &ArgMatches, words: &[String]) -> String {
     let secrets = secrets(command, matches);

@@ -1,7 +1,7 @@
 //! What commands share: the global flags, and running an operation of `ops` with progress, questions and Ctrl-C.
 
 pub(crate) mod client_flags;
-pub(super) mod command_line;
+pub(crate) mod command_line;
 pub(crate) mod complete;
 pub(crate) mod default_inventory;
 pub(crate) mod flags;
@@ -27,6 +27,7 @@ use crate::cli::output::{Screen, can_redraw, err, error_json, out, paint, plan, 
 pub(crate) use flags::Globals;
 use flags::{Colour, DryRun, Format};
 use zkctl_client::Tls;
+use zkctl_ops::base::advice::Advice;
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::features::{self, ClientPorts, Context, NOT_BEGUN, Outcome};
 use zkctl_ops::hosts::transport::SshClient;
@@ -168,7 +169,7 @@ impl Invocation {
 
     /// Runs an operation that has no plan. Returns the exit code.
     pub(crate) fn operate(&self, work: impl AsyncFnOnce(&Context, Screen) -> Result<u8, Failure>) -> u8 {
-        self.until_interrupted(None, async |context| work(context, self.screen).await)
+        self.until_interrupted(None, Advice::default, async |context| work(context, self.screen).await)
     }
 
     /// Runs an operation that changes an ensemble by a plan, and prints its outcome. Returns the exit code.
@@ -177,7 +178,21 @@ impl Invocation {
         dry: &DryRun,
         work: impl AsyncFnOnce(&Context) -> Result<Outcome, Failure>,
     ) -> u8 {
-        self.until_interrupted(Some(dry), async |context| Ok(self.print_outcome(&work(context).await?, dry)))
+        let again =
+            "`zkctl status` shows each server's state; run the same command again to complete the change";
+        self.change_with_advice(dry, || again.into(), work)
+    }
+
+    /// Like `change`. `resume` says how to go on if the operator quits within a step.
+    pub(crate) fn change_with_advice(
+        &self,
+        dry: &DryRun,
+        resume: impl FnOnce() -> Advice,
+        work: impl AsyncFnOnce(&Context) -> Result<Outcome, Failure>,
+    ) -> u8 {
+        self.until_interrupted(Some(dry), resume, async |context| {
+            Ok(self.print_outcome(&work(context).await?, dry))
+        })
     }
 
     /// The client ports of the inventory's nodes and their TLS settings, unless the operator has `given` these.
@@ -241,6 +256,7 @@ impl Invocation {
     fn until_interrupted(
         &self,
         dry: Option<&DryRun>,
+        resume: impl FnOnce() -> Advice,
         work: impl AsyncFnOnce(&Context) -> Result<u8, Failure>,
     ) -> u8 {
         let result = block_on(async {
@@ -249,8 +265,9 @@ impl Invocation {
                 // The first poll installs the signal handlers, which must precede any work.
                 biased;
                 () = interrupt(&context) => match dry {
-                    Some(_) if context.changes.load(Ordering::Relaxed) => Err(Failure::new(exit::INTERRUPTED, "interrupted")
-                        .next("`zkctl status` shows each server's state; run the same command again to complete the change")),
+                    Some(_) if context.changes.load(Ordering::Relaxed) => {
+                        Err(Failure::new(exit::INTERRUPTED, "interrupted").advise(resume()))
+                    }
                     Some(_) => Err(Failure::new(exit::INTERRUPTED, NOT_BEGUN)),
                     None => Ok(exit::INTERRUPTED),
                 },

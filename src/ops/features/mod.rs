@@ -31,6 +31,7 @@ pub(crate) use inspect::fan_out::{UPLOAD_TIMEOUT, glance, lag_of};
 pub use inspect::{Builds, Examination, examine, lint, render, render_monitoring, show_through};
 pub use lifecycle::control::{ControlOptions, control};
 pub use lifecycle::destroy::destroy;
+pub use lifecycle::rolling_exec::{RollingExecOptions, rolling_exec};
 pub use lifecycle::upgrade::{rollback, upgrade};
 pub use members::relocate::move_ensemble;
 pub use members::{MemberChange, NewMember, Ports, change_members};

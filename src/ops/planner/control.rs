@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use super::membership::{Act, Change};
-use super::model::{Effect, Set, bit, each};
+use super::model::{Effect, Model, Set, bit, each};
 use super::preparation::{Preparation, as_if_set_aside, note_on_setting_aside};
 use super::step::{Backup, Update};
 use super::{Action, Observation, Plan, Step, first_on_each_host};
@@ -153,8 +153,17 @@ pub(crate) fn prepare(wanted: &Control, views: &[NodeView]) -> Preparation {
 
 /// Plans `start`, `stop`, `restart`, `upgrade`, `rollback` or `lead`.
 pub(crate) fn control(wanted: &Control, views: &[NodeView]) -> Plan {
+    prepared(wanted, views, |views| of_own_nodes(wanted, views))
+}
+
+/// The steps of `prepare`, followed by the plan that `planner` makes for the facts after these steps.
+pub(super) fn prepared(
+    wanted: &Control,
+    views: &[NodeView],
+    planner: impl FnOnce(&[NodeView]) -> Plan,
+) -> Plan {
     let Preparation { steps, notes, views } = prepare(wanted, views);
-    let mut plan = of_own_nodes(wanted, &views);
+    let mut plan = planner(&views);
     if !plan.is_empty() {
         plan.steps.splice(0..0, steps);
         plan.notes.extend(notes);
@@ -187,6 +196,12 @@ fn of_own_nodes(wanted: &Control, views: &[NodeView]) -> Plan {
         // The model does not know that some servers have no database.
         plan.steps.iter_mut().for_each(|step| step.serves = false);
     }
+    add_upload(wanted, views, &mut plan);
+    plan
+}
+
+/// Begins the plan with an upload to the hosts that lack the agent, or the release that their nodes get.
+pub(super) fn add_upload(wanted: &Control, views: &[NodeView], plan: &mut Plan) {
     // A leadership transfer is requested from the current leader.
     let concerned = |view: &&NodeView| match wanted.verb {
         Verb::Lead => leads(view),
@@ -196,7 +211,6 @@ fn of_own_nodes(wanted: &Control, views: &[NodeView]) -> Plan {
     if !lacks.is_empty() && !plan.steps.is_empty() {
         plan.steps.insert(0, Step::new(Action::Upload, lacks));
     }
-    plan
 }
 
 fn start(seen: &Observation, views: &[NodeView], due: Set) -> Step {
@@ -207,7 +221,7 @@ fn start(seen: &Observation, views: &[NodeView], due: Set) -> Step {
     Step { serves, ..Step::new(Action::Start(Update::default()), seen.names(views, due)) }
 }
 
-/// Stops observers, then followers, then the leader. A partial stop needs `--force` if it loses the quorum.
+/// A partial stop needs `--force` if it loses the quorum.
 fn stop(wanted: &Control, seen: &Observation, views: &[NodeView], due: Set, plan: &mut Plan) {
     let names = seen.names(views, due);
     // A node whose host cannot be reached may well run, and so may one that the members know at another address.
@@ -236,19 +250,30 @@ fn stop(wanted: &Control, seen: &Observation, views: &[NodeView], due: Set, plan
             plan.verdict.refuse(exit::QUORUM, [finding]);
         }
     }
-    let mut left = due;
+    plan.steps.extend(stop_steps(seen, views, &mut model, due));
+}
+
+/// Stops observers, then followers, then the leader. Advances `model` to the state after these steps.
+pub(super) fn stop_steps(
+    seen: &Observation,
+    views: &[NodeView],
+    model: &mut Model,
+    mut left: Set,
+) -> Vec<Step> {
+    let mut steps = Vec::new();
     while left != 0 {
         let rank = |i: &usize| (model.leader() == Some(*i), model.voting() & bit(*i) != 0, *i);
         let Some(next) = each(left).min_by_key(rank) else { break };
         left &= !bit(next);
         let writes = model.stop(bit(next));
         let nodes = seen.names(views, bit(next));
-        plan.steps.push(Step { writes, ..Step::new(Action::Stop, nodes) });
+        steps.push(Step { writes, ..Step::new(Action::Stop, nodes) });
     }
+    steps
 }
 
 /// The message for a stop that leaves too few voters.
-fn writes_stop(names: &[String], up: u32, needed: Option<u32>) -> String {
+pub(super) fn writes_stop(names: &[String], up: u32, needed: Option<u32>) -> String {
     let left = if up == 1 { "1 voter is".to_owned() } else { format!("{up} voters are") };
     let why = match needed {
         Some(needed) => format!("and a majority is {needed}"),
@@ -258,7 +283,7 @@ fn writes_stop(names: &[String], up: u32, needed: Option<u32>) -> String {
 }
 
 /// What to append to a count of serving voters, if some nodes could not be asked.
-fn unasked(views: &[NodeView]) -> String {
+pub(super) fn unasked(views: &[NodeView]) -> String {
     let unknown = views.iter().filter(|view| view.facts.is_err());
     match unknown.map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(", ") {
         names if names.is_empty() => names,

@@ -24,6 +24,7 @@ pub mod protections;
 mod reconfig_obstacles;
 pub(crate) mod releases;
 pub mod render;
+pub(crate) mod rolling_exec;
 pub(crate) mod secret;
 pub(crate) mod secret_stage;
 pub(crate) mod secret_values;

@@ -13,6 +13,7 @@ use serde::{Serialize, Serializer};
 
 use super::model::Effect;
 use crate::hosts::facts::NodeView;
+use crate::hosts::transport::{Command, Output};
 use crate::inventory::Node;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::zxid::Epoch;
@@ -45,6 +46,11 @@ pub(crate) enum Action {
     /// Changes the members while the servers run.
     Reconfigure(Reconfig),
     Stop,
+    /// Runs the operator's command on the one host of the nodes, whose servers are stopped.
+    Exec {
+        command: Arc<HostCommand>,
+        host: String,
+    },
     /// Stops servers permanently, as they leave the ensemble.
     Retire,
     /// Permanently stops a node's server on the host that the node leaves. Holds the facts of that host, which the inventory
@@ -94,6 +100,17 @@ pub(crate) struct Reconfig {
     pub(crate) voters: Option<usize>,
     /// How `members` differs from the current list, for the title only.
     pub(crate) summary: String,
+}
+
+/// Gets the names of a host's nodes, and the output of the command there.
+pub(crate) type ShowOutput = Box<dyn Fn(&str, &Output) + Send + Sync>;
+
+/// The command of `exec --rolling`. It may hold a secret, so no title shows it.
+pub(crate) struct HostCommand {
+    pub(crate) line: Command,
+    /// Whether the step is complete only when the host has rebooted.
+    pub(crate) reboots: bool,
+    pub(crate) show_output: ShowOutput,
 }
 
 /// Writes the snapshot from which the ensemble starts in an epoch, and returns its path.
@@ -149,6 +166,7 @@ impl Action {
             Action::Lead => "lead",
             Action::Reconfigure(_) => "reconfigure",
             Action::Stop => "stop",
+            Action::Exec { .. } => "exec",
             Action::Retire => "retire",
             Action::RetireReplaced(_) => "retire-replaced",
             Action::Destroy => "destroy",
@@ -189,6 +207,7 @@ impl Action {
             | Action::Lead
             | Action::Reconfigure(_)
             | Action::Stop
+            | Action::Exec { .. }
             | Action::Retire
             | Action::Destroy
             | Action::DestroyData
@@ -294,6 +313,10 @@ impl Step {
                 format!("reconfigure the ensemble{to}: {}", reconfig.summary)
             }
             Action::Stop => format!("stop {nodes}{at_once}"),
+            Action::Exec { command, host } => {
+                let wait = if command.reboots { ", and wait until it has rebooted" } else { "" };
+                format!("run the command on {host}{wait}")
+            }
             Action::Retire => {
                 let whose = if self.nodes.len() > 1 { "their" } else { "its" };
                 format!("stop {nodes} permanently; {whose} data stays")

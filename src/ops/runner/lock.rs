@@ -8,7 +8,7 @@ use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
 use crate::base::git_ignore;
 use crate::base::operator::operator_here;
-use crate::hosts::transport::{HostLock, LockError};
+use crate::hosts::transport::{LockError, TakenLock};
 use crate::inventory::{Connection, Ensemble, Node};
 use crate::planner::Plan;
 use crate::runner::job::Job;
@@ -18,7 +18,7 @@ pub(super) async fn take(
     nodes: Vec<Node>,
     command: &str,
     plan: &Plan,
-) -> Result<Vec<Arc<HostLock>>, Failure> {
+) -> Result<Vec<Arc<TakenLock>>, Failure> {
     job.context.changes.store(true, Ordering::Relaxed);
     let holder =
         format!("{}, process {}, `zkctl {command}` since {}", operator_here(), std::process::id(), utc_now());

@@ -40,7 +40,7 @@ impl Work {
         let mut work = Work::default();
         for step in plan.steps.iter().filter(|step| step.nodes.contains(&view.node.name)) {
             match &step.action {
-                Action::Upload | Action::Lead | Action::Reconfigure(_) => {}
+                Action::Upload | Action::Lead | Action::Reconfigure(_) | Action::Exec { .. } => {}
                 Action::Stop => work.stops = true,
                 Action::Configure(_) => work.installs = true,
                 Action::Start(update) | Action::Restart(update) => {

@@ -198,7 +198,7 @@ fn reboot(network: &mut Network, hosts: &[usize], meanwhile: impl Fn(&mut Machin
     }
 }
 
-pub(super) fn switch_off(network: &mut Network, hosts: Hosts) {
+pub(super) fn switch_off(network: &mut Network, hosts: &[usize]) {
     hosts.iter().for_each(|host| network.host(*host).is_off = true);
     reboot(network, hosts, |_| {});
 }

@@ -8,6 +8,7 @@ use super::formats::encode_snapshot;
 use super::locks::Locks;
 use super::machine::{Machine, ServerProcess, State, unit_file};
 use super::network::Network;
+use super::reboots::{self, RebootStage};
 use super::transport::{Session, SimulatedSsh};
 use super::{agent, events};
 use crate::base::support::locked;
@@ -84,6 +85,11 @@ impl Hosts {
     pub(crate) fn has_twins(&self) -> bool {
         let mut known = BTreeSet::new();
         self.network().servers().any(|(_, server)| !known.insert(server.sid))
+    }
+
+    /// How often commands have rebooted each of the first `N` hosts.
+    pub(crate) fn reboots<const N: usize>(&self) -> [usize; N] {
+        std::array::from_fn(|at| self.network().machines[at].boots)
     }
 
     pub(crate) fn leader(&self) -> Option<Sid> {
@@ -198,6 +204,16 @@ impl Hosts {
             machine.servers.clear();
             machine.take_below(path);
         });
+    }
+
+    /// Lets the reboots that commands have begun run to their end.
+    pub(crate) fn finish_reboots(&self) {
+        let (mut network, mut locks) = (self.network(), self.locks());
+        for at in 0..network.machines.len() {
+            while ![RebootStage::None, RebootStage::Scheduled].contains(&network.machines[at].reboot) {
+                reboots::advance(&mut network, &mut locks, at);
+            }
+        }
     }
 
     pub(crate) fn reinstall(&self, host: &str) {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::reboots::RebootStage;
 use super::secret::Credentials;
 use crate::hosts::agent::earlier_wording::missing_user;
 use crate::hosts::agent::protocol::NodeSpec;
@@ -124,6 +125,9 @@ pub(super) struct Machine {
     /// Resolves to `ip` everywhere.
     pub(super) name: String,
     pub(super) is_off: bool,
+    /// How many reboots commands have caused.
+    pub(super) boots: usize,
+    pub(super) reboot: RebootStage,
     pub(super) blocks_ssh: bool,
     pub(super) is_full: bool,
     pub(super) lacks_systemd: bool,

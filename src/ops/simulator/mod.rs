@@ -6,7 +6,7 @@
 //! | `machine`, `network` | files, databases, servers and their elections |
 //! | `secret` | the passwords between servers, and those of sessions |
 //! | `agent`, `scripts`, `formats`, `transport` | what a host answers |
-//! | `faults`, `locks` | lost calls, and the locks of commands |
+//! | `faults`, `locks`, `reboots` | lost calls, the locks of commands, and the reboots that commands cause |
 //! | `hosts` | the same hosts for `features::tests` |
 //! | `checkout`, `edits`, `commands` | the operator's machine |
 //! | `events`, `moves`, `world`, `operator` | what happens in a story, and how advice is followed |
@@ -31,6 +31,7 @@ mod machine;
 mod moves;
 mod network;
 mod operator;
+mod reboots;
 mod rule_stories;
 mod rules;
 mod samples;

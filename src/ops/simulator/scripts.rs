@@ -10,6 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use super::formats::{decode, encode_log, encode_snapshot};
 use super::machine::{Machine, Txn};
 use super::network::Network;
+use super::reboots;
 use crate::hosts::agent::Owner;
 use crate::hosts::facts::start_files;
 use crate::hosts::transport::{Command, Input};
@@ -32,11 +33,14 @@ pub(super) enum Script {
     ReceivesFile,
 }
 
+pub(super) const BOOT: &str = include_str!("../hosts/facts/boot.sh");
+
 /// Each script by the end of its text.
 const SCRIPTS: &[(&str, Script)] = &[
     (include_str!("../hosts/facts/disks.sh"), Script::Reads(inspect)),
     (include_str!("../hosts/facts/network.sh"), Script::Reads(resolve_and_dial)),
     (include_str!("../identity/ports.sh"), Script::Reads(try_ports)),
+    (BOOT, Script::Reads(reboots::print_boot)),
     (include_str!("../hosts/facts/search.sh"), Script::Reads(search)),
     (include_str!("../hosts/facts/moved.sh"), Script::Changes(note_move)),
     (include_str!("../hosts/facts/index.sh"), Script::Changes(update_index)),
@@ -73,6 +77,10 @@ impl Script {
     pub(super) fn of(command: &Command) -> Script {
         let known = match &command.words[..] {
             [program, ..] if program == "date" => Some(Script::FindsNothing),
+            // These stand for what an operator gives to `exec --rolling`.
+            [program, ..] if program == "apt-get" => Some(Script::Changes(|_, _| Ok(()))),
+            [program, ..] if program == "systemctl" => Some(Script::Changes(reboots::request)),
+            [program, ..] if program == "shutdown" => Some(Script::Changes(reboots::schedule)),
             [_, _, text, ..] if *text == start_files::script() => Some(Script::Reads(changed_files)),
             [_, _, text, ..] => {
                 SCRIPTS.iter().find(|(end, _)| text.ends_with(end)).map(|(_, script)| *script)

@@ -12,7 +12,8 @@ use super::events::{self, Hosts};
 use super::faults::{Fault, Faults};
 use super::locks::{self, Locks};
 use super::network::Network;
-use super::scripts::Script;
+use super::reboots;
+use super::scripts::{BOOT, Script};
 use crate::base::support::locked;
 use crate::hosts::agent::protocol::{Answer, HostFacts, ProbeRequest, Request, Response};
 use crate::hosts::transport::{
@@ -68,6 +69,14 @@ impl Session {
         self.network.lock().unwrap()
     }
 
+    /// Advances the reboot of the host with this name, if a command has caused one.
+    pub(super) fn advance_reboot(&self, host: &str) {
+        let mut network = self.network();
+        if let Some(at) = network.machines.iter().position(|machine| machine.has_address(host)) {
+            reboots::advance(&mut network, &mut locked(&self.locks), at);
+        }
+    }
+
     /// Counts a change that is about to be made, and interrupts the command if it is time.
     async fn begin_change(&self) {
         *self.changes.lock().unwrap() += 1;
@@ -90,6 +99,7 @@ impl Transport for SimulatedSsh {
         target: &'a Target,
         _: Option<Duration>,
     ) -> Reply<'a, Result<Arc<dyn Host>, NoFacts>> {
+        self.0.advance_reboot(target.name());
         let at = self
             .0
             .network()
@@ -97,7 +107,10 @@ impl Transport for SimulatedSsh {
             .ok_or_else(|| NoFacts::Unreachable("no route to the host".to_owned()));
         let (session, name) = (Arc::clone(&self.0), target.name().to_owned());
         let earlier_disconnects = locked(&session.faults).disconnects;
-        let login = |at| Arc::new(Login { session, at, name, earlier_disconnects }) as Arc<dyn Host>;
+        let login = |at: usize| {
+            let earlier_boots = session.network().machines[at].boots;
+            Arc::new(Login { session, at, name, earlier_disconnects, earlier_boots }) as Arc<dyn Host>
+        };
         Box::pin(ready(at.map(login)))
     }
 
@@ -118,6 +131,7 @@ struct Login {
     /// The name by which the operator has reached the machine.
     name: String,
     earlier_disconnects: usize,
+    earlier_boots: usize,
 }
 
 const LOST: &str = "the connection was lost";
@@ -132,7 +146,8 @@ impl Login {
     fn network(&self) -> Result<MutexGuard<'_, Network>, String> {
         let network = self.session.network();
         let machine = &network.machines[self.at];
-        let is_closed = self.faults().disconnects != self.earlier_disconnects;
+        let is_closed =
+            self.faults().disconnects != self.earlier_disconnects || machine.boots != self.earlier_boots;
         if machine.is_off || machine.blocks_ssh || is_closed { Err(LOST.into()) } else { Ok(network) }
     }
 
@@ -239,6 +254,9 @@ impl Host for Login {
 
     fn run(&self, command: Command) -> Reply<'_, Result<Output, String>> {
         Box::pin(async move {
+            if command.words.iter().any(|word| word.ends_with(BOOT)) {
+                self.session.advance_reboot(&self.name);
+            }
             drop(self.responsive_network()?);
             let shell = self.faults().shell.clone();
             if let Some(output) = shell.and_then(|shell| shell(&self.name, &command)) {

@@ -43,3 +43,19 @@ fn an_interrupt_that_reaches_a_new_child_is_no_failure_of_the_host() {
         assert!(!done.expect(code).both().contains("signal") && project.path.join("once").exists());
     }
 }
+
+/// All nodes of a local ensemble have one host, so `--rolling` never runs a command on the operator's machine.
+#[test]
+fn a_rolling_command_is_refused_on_a_host_that_has_the_quorum() {
+    let project = Project::new("exec-rolling");
+    for flag in ["--reboot", "--dry-run"] {
+        Finished::of(&mut project.command(&format!("exec {flag} -- touch ran")), flag)
+            .expect(2)
+            .says("--rolling");
+    }
+    project.expect("deploy --yes", 0);
+    let refused =
+        Finished::of(&mut project.command("exec --rolling --yes zk1 -- touch ran"), "exec").expect(5);
+    refused.says("writes stop without zk1, zk2, zk3").says("To accept an outage");
+    assert!(!project.path.join("ran").exists());
+}

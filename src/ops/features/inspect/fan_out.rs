@@ -24,7 +24,7 @@ use zkctl_proto::wire::words::{self, Word};
 use zkctl_reports::sessions::{self, Connection};
 
 /// Timeout of an `exec` command.
-const EXEC_TIMEOUT: Duration = Duration::from_secs(3600);
+pub(crate) const EXEC_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Timeout of an agent request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How much longer than the others a first request may take: an agent may have to be copied to its host.

@@ -1,5 +1,7 @@
 //! `start`, `stop`, `restart` and `lead`: of all nodes, or of some.
 
+use std::sync::Arc;
+
 use crate::base::advice::{advice, zkctl};
 use crate::base::claim::Claim;
 use crate::base::failure::{Failure, exit};
@@ -32,6 +34,22 @@ pub async fn control(context: &Context, verb: Verb, options: &ControlOptions) ->
         Ok(Controlling { job: &job, wanted, skipped: Vec::new() })
     })
     .await
+}
+
+/// Starts the servers that a failed or interrupted run has left stopped. That run still holds the locks.
+pub(super) async fn start_again(job: &Job<'_>, executor: Executor, wanted: Control) -> Result<(), Failure> {
+    // These steps are not among the numbered ones of the run's plan.
+    let reporter = job.context.reporting_only(|event| !matches!(event, Event::Step { .. })).reporter;
+    let executor = Executor { interrupted: Arc::default(), reporter, ..executor };
+    let mut starting = Controlling { job, wanted, skipped: Vec::new() };
+    let views = executor.facts().await;
+    let plan = runner::plan(&starting, &views);
+    runner::left_over(&plan).map_or(Ok(()), Err)?;
+    plan.verdict.result()?;
+    for step in &plan.steps {
+        job.note_undo(step.title()).await;
+    }
+    runner::execute(&executor, &mut starting, &plan, views, plan.clone()).await.map(drop)
 }
 
 struct Controlling<'a> {

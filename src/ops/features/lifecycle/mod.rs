@@ -1,6 +1,7 @@
-//! The commands that change no configuration: `start`, `stop`, `restart`, `lead`, `upgrade`, `rollback` and `destroy`.
+//! The commands that change no configuration: `start`, `stop`, `restart`, `lead`, `exec --rolling`, `upgrade`, `rollback` and `destroy`.
 
 pub(crate) mod control;
 pub(crate) mod destroy;
 mod downgrade;
+pub(crate) mod rolling_exec;
 pub(crate) mod upgrade;

@@ -18,6 +18,7 @@ mod reconfig;
 mod recoveries;
 mod retired_keys;
 mod rollbacks;
+mod rolling_exec;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -200,6 +201,8 @@ enum Invocation {
     Destroy,
     Members(MemberChange),
     Control(Verb, &'static [&'static str]),
+    /// With `--rolling`.
+    Exec(RollingExecOptions),
     /// To the binary in this file, or to the running one.
     Upgrade(Option<PathBuf>),
     UpgradeNodes(Option<PathBuf>, &'static [&'static str]),
@@ -246,6 +249,10 @@ impl Invocation {
             Invocation::Members(change) => change_members(context, &request, change).await,
             Invocation::Control(verb, nodes) => {
                 control(context, *verb, &ControlOptions { nodes: owned(nodes), dry_run, force: false }).await
+            }
+            Invocation::Exec(options) => {
+                let options = RollingExecOptions { dry_run, ..options.clone() };
+                rolling_exec(context, &options, &Mutex::default(), |_, _| {}).await
             }
             Invocation::Upgrade(file) => upgrade(context, file.as_deref(), &[], dry_run).await,
             Invocation::UpgradeNodes(file, nodes) => {

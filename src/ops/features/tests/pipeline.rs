@@ -14,7 +14,7 @@ use crate::planner::{Action, Plan, Step};
 use crate::simulator::{Distortion, NodeFiles};
 
 /// The commands that change no server or file on a host by a plan.
-const OTHERS: &str = "init, import, render, check, status, top, audit, logs, log-level, tls, tls client, tls check, words, exec, \
+const OTHERS: &str = "init, import, render, check, status, top, audit, logs, log-level, tls, tls client, tls check, words, \
     backup, backup verify, data, data du, data find, data export, data import, data copy, data diff, shell, ui, serve, health, \
     lint, purge, snapshot, snapshot take, snapshot dump, snapshot summary, snapshot diff, txnlog, txnlog dump, txnlog verify, \
     txnlog repair, bench, schema, completions, man, ls, get, set, create, delete, watch, recover, shadow";
@@ -69,6 +69,7 @@ table! {
     start: "start", false, |w| after(w, "", Control(Verb::Stop, &["zk1"]), Control(Verb::Start, &[])), "zk1", STUCK, THREE;
     stop: "stop", true, |_| Control(Verb::Stop, &["zk1"]), "zk1", RUNS, "zk2/3 zk3/3";
     restart: "restart", false, |_| Control(Verb::Restart, &[]), "zk1", |facts| facts.process = None, THREE;
+    rolling_exec: "exec", true, |_| rolling_exec::exec("-- apt-get upgrade"), "zk1", STUCK, THREE;
     lead: "lead", false, |_| Control(Verb::Lead, &["zk1"]), "zk1", STALE, THREE;
     add_voter: "add", true, |_| add("zk4", 4, Role::Participant), "zk4", STUCK, FOUR;
     add_observer: "add-observer", true, |_| add("zk4", 4, Role::Observer), "zk4", STALE, "zk1/3 zk2/3 zk3/3 zk4o/3";
@@ -331,7 +332,7 @@ fn no_server_is_stopped_that_cannot_be_started(row: &Row) {
     world.hosts.lose_launchers();
     let (result, told) = (world.run(&verb), world.told());
     // The other commands install the binary of a server that they restart.
-    if matches!(verb, Control(Verb::Restart, _) | Restore | Migrate(_)) {
+    if matches!(verb, Control(Verb::Restart, _) | Exec(_) | Restore | Migrate(_)) {
         assert!(result.unwrap_err().what.contains("could not be started again"));
         assert_eq!(world.contents(), before);
     } else {

@@ -3,6 +3,7 @@
 //! A fact is known, or unknown with a reason. Nothing is concluded from an unknown fact.
 
 mod account;
+pub(crate) mod boot;
 mod client_ports;
 mod cluster_file;
 pub(crate) mod content_record;

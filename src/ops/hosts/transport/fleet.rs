@@ -73,6 +73,13 @@ impl NoFacts {
     }
 }
 
+/// A host's lock, and what it takes to lock that host again. Dropping it releases the lock.
+pub(crate) struct TakenLock {
+    dirs: Vec<String>,
+    who: String,
+    held: tokio::sync::Mutex<HostLock>,
+}
+
 /// The hosts of an ensemble. Each is connected when it is first needed.
 pub struct Fleet {
     pub(super) transport: Arc<dyn Transport>,
@@ -80,7 +87,7 @@ pub struct Fleet {
     hosts: Mutex<BTreeMap<Target, Connected>>,
     pub(super) agents: Agents,
     /// The locks that were taken, as long as the caller keeps them.
-    locks: Mutex<BTreeMap<Target, Weak<HostLock>>>,
+    locks: Mutex<BTreeMap<Target, Weak<TakenLock>>>,
 }
 
 impl Fleet {
@@ -123,6 +130,11 @@ impl Fleet {
         if matches!(hosts.get(target), Some(Ok(known)) if Arc::ptr_eq(known, ended)) {
             hosts.remove(target);
         }
+    }
+
+    /// Lets the next request try a host again that could not be connected.
+    pub(crate) fn forget_failure(&self, target: &Target) {
+        locked(&self.hosts).retain(|known, connected| known != target || connected.is_ok());
     }
 
     /// Asks every host about its nodes, all at once.
@@ -242,22 +254,40 @@ impl Fleet {
         ensemble: &Ensemble,
         nodes: &[Node],
         who: &str,
-    ) -> Result<Vec<Arc<HostLock>>, (String, LockError)> {
+    ) -> Result<Vec<Arc<TakenLock>>, (String, LockError)> {
         let mut locks = Vec::new();
         for (target, here) in by_host(ensemble, nodes) {
             let name = |at: usize| here.get(at).map(|n| n.name.clone()).unwrap_or_default();
-            let host = self.host(&target).await.map_err(|e| (name(0), LockError::Failed(e)))?;
-            let dirs: Vec<&str> = here.iter().map(|n| n.paths.dir.as_str()).collect();
-            let taken = tokio::time::timeout(LOCK_TIMEOUT, host.lock(&dirs, who)).await;
-            let taken = taken.unwrap_or_else(|_| {
-                Err((0, LockError::Failed(format!("nothing came back within {} s", LOCK_TIMEOUT.as_secs()))))
-            });
-            let lock = Arc::new(taken.map_err(|(at, error)| (name(at), error))?);
+            let dirs: Vec<String> = here.iter().map(|n| n.paths.dir.clone()).collect();
+            let held = self.lock_host(&target, &dirs, who).await.map_err(|(at, error)| (name(at), error))?;
+            let lock = Arc::new(TakenLock { dirs, who: who.to_owned(), held: held.into() });
             let mut known = locked(&self.locks);
             known.insert(target, Arc::downgrade(&lock));
             locks.push(lock);
         }
         Ok(locks)
+    }
+
+    /// Takes the lock again that a host has released by rebooting. The caller of `lock` holds the new one.
+    pub(crate) async fn lock_again(&self, target: &Target) -> Result<(), LockError> {
+        let Some(lock) = locked(&self.locks).get(target).and_then(Weak::upgrade) else { return Ok(()) };
+        let held = self.lock_host(target, &lock.dirs, &lock.who).await.map_err(|(_, error)| error)?;
+        *lock.held.lock().await = held;
+        Ok(())
+    }
+
+    async fn lock_host(
+        &self,
+        target: &Target,
+        dirs: &[String],
+        who: &str,
+    ) -> Result<HostLock, (usize, LockError)> {
+        let host = self.host(target).await.map_err(|e| (0, LockError::Failed(e)))?;
+        let dirs: Vec<&str> = dirs.iter().map(String::as_str).collect();
+        let taken = tokio::time::timeout(LOCK_TIMEOUT, host.lock(&dirs, who)).await;
+        taken.unwrap_or_else(|_| {
+            Err((0, LockError::Failed(format!("nothing came back within {} s", LOCK_TIMEOUT.as_secs()))))
+        })
     }
 
     /// The hosts that have released a lock which the caller still holds. Another operator may be working there.
@@ -266,7 +296,10 @@ impl Fleet {
         for (target, _) in by_host(ensemble, nodes) {
             let known = locked(&self.locks).get(&target).cloned();
             if let Some(lock) = known.and_then(|lock| lock.upgrade()) {
-                tasks.spawn(async move { (!lock.is_held().await).then(|| target.name().to_owned()) });
+                tasks.spawn(async move {
+                    let is_held = lock.held.lock().await.is_held().await;
+                    (!is_held).then(|| target.name().to_owned())
+                });
             }
         }
         let mut lost: Vec<String> = tasks.join_all().await.into_iter().flatten().collect();

@@ -37,7 +37,7 @@ pub(crate) use super::command::{Command, Input};
 pub(crate) use super::prelude::{decoded, host_address};
 pub use askpass::run_as_helper;
 pub use client::{SshClient, Terminal};
-pub(crate) use fleet::{FactsTimeout, NoFacts, by_host};
+pub(crate) use fleet::{FactsTimeout, NoFacts, TakenLock, by_host};
 pub use fleet::{Fleet, Found};
 #[cfg(test)]
 pub(crate) use lock::Hold;

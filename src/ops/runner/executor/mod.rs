@@ -3,6 +3,7 @@
 mod credentials;
 mod databases;
 mod files;
+mod host_command;
 mod members;
 mod owners;
 mod secret;
@@ -100,6 +101,7 @@ impl Executor {
             Action::Lead => self.transfer_leadership(&nodes, views).await,
             Action::Reconfigure(reconfig) => self.reconfigure(&reconfig.members, views).await,
             Action::Stop => self.stop_all(step, &nodes, views, STOP).await,
+            Action::Exec { command, .. } => self.run_command(command, &nodes).await,
             Action::Retire => self.stop_all(step, &nodes, views, RETIRE).await,
             Action::RetireReplaced(old) => self.retire_replaced(step, old, views).await,
             Action::Destroy => self.destroy_all(&nodes, Data::Keep).await,
