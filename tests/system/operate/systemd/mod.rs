@@ -3,6 +3,7 @@
 mod account;
 mod guide;
 mod installations;
+mod patching;
 mod unit_file;
 
 use crate::rigs::load::Operator;
