@@ -15,7 +15,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 /// The pages whose `console` blocks need three hosts. tests/system/operate/systemd/guide.rs runs them.
-const ON_HOSTS: [&str; 2] = ["docs/guide/deploy.md", "docs/guide/migrate.md"];
+const ON_HOSTS: [&str; 3] = ["docs/guide/deploy.md", "docs/guide/migrate.md", "docs/guide/patch.md"];
 /// The introduction and its translation, which deploy an ensemble of their own.
 const START: [&str; 2] = ["docs/guide/start.md", "docs/guide/start.zh.md"];
 /// The page whose reader has installed another binary.

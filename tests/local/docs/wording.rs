@@ -10,6 +10,7 @@ const TERMS: &[(&str, &str)] = &[
     ("connect string", "guide/connect"),
     ("rolling upgrade", "guide/upgrade"),
     ("downgrade", "guide/upgrade"),
+    ("rolling reboot", "guide/patch"),
     ("quorum loss", "guide/down"),
     ("quorum loss", "operating/disaster-recovery"),
     ("disaster recovery", "operating/disaster-recovery"),

@@ -14,14 +14,16 @@ use reader::{Page, Reader};
 #[test]
 #[ignore = "boots seven hosts, and restarts their servers many times: make gate-guide"]
 fn the_guide_is_true_from_page_to_page() {
-    let [start, connect, deploy, migrate, monitor, members, upgrade, backup, undo, down] = Page::all();
+    let [start, connect, deploy, migrate, monitor, members, upgrade, patch, ci, backup, undo, down] =
+        Page::all();
 
     let empty_hosts = SystemdHosts::boot(&HOSTS);
     let reader = Reader::new(&empty_hosts, "zk-demo");
     reader.follow(&start);
     reader.follow(&connect);
+    reader.follow(&ci);
     reader.run(start.quote("zkctl destroy -i inventories/local.yaml --data --confirm local"));
-    deploy_and_go_back(&empty_hosts, &deploy);
+    deploy_and_go_back(&empty_hosts, &deploy, &patch);
     drop(empty_hosts);
 
     let world = SystemdHosts::boot(&[HOSTS[0], HOSTS[1], HOSTS[2], SPARE]);
@@ -58,7 +60,7 @@ fn a_killed_apache_server_is_told_from_a_stopped_one(reader: &Reader<'_>, world:
     assert!(!said.contains(note), "{said}");
 }
 
-fn deploy_and_go_back(world: &SystemdHosts, page: &Page) {
+fn deploy_and_go_back(world: &SystemdHosts, page: &Page, patch: &Page) {
     for host in ALL {
         world.add_user(host, "deploy");
         world.on(host, "echo 'deploy ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/deploy");
@@ -71,6 +73,7 @@ fn deploy_and_go_back(world: &SystemdHosts, page: &Page) {
     reader.edit("prod", "\nnodes:", &format!("\n{cluster_id}\nnodes:"));
     reader.edit("prod", page.quote("maxClientCnxns: 60"), page.quote("maxClientCnxns: 200"));
     assert!(reader.run("zkctl deploy --yes").contains("+maxClientCnxns=200"));
+    reader.follow(patch);
     reader.run(page.quote("zkctl destroy -i inventories/prod.yaml --data --confirm prod"));
 }
 
