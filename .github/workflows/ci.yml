@@ -21,7 +21,7 @@ jobs:
       # The tests make network namespaces and loop devices, and boot hosts with systemd-nspawn.
       options: --privileged --init --cgroupns=host --volume /dev:/dev
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/setup
       - run: rustup component add clippy rustfmt
       - run: .ci/run

@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 15
     container: rust:1-bookworm
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/setup
       - run: .ci/deny advisories
 
@@ -24,7 +24,7 @@ jobs:
     outputs:
       names: ${{ steps.list.outputs.names }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - id: list
         shell: bash
         run: |
@@ -47,7 +47,7 @@ jobs:
     env:
       PART: ${{ matrix.part }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The runner compares this commit's version with the last release's.
           fetch-depth: 0
@@ -58,7 +58,7 @@ jobs:
         run: rustup toolchain install nightly --profile minimal && cargo install --locked cargo-fuzz
       - run: tests/soak/run soak "$PART"
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.part }}
           path: |

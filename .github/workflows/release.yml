@@ -18,7 +18,7 @@ jobs:
       image: rust:1-bookworm
       options: --privileged --init --cgroupns=host --volume /dev:/dev
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/setup
       - run: rustup component add clippy rustfmt
       - run: make check
@@ -32,7 +32,7 @@ jobs:
       image: rust:1-bookworm
       options: --privileged --init --cgroupns=host --volume /dev:/dev
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/setup
       - run: tests/install-deps soak
       - run: make dist
@@ -41,7 +41,7 @@ jobs:
           ZKCTL_PACKAGES=$PWD/target/dist cargo test --locked --test system -- --ignored
           the_package_works_on_an_old_debian each_architecture_has_a_deb
       - run: packaging/assemble "$GITHUB_REF_NAME" "ghcr.io/$GITHUB_REPOSITORY" target/dist target/publish
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: target/publish
@@ -59,12 +59,12 @@ jobs:
     env:
       GH_TOKEN: ${{ github.token }}
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with:
           name: release
           path: target/publish
-      - uses: actions/attest-build-provenance@v2
+      - uses: actions/attest-build-provenance@v4
         with:
           subject-checksums: target/publish/subjects
       - name: Log in to the registry

@@ -3,7 +3,7 @@ description: Installs micromamba, the Rust of packaging/rust-version and the oth
 runs:
   using: composite
   steps:
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         micromamba-binary-path: /usr/local/bin/micromamba
         init-shell: none
