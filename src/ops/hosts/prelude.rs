@@ -36,4 +36,14 @@ mod tests {
         assert!(replace("4").is_ok());
         assert_eq!(fs::read(&file).unwrap(), b"new\n");
     }
+
+    #[test]
+    fn the_sync_of_uutils_flushes_only_the_file_system_of_its_argument() {
+        const SCRIPT: &str = r#"version=$1; sync() { [ "$1" = --version ] && echo "$version" || echo "$@"; }; make_durable /a"#;
+        for (version, arguments) in
+            [("sync (GNU coreutils) 9.1", "/a\n"), ("sync (uutils coreutils) 0.8.0", "-f /a\n")]
+        {
+            assert_eq!(run_here(&Command::host_script(SCRIPT, [version])).into_text().unwrap(), arguments);
+        }
+    }
 }

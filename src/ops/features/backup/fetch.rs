@@ -217,6 +217,16 @@ mod tests {
     }
 
     #[test]
+    fn a_host_lists_the_size_of_a_log_without_wc() {
+        let dir = crate::base::scratch::dir("list");
+        fs::create_dir(dir.join("version-2")).unwrap();
+        fs::write(dir.join("version-2/log.1"), [0; 100]).unwrap();
+        let list = Command::host_scripts(&["wc() { :; }\n", LIST], [dir.to_str().unwrap(); 2]);
+        let listing = Listing::read(&crate::hosts::transport::run_here(&list).into_text().unwrap());
+        assert_eq!(Vec::from_iter(listing.files.iter().map(|file| file.bytes)), [100]);
+    }
+
+    #[test]
     fn the_head_of_a_log_tells_when_it_begins() {
         let log = include_bytes!("../../../../tests/fixtures/golden/log.200000001");
         let mut times = Vec::new();

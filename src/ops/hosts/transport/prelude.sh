@@ -15,6 +15,8 @@ print_file() { [ -f "$2" ] && echo "$1 $(encode <"$2")"; }
 free_kb() { df -Pk "$1" | awk 'NR == 2 { print $4 }'; }
 # BusyBox's chown has no --reference.
 owner_of() { stat -L -c %u:%g "$1"; }
+# The `wc` of uutils and of BusyBox reads the whole file. The `stat` of macOS has no -c.
+size_of() { stat -L -c %s "$1" 2>/dev/null || wc -c <"$1"; }
 print_addresses() {
   awk '/32 host LOCAL/ { print "address " last } { last = $2 }' /proc/net/fib_trie
   awk '{ print "address6 " $1 }' /proc/net/if_inet6 2>/dev/null
@@ -72,8 +74,12 @@ may() {
   case $answer in *yes) return 0 ;; *no) return 1 ;; *) test "$2" "$3" ;; esac
 }
 
-# Syncs files and directories, or everything where `sync` cannot do that.
-make_durable() { sync "$@" 2>/dev/null || sync; }
+# Syncs files and directories, or everything where `sync` cannot do that. Without -f, the `sync` of uutils ignores its arguments and
+# flushes every file system.
+make_durable() {
+  case $(sync --version 2>/dev/null) in *uutils*) set -- -f "$@" ;; esac
+  sync "$@" 2>/dev/null || sync
+}
 # Gives the entry $2 of directory $1 the name $3. With -T, mv does not move it into a directory to which a link of that name leads.
 rename_in() (
   enter "$1" || exit
@@ -104,7 +110,7 @@ replace_file() (
   trap 'rm -f "$name"; cd -P .. && rmdir "$name.part"' EXIT
   if [ -n "$3" ]; then touch "$name" && chmod "$3" "$name"; else cp -p "$1" "$name"; fi || exit
   dd of="$name" conv=fsync || exit
-  [ "$(wc -c <"$name")" -eq "$2" ] || { echo "the new content of $1 is incomplete" >&2; exit 65; }
+  [ "$(size_of "./$name")" -eq "$2" ] || { echo "the new content of $1 is incomplete" >&2; exit 65; }
   [ -z "${4:-}" ] || chown "$4" "$name" 2>/dev/null || true
   mv -f "$name" ../ && make_durable ..
 )

@@ -5,6 +5,6 @@ for name in acceptedEpoch currentEpoch; do
   echo "$name $(cat "$1/version-2/$name" 2>/dev/null)"
 done
 for file in "$1"/version-2/snapshot.* "$2"/version-2/log.*; do
-  end=$(tail -c 13 "$file" 2>/dev/null | base64) && echo "file $(wc -c <"$file") $end $file"
+  end=$(tail -c 13 "$file" 2>/dev/null | base64) && echo "file $(size_of "$file") $end $file"
 done
 exit 0
