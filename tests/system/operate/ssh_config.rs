@@ -100,3 +100,29 @@ fn ssh_has_the_same_settings_with_and_without_zkctl() {
         assert_eq!(&plain ^ &wrapped, BTreeSet::new(), "{files:?}");
     }
 }
+
+/// Stands in for OpenSSH 10.6, which refuses a backslash on its command line. It prints the settings of the master connection, and
+/// those that the jump host gets from the same configuration.
+const SSH_10_6: &str = r#"#!/bin/sh
+case $* in *\\*) echo 'remote username contains invalid characters' >&2; exit 255 ;; esac
+case " $* " in *' -M '*) /usr/bin/ssh -G "$@" >host; /usr/bin/ssh -G "$1" "$2" bastion.invalid >jump; exit 255 ;; esac
+exec /usr/bin/ssh "$@"
+"#;
+
+#[test]
+fn the_users_of_a_windows_domain_reach_ssh_in_its_configuration() {
+    require_root_and(&["ssh", "unshare"]);
+    let project = Project::empty("ssh-users");
+    let ssh = r"{ user: 'CORP\anna', jump: 'CORP\bob@bastion.invalid', config: given }";
+    project.write(
+        "c.yaml",
+        &format!("cluster: c\nssh: {ssh}\nnodes: [{{ name: a, id: 1, host: zk.invalid }}]\n"),
+    );
+    project.write("given", "User wrong\nPort 2222\n");
+    project.write("bin/ssh", SSH_10_6);
+    let script = r#"chmod +x bin/ssh; PATH=$PWD/bin:$PATH "$0" exec -i c.yaml -- true; grep -E '^(user|port) ' host jump"#;
+    let mut command = Command::new("unshare");
+    command.args(["--net", "sh", "-c", script]).arg(harness::paths::zkctl()).current_dir(&project.path);
+    let done = Finished::of(&mut command, script).expect(0);
+    assert_eq!(done.stdout, "host:user CORP\\anna\nhost:port 2222\njump:user CORP\\bob\njump:port 2222\n");
+}

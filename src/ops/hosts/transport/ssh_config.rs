@@ -58,7 +58,7 @@ impl<'a> Settings<'a> {
     /// Asks ssh what the user's configuration says about the host and its jump hosts.
     pub(super) async fn of(client: &SshClient, host: &str, ssh: &'a Ssh) -> Result<Settings<'a>, String> {
         let dir = private_dir()?;
-        let config = write(dir.path(), &includes(ssh, dir.path())?)?;
+        let config = write(dir.path(), &(user_stanzas(host, ssh) + &includes(ssh, dir.path())?))?;
         let arguments = destination(host, ssh);
         let probe = async || {
             let arguments = ["-o", "StrictHostKeyChecking=accept-new", "host"].map(OsString::from);
@@ -72,6 +72,7 @@ impl<'a> Settings<'a> {
         for jump in &ssh.jump {
             let (user, name, port) = parts(jump);
             let mut arguments: Vec<OsString> = Vec::new();
+            let user = user.filter(|user| fits_command_line(user));
             arguments.extend(user.into_iter().flat_map(|user| ["-l".into(), user.into()]));
             arguments.extend(port.into_iter().flat_map(|port| ["-p".into(), port.into()]));
             arguments.extend(["--".into(), name.into()]);
@@ -122,7 +123,7 @@ impl<'a> Settings<'a> {
 
     /// What goes before the user's files. For each option, ssh takes the first value.
     fn stanzas(&self, known_hosts: Option<&str>) -> String {
-        let mut out = String::new();
+        let mut out = user_stanzas(&self.host.name, self.ssh);
         // Writing to a String cannot fail.
         for jump in &self.jumps {
             let _ = writeln!(out, "Host \"{}\"\n  StrictHostKeyChecking {}", jump.name, self.checking(jump));
@@ -206,10 +207,38 @@ async fn dump(config: &Path, arguments: &[OsString]) -> Result<Output, String> {
 
 /// The arguments that say where to log in, and as whom.
 fn destination(host: &str, ssh: &Ssh) -> Vec<OsString> {
-    let jumps = Some(ssh.jump.join(",")).filter(|jumps| !jumps.is_empty());
-    let options = [("-l", ssh.user.clone()), ("-p", ssh.port.map(|port| port.to_string())), ("-J", jumps)];
+    let jumps: Vec<&str> = ssh.jump.iter().map(|jump| for_command_line(jump)).collect();
+    let jumps = Some(jumps.join(",")).filter(|jumps| !jumps.is_empty());
+    let user = ssh.user.clone().filter(|user| fits_command_line(user));
+    let options = [("-l", user), ("-p", ssh.port.map(|port| port.to_string())), ("-J", jumps)];
     let given = options.into_iter().filter_map(|(flag, value)| Some([flag.into(), value?.into()]));
     given.flatten().chain(["--".into(), host.into()]).collect()
+}
+
+/// OpenSSH 10.6 refuses a user such as `CORP\anna` on its command line, and accepts it in its configuration. Other users stay on the
+/// command line, where ssh does not expand a `%`.
+fn fits_command_line(user: &str) -> bool {
+    !user.contains(['\\', '$'])
+}
+
+/// A jump host, without its user if `user_stanzas` has that user.
+fn for_command_line(jump: &str) -> &str {
+    match jump.rsplit_once('@') {
+        Some((user, place)) if !fits_command_line(user) => place,
+        _ => jump,
+    }
+}
+
+/// The configuration for the users of the host and its jump hosts that do not fit the command line.
+fn user_stanzas(host: &str, ssh: &Ssh) -> String {
+    let jumps = ssh.jump.iter().map(|jump| parts(jump)).map(|(user, name, _)| (user, name));
+    let mut out = String::new();
+    for (user, name) in std::iter::once((ssh.user.as_deref(), host)).chain(jumps) {
+        if let Some(user) = user.filter(|user| !fits_command_line(user)) {
+            out += &format!("Host \"{name}\"\n  User \"{user}\"\nHost *\n");
+        }
+    }
+    out
 }
 
 /// User, host and port of `[USER@]HOST[:PORT]`.
