@@ -140,7 +140,7 @@ impl Reporter for QuitAt {
 /// As by a second Ctrl-C.
 #[test]
 fn a_run_that_is_quit_within_any_step_says_how_to_go_on() {
-    for event in sample(0.., 4) {
+    for event in sample(0.., 7) {
         let world = World::running("exec-quit", "zk1 zk2 zk3");
         world.record_commands();
         let reporter = Arc::new(QuitAt { event, seen: AtomicUsize::new(0), quit: Notify::new() });
@@ -168,7 +168,7 @@ fn a_run_that_is_quit_within_any_step_says_how_to_go_on() {
 fn the_advice_completes_a_run_after_any_fault() {
     for (kind, fault) in [Fault::Before, Fault::After, Fault::Cut, Fault::Gone].into_iter().enumerate() {
         let first = if std::env::var_os("FAULT_STRIDE").is_some() { 0 } else { kind };
-        for call in sample(first.., 5) {
+        for call in sample(first.., 11) {
             let world = World::with_units("exec-faults");
             world.record_commands();
             world.hosts.fail_at(call, fault);
