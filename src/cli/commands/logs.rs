@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use super::data::session;
 use super::prelude::*;
 use crate::cli::invocation::time;
+use zkctl_ops::hosts::agent::protocol::LogSearch;
 
 /// Show the logs of all nodes, merged by time
 #[derive(Parser)]
@@ -21,7 +22,7 @@ Examples
   zkctl logs --session 0x100004a2b3c0001
 
 The logs include systemd's messages about a node's unit. Times are printed in
-UTC.")]
+UTC. With --since or --session, each host also searches its rotated log files.")]
 pub(super) struct Logs {
     #[command(flatten)]
     nodes: Nodes,
@@ -101,8 +102,9 @@ impl Run for Logs {
             } else {
                 LINES
             });
-            let how = (lines, since.as_deref(), self.follow);
             let (session, mut is_found) = (self.session.map(|id| format!("{id:#x}")), false);
+            let search = LogSearch { since, text: session.clone() };
+            let how = (lines, &search, self.follow);
             let mut filter = Filter { level: self.level, session: session.clone(), last: BTreeMap::new() };
             let mut passes = |node: &str, line: &str| filter.passes(node, line);
             let is_filtered = self.level.is_some() || session.is_some();

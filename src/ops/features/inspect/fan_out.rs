@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::base::stragglers::{Requests, STRAGGLER_TIMEOUT, SUSPECT_TIMEOUT};
-use crate::hosts::agent::protocol::{LogPart, LogPlace, NodeSpec, Request, Response};
+use crate::hosts::agent::protocol::{LogPart, LogPlace, LogSearch, NodeSpec, Request, Response};
 use crate::hosts::agent::{time_for, time_of};
 use crate::hosts::facts::{NodeView, STATUS_TIMEOUT};
 use crate::hosts::transport::{Command, FactsTimeout, Fleet, Output, by_host};
@@ -27,6 +27,8 @@ use zkctl_reports::sessions::{self, Connection};
 pub(crate) const EXEC_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Timeout of an agent request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout of a search through all log files of a node.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(120);
 /// How much longer than the others a first request may take: an agent may have to be copied to its host.
 pub(crate) const UPLOAD_TIMEOUT: Duration = Duration::from_secs(600);
 /// After this long, the operator is told which servers have not answered yet.
@@ -253,17 +255,19 @@ pub struct LogLine {
 /// Decides whether a line is shown, given the node's name and the line. It sees each node's lines in their order.
 pub type LogFilter<'a> = &'a mut (dyn FnMut(&str, &str) -> bool + Send);
 
-/// Shows the nodes' logs merged by time: the last `lines` of each, none before `since`. With `follow` it continues until
-/// interrupted.
-/// With a `filter`, `lines` counts only the lines that pass it.
+/// Shows the nodes' logs merged by time: the last `lines` of each. With `follow` it continues until interrupted.
+///
+/// The hosts apply `search` to all files of a log, unless it is empty. The agents of earlier releases ignore it, so the `filter` must
+/// also select by its text. With a `filter`, `lines` counts only the lines that pass it.
 pub async fn logs(
     context: &Context,
     names: &[String],
-    (lines, since, follow): (usize, Option<&str>, bool),
+    (lines, search, follow): (usize, &LogSearch, bool),
     mut filter: Option<LogFilter<'_>>,
     mut show: impl FnMut(&LogLine),
 ) -> Result<Vec<NodeReply<()>>, Failure> {
-    // The agents of earlier releases cannot filter.
+    let since = search.since.as_deref();
+    let search = Some(search).filter(|search| **search != LogSearch::default());
     let asked = if filter.is_some() { usize::MAX } else { lines };
     let (job, nodes) = Job::open(context, names)?;
     glance(&job.fleet, &job.ensemble).await;
@@ -273,14 +277,21 @@ pub async fn logs(
     let failed = loop {
         let mut parts = {
             let place = |name: &str| nodes.iter().position(|node| node.name == name).and_then(|i| places[i]);
-            let request = |node: NodeSpec| Request::ReadLog { from: place(&node.name), node, lines: asked };
+            let request = |node: NodeSpec| Request::ReadLog {
+                from: place(&node.name),
+                node,
+                lines: asked,
+                search: search.cloned(),
+            };
             let answer = |response| match response {
                 Response::LogPart(part) => Some(part),
                 _ => None,
             };
             for (at, node) in nodes.iter().enumerate() {
                 let lag = if is_missed[at] { SUSPECT_TIMEOUT } else { lag };
-                requests.send(at, lag, ask(&job, node, &request, answer, REQUEST_TIMEOUT));
+                let within =
+                    if search.is_some() && places[at].is_none() { SEARCH_TIMEOUT } else { REQUEST_TIMEOUT };
+                requests.send(at, lag, ask(&job, node, &request, answer, within));
             }
             replies(&nodes, &mut requests).await
         };
@@ -302,10 +313,9 @@ pub async fn logs(
             let was_missed = std::mem::replace(&mut is_missed[i], said.result.is_err());
             match said.result {
                 Ok(part) => {
-                    places[i] = Some(part.place);
-                    if part.cut {
-                        let text = format!("{}: only the newest 4 MB of its log are shown", said.node);
-                        context.warning(text);
+                    let is_first = places[i].replace(part.place).is_none();
+                    for omission in omissions(&part, is_first && search.is_some()) {
+                        context.warning(format!("{}: {omission}", said.node));
                     }
                 }
                 Err(why) if follow && !was_missed => {
@@ -321,6 +331,17 @@ pub async fn logs(
     };
     job.fleet.close().await;
     Ok(failed)
+}
+
+/// What a part lacks of the lines that were asked for.
+fn omissions(part: &LogPart, is_search: bool) -> Vec<String> {
+    if is_search && part.skipped_files.is_none() {
+        let what = "its host has the agent of an earlier release, which searches only the newest 4 MB of the current log file";
+        return vec![what.to_owned()];
+    }
+    let skipped =
+        part.skipped_files.iter().flatten().map(|file| format!("a rotated log was not searched: {file}"));
+    skipped.chain(part.cut.then(|| "only the newest 4 MB of its log are shown".to_owned())).collect()
 }
 
 /// Sorts lines by timestamp. A line without one stays behind its predecessor.
@@ -348,6 +369,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn an_earlier_agent_that_has_ignored_a_search_is_named() {
+        let part =
+            serde_json::from_str(r#"{"lines":[],"place":{"inode":1,"offset":0},"cut":false}"#).unwrap();
+        assert!(omissions(&part, true)[0].contains("agent of an earlier release"));
+        assert_eq!(omissions(&part, false), [""; 0]);
+    }
+
+    #[test]
     fn logs_are_merged_by_time() {
         let part = |node: &str, lines: &[&str]| NodeReply {
             node: node.into(),
@@ -355,6 +384,7 @@ mod tests {
                 lines: lines.iter().map(|line| (*line).to_owned()).collect(),
                 place: LogPlace { inode: 1, offset: 0 },
                 cut: false,
+                skipped_files: None,
             }),
         };
         let parts = [

@@ -192,7 +192,8 @@ fn following_logs_says_once_which_are_missing() {
     let world = World::running("follow", "zk1 zk2 zk3");
     world.hosts.cut("10.0.0.3");
     let context = world.context();
-    let follow = logs(&context, &[], (1, None, true), None, |_| {});
+    let search = crate::hosts::agent::protocol::LogSearch::default();
+    let follow = logs(&context, &[], (1, &search, true), None, |_| {});
     let minute = std::time::Duration::from_secs(60);
     assert!(world.block_on(async { tokio::time::timeout(minute, follow).await }).is_err());
     let told = world.told();

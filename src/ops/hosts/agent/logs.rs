@@ -1,5 +1,7 @@
 //! Reads a node's log for `zkctl logs`: its last lines, then what is appended.
 
+mod search;
+
 use std::fs;
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::os::unix::fs::MetadataExt as _;
@@ -9,7 +11,8 @@ use std::process::Command;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
-use super::protocol::{LogPart, LogPlace, NodeSpec};
+use self::search::Matches;
+use super::protocol::{LogPart, LogPlace, LogSearch, NodeSpec};
 use super::{apache, process, state};
 use crate::base::pinned;
 use crate::engine::is_side_log;
@@ -19,8 +22,14 @@ const BYTES_MAX: u64 = 4 << 20;
 /// Most journal lines in one response.
 const UNIT_LINES: usize = 10_000;
 
-/// The log after position `from`. Without one, its last `lines` merged with systemd's messages about the unit.
-pub(super) fn read(node: &NodeSpec, from: Option<LogPlace>, lines: usize) -> Result<LogPart, String> {
+/// The log after position `from`. Without one, its last `lines` merged with systemd's messages about the unit. With a
+/// `search`, these are the last lines that it finds.
+pub(super) fn read(
+    node: &NodeSpec,
+    from: Option<LogPlace>,
+    lines: usize,
+    search: Option<&LogSearch>,
+) -> Result<LogPart, String> {
     let logs = Path::new(&node.logs);
     let own = node.engine.profile().driver.log_file(logs);
     let path = match own.or_else(|| node.is_foreign().then(|| open_log(node)).flatten()) {
@@ -40,12 +49,19 @@ pub(super) fn read(node: &NodeSpec, from: Option<LogPlace>, lines: usize) -> Res
     };
     file.seek(SeekFrom::Start(start)).map_err(failed)?;
     let mut bytes = Vec::new();
-    file.take(BYTES_MAX).read_to_end(&mut bytes).map_err(failed)?;
+    (&file).take(BYTES_MAX).read_to_end(&mut bytes).map_err(failed)?;
     // The last line may be incomplete.
     let whole = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
-    let text = String::from_utf8_lossy(&bytes[..whole]);
-    let mut found: Vec<String> = text.lines().map(in_utc).collect();
-    let cut = from.is_none() && start > 0 && found.len() < lines;
+    let place = LogPlace { inode: meta.ino(), offset: start + whole as u64 };
+    let (mut found, lacks_older, skipped_files) = if let Some(search) = search.filter(|_| from.is_none()) {
+        file.rewind().map_err(failed)?;
+        let matches = Matches::find(search, &path, place.inode, file.take(place.offset)).map_err(failed)?;
+        (Vec::from(matches.lines), matches.is_cut, Some(matches.skipped_files))
+    } else {
+        let text = String::from_utf8_lossy(&bytes[..whole]);
+        (text.lines().map(in_utc).collect(), start > 0, None)
+    };
+    let cut = from.is_none() && lacks_older && found.len() < lines;
     if from.is_none() {
         found.drain(..found.len().saturating_sub(lines));
         let said = journal_lines(node, lines);
@@ -54,7 +70,7 @@ pub(super) fn read(node: &NodeSpec, from: Option<LogPlace>, lines: usize) -> Res
             found = by_time(found);
         }
     }
-    Ok(LogPart { lines: found, place: LogPlace { inode: meta.ino(), offset: start + whole as u64 }, cut })
+    Ok(LogPart { lines: found, place, cut, skipped_files })
 }
 
 /// The file to which a foreign server logs outside `paths.logs`: one that it has open, or one in which supervisord keeps its output.
@@ -114,7 +130,9 @@ fn journal(node: &NodeSpec, from: Option<LogPlace>, lines: usize) -> Result<LogP
             line.map(|line| if time_of(&line).is_some() { line } else { format!("{time:.3} {line}") }),
         );
     }
-    Ok(LogPart { lines: found, place: LogPlace { inode: 0, offset: last }, cut: false })
+    // journalctl reads the rotated files too.
+    let (place, skipped_files) = (LogPlace { inode: 0, offset: last }, Some(Vec::new()));
+    Ok(LogPart { lines: found, place, cut: false, skipped_files })
 }
 
 /// Converts the local timestamp of an Apache ZooKeeper log line, such as `2026-12-22 09:00:00,123`, to zkctl's UTC format.
@@ -189,14 +207,14 @@ mod tests {
         let node = NodeSpec { logs: logs.display().to_string(), ..NodeSpec::default() };
         let file = logs.join("zkctl.log");
         fs::write(&file, "1\n2\n3\nhal").unwrap();
-        let part = read(&node, None, 2).unwrap();
+        let part = read(&node, None, 2, None).unwrap();
         assert_eq!(part.lines, ["2", "3"]);
         fs::write(&file, "1\n2\n3\nhalf\n").unwrap();
-        let part = read(&node, Some(part.place), 2).unwrap();
+        let part = read(&node, Some(part.place), 2, None).unwrap();
         assert_eq!(part.lines, ["half"]);
-        assert_eq!(read(&node, Some(part.place), 2).unwrap().lines, [""; 0]);
+        assert_eq!(read(&node, Some(part.place), 2, None).unwrap().lines, [""; 0]);
         fs::rename(&file, logs.join("zkctl.log.1")).unwrap();
         fs::write(&file, "new\n").unwrap();
-        assert_eq!(read(&node, Some(part.place), 2).unwrap().lines, ["new"]);
+        assert_eq!(read(&node, Some(part.place), 2, None).unwrap().lines, ["new"]);
     }
 }

@@ -122,7 +122,9 @@ pub async fn answer(request: Request) -> Response {
         }
         Request::ReadSecret(node) => secret::read(&node).map(Response::Secret),
         Request::Word { node, word } => probe::word(&node, &word).await.map(Response::Word),
-        Request::ReadLog { node, from, lines } => logs::read(&node, from, lines).map(Response::LogPart),
+        Request::ReadLog { node, from, lines, search } => {
+            logs::read(&node, from, lines, search.as_ref()).map(Response::LogPart)
+        }
         Request::Changes { node, count } => changes::read(&node, count).map(Response::Changes),
         Request::Log { node, lines } => Ok(Response::Log(log_tail::last_lines(&node, lines))),
     };

@@ -510,8 +510,8 @@ pub enum Request {
     ReadSecret(NodeSpec),
     /// Ask the server for a four-letter word.
     Word { node: NodeSpec, word: String },
-    /// Read the log from a position, or else its last lines.
-    ReadLog { node: NodeSpec, from: Option<LogPlace>, lines: usize },
+    /// Read the log from a position, or else its last lines, or the last that `search` finds. Earlier releases ignore `search`.
+    ReadLog { node: NodeSpec, from: Option<LogPlace>, lines: usize, search: Option<LogSearch> },
     /// The last changes of znodes in its txn log.
     Changes { node: NodeSpec, count: usize },
     /// Wait until the server serves and a session opens on it.
@@ -563,6 +563,18 @@ pub struct LogPart {
     /// Whether earlier lines were dropped because of the size limit.
     #[serde(default)]
     pub cut: bool,
+    /// The rotated files that a search could not read, each with the reason. Absent if the agent has not searched.
+    #[serde(default)]
+    pub skipped_files: Option<Vec<String>>,
+}
+
+/// Selects lines among all files of a log.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogSearch {
+    /// The earliest time, in a form that sorts among the times in logs.
+    pub since: Option<String>,
+    /// A text that each line must contain.
+    pub text: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
