@@ -1,5 +1,5 @@
 //! Every rule of identity and recovery, in one ordered table. The runner and `check` enter it through `apply`, and no command has a
-//! guard of its own. docs/internals/planner.md shows the table.
+//! guard of its own. docs/site/reference.py reads the table for the manual.
 //!
 //! | files | own |
 //! |---|---|
@@ -10,8 +10,6 @@
 
 mod deploys;
 mod earlier_readings;
-#[cfg(test)]
-mod manual;
 pub(crate) mod plans;
 mod recoveries;
 mod removals;
