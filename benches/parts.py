@@ -105,7 +105,7 @@ class Parts:
                 found.setdefault(name, {})[str(turn)] = figures
         for name, runs in found.items():
             medians = (f"{key} {statistics.median(run[key] for run in runs.values()):,.3f}" for key in runs["0"])
-            print(f"  {row:<24}{name:<8}{', '.join(medians)}", flush=True)
+            print(f"  {row:<23} {name:<8}{', '.join(medians)}", flush=True)
 
     def load(self, mix: str, shape: tuple[object, ...], seconds: float, ensemble: Ensemble) -> Figures:
         ensemble.wait()
