@@ -47,13 +47,12 @@ class Project:
         environment = os.environ | {"XDG_STATE_HOME": str(self.directory)}
         with tempfile.TemporaryFile("w+") as errors:
             began = time.monotonic()
-            process = subprocess.Popen(command, cwd=self.directory, env=environment, stdout=subprocess.DEVNULL, stderr=errors)
-            _, process.returncode, usage = os.wait4(process.pid, 0)
+            process = subprocess.run(command, cwd=self.directory, env=environment, stdout=subprocess.DEVNULL, stderr=errors, check=False)
             ms = 1000 * (time.monotonic() - began)
             if process.returncode != 0:
                 errors.seek(0)
                 raise SystemExit(f"`{' '.join(command)}` has failed:\n{errors.read()}")
-        return {"ms": ms, "resident_mib": usage.ru_maxrss / 1024}
+        return {"ms": ms}
 
     def operate(self, *arguments: object) -> Figures:
         return self.run("--yes", *arguments)

@@ -282,10 +282,10 @@ def commands(results: Results) -> str:
         return cell(results, row, "ms") if row in results.rows else ""
 
     names = [row.removesuffix(", small") for row in results.rows if row.endswith(", small") and "from far" not in row]
-    lines = [[name, time(f"{name}, small"), time(f"{name}, large"), cell(results, f"{name}, large", "resident_mib"),
+    lines = [[name, time(f"{name}, small"), time(f"{name}, large"),
               time(f"{name} from far, small"), time(f"{name} from far, large")] for name in names]
     setup = results.setups[0]
-    return (table(["command", "small", "large", "memory, large", "far, small", "far, large"], lines)
+    return (table(["command", "small", "large", "far, small", "far, large"], lines)
             + f"\nMeasured with {setup['build']}, on {setup['hardware']}.\n")
 
 def fill(block: str, texts: dict[str, str], root: Path, to: Path) -> None:
