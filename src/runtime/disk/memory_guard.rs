@@ -15,13 +15,20 @@ const MARGIN_BYTES: u64 = 16 << 20;
 const GROWTH: u64 = 8;
 const COMPRESSED_GROWTH: u64 = 4096;
 
+/// Without a limit, cgroup v1 shows a number above this one.
+const NO_LIMIT_BYTES: u64 = 1 << 60;
+
 fn read_text(file: &Path) -> Option<String> {
     fs::read_to_string(file).ok()
 }
 
 /// The lowest memory limit of this process, in bytes.
 pub(crate) fn limit() -> Option<u64> {
-    cgroup_limit("self", read_text).into_iter().chain(Limits::of("self", read_text).mapped).min()
+    cgroup_limit("self", read_text)
+        .filter(|limit| *limit < NO_LIMIT_BYTES)
+        .into_iter()
+        .chain(Limits::of("self", read_text).mapped)
+        .min()
 }
 
 /// A disk whose reads fail when memory is short.
