@@ -1,6 +1,7 @@
 """An mdBook preprocessor that adds the reference which the binary and the source already contain.
 
-It adds the help of every command, the meanings of the metrics, the reasons why settings have no effect, and the planner's rules.
+It adds the help of every command, the Helm chart's values, the meanings of the metrics, the reasons why settings have no effect,
+and the planner's rules.
 The environment variable ZKCTL names the binary. The build fails if a source file no longer has the form that is read here.
 """
 
@@ -20,7 +21,6 @@ Chapter = dict[str, Any]
 
 # A code span such as `zkctl data --help`, unless the span is already the text of a link.
 HELP_SPAN = re.compile(r"(?<!\[)`(zkctl(?: [a-z][a-z-]*)*) --help`")
-COMMAND_CELL = re.compile(r"(?m)(?<=^\| )`(zkctl [a-z -]+)`(?= \|)")
 
 
 def source(path: str) -> str:
@@ -98,7 +98,7 @@ def add_commands(index: Chapter) -> dict[str, str]:
     return pages
 
 
-def link_to_help(chapter: Chapter, pattern: re.Pattern[str], pages: dict[str, str]) -> None:
+def link_to_help(chapter: Chapter, pages: dict[str, str]) -> None:
     def link(span: re.Match[str]) -> str:
         if span[1] not in pages:
             sys.exit(f"docs/site/reference.py: {chapter['path']} names `{span[1]}`, which is no command of the binary")
@@ -107,7 +107,7 @@ def link_to_help(chapter: Chapter, pattern: re.Pattern[str], pages: dict[str, st
 
     # Every second part is a code block.
     parts = chapter["content"].split("```")
-    parts[::2] = [pattern.sub(link, part) for part in parts[::2]]
+    parts[::2] = [HELP_SPAN.sub(link, part) for part in parts[::2]]
     chapter["content"] = "```".join(parts)
 
 
@@ -163,9 +163,9 @@ def main() -> None:
     _, book = json.load(sys.stdin)
     written = {chapter["path"]: chapter for chapter in chapters(book["items"])}
     help_pages = add_commands(written["reference/commands.md"])
-    link_to_help(written["reference/commands.md"], COMMAND_CELL, help_pages)
     for chapter in written.values():
-        link_to_help(chapter, HELP_SPAN, help_pages)
+        link_to_help(chapter, help_pages)
+    add_page(written["operating/kubernetes.md"], "Values of the chart", f"```yaml\n{source('packaging/helm/zkctl/values.yaml')}```\n")
     add_page(written["reference/configuration.md"], "Settings without effect", settings_without_effect())
     add_page(written["reference/metrics.md"], "Meanings of the metrics", metric_meanings())
     add_page(written["internals/planner.md"], "Rules of identity and recovery", planner_rules())

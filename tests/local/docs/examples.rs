@@ -176,8 +176,7 @@ fn parse_only(mut words: Vec<String>) -> Vec<String> {
 fn every_command_line_parses() {
     let project = Project::empty("docs-commands");
     let (mut seen, mut problems) = (BTreeSet::new(), Vec::new());
-    // The reference is generated from the parser, and shows syntax instead of commands.
-    for page in pages().iter().filter(|page| page.path != "docs/reference/commands.md") {
+    for page in &pages() {
         let blocks = page.text.split("```sh\n").skip(1).map(|rest| rest.split("```").next().unwrap());
         let typed = page.lines(true).into_iter().filter(|line| line.starts_with("$ "));
         let spans = page.code_spans();

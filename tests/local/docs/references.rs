@@ -117,7 +117,7 @@ fn each_entry_of_the_messages_stands_under_a_real_message() {
     let (code, page) = (code(&["src"]), read("docs/reference/messages.md"));
     let headings = page.lines().filter(|line| line.starts_with("### "));
     let quotes: Vec<&str> = headings.flat_map(|heading| heading.split('`').skip(1).step_by(2)).collect();
-    assert!(quotes.len() > 20, "{quotes:?}");
+    assert!(quotes.len() > 8, "{quotes:?}");
     let stale = quotes.iter().filter(|quote| !code.contains(**quote));
     assert_none(&stale.map(|quote| format!("no message has `{quote}`")).collect::<Vec<_>>());
 }

@@ -65,7 +65,8 @@ fn every_setting_has_its_line() {
     let rows = rows(&page, "Settings");
     let mut wrong = Vec::new();
     let numbered = NUMBERED.map(str::to_owned);
-    for known in used.iter().chain(&idle).chain(&numbered) {
+    // The site lists the settings without effect, from the source.
+    for known in used.iter().chain(&numbered) {
         if !rows.iter().flat_map(|(names, _)| names).any(|name| is_of(known, name)) {
             wrong.push(format!("{known} has no line"));
         }

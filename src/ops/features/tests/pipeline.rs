@@ -349,11 +349,20 @@ fn no_server_is_stopped_that_cannot_be_started(row: &Row) {
 
 #[test]
 fn every_command_that_changes_an_ensemble_has_a_row() {
-    let reference = include_str!("../../../../docs/reference/commands.md").lines();
-    let listed: Vec<_> =
-        reference.filter_map(|line| line.strip_prefix("| `zkctl ")?.split_once('`')).collect();
-    assert!(listed.len() > COMMANDS.len(), "{listed:?}");
-    for (command, _) in listed {
+    // The commands that a recorded help text lists between its usage and its arguments or options.
+    let names = |screen: &str| -> Vec<String> {
+        let file = format!("{}/../../tests/fixtures/screens/{screen}.snap", env!("CARGO_MANIFEST_DIR"));
+        let help = std::fs::read_to_string(&file).expect(&file);
+        let lines = help.lines().take_while(|line| !["Arguments:", "Options:", "Options"].contains(line));
+        let names = lines.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+        names.filter(|name| !["", "help"].contains(name)).map(str::to_owned).collect()
+    };
+    let mut listed = names("help");
+    for command in names("help") {
+        listed.extend(names(&format!("help-{command}")).iter().map(|name| format!("{command} {name}")));
+    }
+    assert!(listed.len() > COMMANDS.len() && listed.contains(&"tls rotate".to_owned()), "{listed:?}");
+    for command in listed.iter().map(String::as_str) {
         let is_known = COMMANDS.contains(&command) != OTHERS.split(", ").any(|other| other == command);
         assert!(
             is_known,
