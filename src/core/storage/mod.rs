@@ -474,7 +474,10 @@ impl Storage {
                 }
             }
             LogItem::Install { zxid, untrusted } => self.install(zxid, untrusted, ops),
-            LogItem::Initialise => ops.push(DiskOp::Initialise { seed: self.options.recovery.seed }),
+            LogItem::Initialise => {
+                self.small_files.current_epoch = Epoch(0);
+                ops.push(DiskOp::Initialise { seed: self.options.recovery.seed });
+            }
             LogItem::Members(text) => {
                 ops.push(member_file::write(&text));
                 self.small_files.members = Some(text);

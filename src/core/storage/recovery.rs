@@ -322,10 +322,6 @@ fn read_back(disk: &mut dyn Disk, options: &RecoveryOptions, running: bool) -> R
     } else if logs.is_empty() && snapshots.is_empty() {
         let may_begin = identity::may_begin(disk, options)?;
         if mutant!(may_begin, WipedServerVotes => true) {
-            // With the epoch of an earlier database, the empty one would outrank a voter that has data.
-            if epochs::read_both(disk, Zxid::ZERO)?.1 > Zxid::ZERO.epoch() {
-                epochs::fit_to_log(disk, Zxid::ZERO)?;
-            }
             initialise(disk)?;
         } else {
             trust = DatabaseState::New;
@@ -441,8 +437,13 @@ pub fn initialise(disk: &mut dyn Disk) -> Result<(), DiskError> {
     received::remove(disk)?;
     // `acceptedEpoch` comes before the snapshot. An id file may remain from an earlier database, and a database that
     // has an id but no `acceptedEpoch` counts as corrupt.
-    let (accepted_epoch, _) = epochs::read_both(disk, Zxid::ZERO)?;
+    let (accepted_epoch, current_epoch) = epochs::read_both(disk, Zxid::ZERO)?;
     epochs::write_missing(disk, accepted_epoch)?;
+    // With the epoch of an earlier database, the empty one would outrank a voter that has data. It would not count as new either, so
+    // the other new voters would wait for a leader (`voters_that_were_reset_begin_although_one_is_first`).
+    if current_epoch > Zxid::ZERO.epoch() {
+        epochs::fit_to_log(disk, Zxid::ZERO)?;
+    }
     snapshots::write(disk, &mut Tree::new(TreeOptions::default()), &SessionTable::new())?;
     identity::end_permission(disk)
 }

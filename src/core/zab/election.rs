@@ -348,9 +348,11 @@ impl Election {
 
     /// Our database has become trusted during the election, so we can vote for ourselves.
     pub(super) fn trusted(&mut self, ctx: &mut ElectionCtx<'_>, own_state: OwnState) {
-        self.own_state = own_state;
+        let before = std::mem::replace(&mut self.own_state, own_state);
         if self.looking {
-            self.vote = self.vote.max(self.own_vote(ctx.members));
+            // The vote of a new server proposes no candidate, but may have the epoch of a deleted database.
+            let so_far = if before.is_new && self.vote.zxid < 0 { NO_VOTE } else { self.vote };
+            self.vote = so_far.max(self.own_vote(ctx.members));
             self.broadcast(ctx);
             self.count(ctx);
         }

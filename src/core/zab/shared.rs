@@ -339,7 +339,9 @@ impl Shared {
                 DiskWrite::Truncate { to, reload: false } => self.durable = self.durable.min(to),
                 DiskWrite::Truncate { reload: true, .. } => {}
                 DiskWrite::Install(zxid) => self.durable = zxid,
-                DiskWrite::Initialise => self.database = DatabaseState::Trusted,
+                DiskWrite::Initialise => {
+                    (self.database, self.current_epoch) = (DatabaseState::Trusted, Epoch(0))
+                }
                 DiskWrite::Trust => (self.database, self.copy) = (DatabaseState::Trusted, None),
                 DiskWrite::Members => {}
             }

@@ -105,7 +105,8 @@ impl Disk {
                 }
             }
             Write::Members(stored) => self.members = Some(stored),
-            Write::Initialise | Write::Trust => self.trust = DatabaseState::Trusted,
+            Write::Initialise => (self.trust, self.current_epoch) = (DatabaseState::Trusted, Epoch(0)),
+            Write::Trust => self.trust = DatabaseState::Trusted,
         }
     }
 }

@@ -21,3 +21,28 @@ fn a_new_voter_that_has_promised_an_epoch_still_counts_as_new() {
     z.follows(ZK1, ZK3);
     z.follows(ZK2, ZK3);
 }
+
+/// After `rm log.* snapshot.*`, the epoch files remain. Server 1 hears that all are empty, and the others restart before they do.
+#[test]
+fn voters_that_were_reset_begin_although_one_is_first() {
+    let mut z = Script::new(&Members::voters(&[ZK1, ZK2, ZK3]));
+    for sid in [ZK1, ZK2, ZK3] {
+        z.is_new(sid);
+        z.promised(sid, 1);
+        z.entered(sid, 1);
+    }
+    z.start(ZK1);
+    for sid in [ZK2, ZK3] {
+        z.start(sid);
+        z.settle();
+        z.crash(sid);
+    }
+    z.epochs(ZK1, 1, 0);
+    z.start(ZK2);
+    z.start(ZK3);
+    z.settle();
+    z.live(INIT_MS);
+    z.leads(ZK3, 2);
+    z.follows(ZK1, ZK3);
+    z.follows(ZK2, ZK3);
+}
