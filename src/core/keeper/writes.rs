@@ -11,6 +11,7 @@ use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::keeper::{Operation, Operations};
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::reply::{ReplyFrame, put_multi_end, put_multi_header};
+use zkctl_proto::wire::request::{MultiOp, PathIntRequest};
 use zkctl_proto::wire::txn::{Txn, TxnRecord};
 
 /// Appends the change of a multi's txn.
@@ -36,6 +37,12 @@ fn prepare_part(job: &mut Job<'_>, out: &mut Vec<u8>, operation: Operation<'_>) 
                 let version = job.stat(create.path)?.version.wrapping_add(1);
                 Txn::Check { path: create.path, version }.write(out);
                 Ok(OpCode::Check)
+            }
+            // Unlike Keeper, which insists on CREATE for the parent. ClickHouse sends this for every ancestor, also below a read-only
+            // root. A check tells the client no more than it may read.
+            Err(ErrorCode::NOAUTH) => {
+                let check = MultiOp::Check(PathIntRequest { path: create.path, value: -1 });
+                job.part(out, check).or(Err(ErrorCode::NOAUTH))
             }
             result => result,
         },

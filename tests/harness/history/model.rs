@@ -13,7 +13,7 @@ use std::sync::Arc;
 use zkctl_proto::wire::reply::Stat;
 
 pub const NO_NODE: i32 = -101;
-const NO_AUTH: i32 = -102;
+pub const NO_AUTH: i32 = -102;
 const BAD_VERSION: i32 = -103;
 const NO_CHILDREN_FOR_EPHEMERALS: i32 = -108;
 const NODE_EXISTS: i32 = -110;
@@ -326,6 +326,9 @@ impl Model {
             Op::Keeper(KeeperOp::CreateIfNotExists { path, data, flags, acl }) => {
                 match self.create(path, data, (*flags, Life::Unlimited, acl, false), at) {
                     Err(NODE_EXISTS) => Ok(Outcome::Created { path: path.clone(), stat: None }),
+                    Err(NO_AUTH) if self.changeable(path, READ, at).is_ok() => {
+                        Ok(Outcome::Created { path: path.clone(), stat: None })
+                    }
                     other => other,
                 }
             }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::client::request;
 use harness::history::keeper::ANY_STAT;
-use harness::history::model::{NO_NODE, QUOTA_EXCEEDED, UNIMPLEMENTED};
+use harness::history::model::{NO_AUTH, NO_NODE, QUOTA_EXCEEDED, UNIMPLEMENTED};
 use zkctl_proto::wire::connect::ConnectRequest;
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::opcode::OpCode;
@@ -90,6 +90,26 @@ fn a_write_that_changes_nothing_is_a_txn_and_needs_no_quota() {
     assert_eq!(session.ask(&mut stage, Op::Multi(vec![check])), Outcome::Many(vec![Outcome::Done]));
     assert_eq!(session.ask(&mut stage, create_if_absent("/a/b")), Outcome::Failed(QUOTA_EXCEEDED));
     assert_eq!(state(&stage), (zxid + 3, digest));
+}
+
+#[test]
+fn below_a_read_only_root_create_if_not_exists_succeeds_only_for_what_the_client_may_read() {
+    let mut stage = MemoryCluster::standalone_made(with_setting::<true>);
+    let session = Session::with_flags(&mut stage, 1);
+    let allow = |path: &str, perms| Op::SetAcl { path: path.into(), acl: Acl::anyone(perms), version: -1 };
+    for op in [create("/own", b"old"), create("/closed", b""), allow("/closed", 30), allow("/", 1)] {
+        assert_eq!(session.ask(&mut stage, op).error(), 0);
+    }
+    assert_eq!(session.ask(&mut stage, create_if_absent("/own")), created("/own"));
+    let ancestors = Op::Multi(vec![create_if_absent("/own"), create_if_absent("/own/tables")]);
+    assert_eq!(
+        session.ask(&mut stage, ancestors),
+        Outcome::Many(vec![created("/own"), created("/own/tables")])
+    );
+    assert!(matches!(session.ask(&mut stage, get("/own")), Outcome::Data { data, .. } if data == b"old"));
+    for path in ["/closed", "/absent"] {
+        assert_eq!(session.ask(&mut stage, create_if_absent(path)), Outcome::Failed(NO_AUTH), "{path}");
+    }
 }
 
 #[test]

@@ -8,7 +8,7 @@ use super::requests::Requests;
 use crate::rigs::lan::Lan;
 use harness::ensemble::Ensemble;
 use harness::framed::Framed;
-use harness::history::acl::READ;
+use harness::history::acl::{CREATE, READ};
 use harness::history::keeper::KeeperOp;
 use harness::history::{Op, Outcome, codec};
 use harness::wait::{DEADLINE, setting};
@@ -84,8 +84,8 @@ impl Side {
     }
 
     /// Draws and sends the request with this number. Returns it with its comparable outcome.
-    fn step(&mut self, prng: &mut Prng, number: i64) -> (Op, Outcome) {
-        let op = Requests { prng, stat_of: &mut |path| self.stat_of(path).ok() }.draw();
+    fn step(&mut self, prng: &mut Prng, number: i64, closed: &BTreeSet<String>) -> (Op, Outcome) {
+        let op = Requests { prng, stat_of: &mut |path| self.stat_of(path).ok(), closed }.draw();
         let (zxid, mut outcome) = self.ask(&op);
         self.requests_by_zxid.entry(zxid).or_insert(number);
         self.make_comparable(&mut outcome);
@@ -112,12 +112,12 @@ impl Side {
     }
 }
 
-/// Keeps the paths that the client may not READ, after a request has succeeded. Only Keeper sends events for them.
-fn note_unreadable(op: &Op, paths: &mut BTreeSet<String>) {
+/// Keeps the paths for which the client lacks a permission, after a request has succeeded.
+fn note_denied(op: &Op, permission: i32, paths: &mut BTreeSet<String>) {
     match op {
-        Op::SetAcl { path, acl, .. } if !acl.allows(READ, &[]) => _ = paths.insert(path.clone()),
+        Op::SetAcl { path, acl, .. } if !acl.allows(permission, &[]) => _ = paths.insert(path.clone()),
         Op::SetAcl { path, .. } | Op::Delete { path, .. } => _ = paths.remove(path),
-        Op::Multi(parts) => parts.iter().for_each(|part| note_unreadable(part, paths)),
+        Op::Multi(parts) => parts.iter().for_each(|part| note_denied(part, permission, paths)),
         _ => {}
     }
 }
@@ -132,23 +132,25 @@ fn zkctl_answers_as_keeper_does() {
     let (mut keeper, mut zkctl) =
         (Side::open(address), Side::open(ensemble.servers[ensemble.follower()].address()));
     let (mut prng, mut errors, mut events) = (Prng::new(seed), BTreeMap::<i32, u64>::new(), 0);
-    let mut unreadable = BTreeSet::new();
+    let (mut unreadable, mut closed) = (BTreeSet::new(), BTreeSet::new());
     for number in 0..count as i64 {
-        let (_, expected) = keeper.step(&mut prng.clone(), number);
-        let (op, outcome) = zkctl.step(&mut prng, number);
+        let (_, expected) = keeper.step(&mut prng.clone(), number, &closed);
+        let (op, outcome) = zkctl.step(&mut prng, number, &closed);
         assert_eq!(outcome, expected, "seed {seed}, request {number}: {op:?}");
         *errors.entry(outcome.error()).or_default() += 1;
         if keeper.events != zkctl.events {
             // Keeper may send an event after the reply to the write.
             let _ = keeper.stat_of("/t");
         }
+        // Only Keeper sends events for these.
         keeper.events.retain(|(_, path)| !unreadable.contains(path));
         assert_eq!(zkctl.events, keeper.events, "seed {seed}, events of request {number}: {op:?}");
         events += zkctl.events.len() as u64;
         keeper.events.clear();
         zkctl.events.clear();
         if outcome.error() == 0 {
-            note_unreadable(&op, &mut unreadable);
+            note_denied(&op, READ, &mut unreadable);
+            note_denied(&op, CREATE, &mut closed);
         }
     }
     eprintln!("seed {seed}: {count} requests and {events} events agree; by error code: {errors:?}");

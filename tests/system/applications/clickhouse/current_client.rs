@@ -7,6 +7,7 @@ use crate::operate::apache_adoption::manual_ensemble;
 use crate::rigs::lan::Lan;
 use harness::ensemble::Ensemble;
 use harness::ledger;
+use harness::project::Project;
 use harness::wait::{SetWhenDropped, until};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -139,6 +140,25 @@ fn the_real_client_sends_a_multi_read_above_jute_maxbuffer() {
     }
     assert_eq!(chdb.query("select sum(value) from long").as_deref(), Ok("10000"));
     assert_eq!(chdb.connection("client_id"), session);
+}
+
+#[test]
+#[ignore = "needs ClickHouse: make platform-applications"]
+fn clickhouse_creates_tables_below_a_read_only_root() {
+    let _network = Lan::begin(0);
+    let ensemble = Ensemble::standalone("clickhouse", SETTING);
+    let project = Project::empty("read-only-root");
+    for command in ["create /clickhouse", "create /maps", "shell setAcl / world:anyone:r"] {
+        let (name, rest) = command.split_once(' ').unwrap();
+        project.expect(&format!("{name} --server {} {rest}", ensemble.connect_string()), 0);
+    }
+    let mut chdb = Chdb::connect(&ensemble.addresses(), "");
+    assert_eq!(chdb.connection("enabled_feature_flags"), FLAGS);
+    chdb.query("insert into system.zookeeper (path, name, value) values ('/clickhouse/by/hand', 'a', '1')")
+        .unwrap();
+    chdb.query(CREATE_MAP).unwrap();
+    chdb.query("insert into map values (7, 'seven')").unwrap();
+    assert_eq!(chdb.query("select value from map").as_deref(), Ok("seven"));
 }
 
 #[test]

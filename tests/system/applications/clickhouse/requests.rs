@@ -4,6 +4,7 @@ use harness::generate::of;
 use harness::history::Op;
 use harness::history::acl::{Acl, CREATE, DELETE, READ, WRITE};
 use harness::history::keeper::{ANY_STAT, KeeperOp};
+use std::collections::BTreeSet;
 use zkctl_proto::prng::Prng;
 use zkctl_proto::wire::reply::Stat;
 
@@ -14,6 +15,8 @@ const PATHS: [&str; 10] =
 pub(super) struct Requests<'a> {
     pub(super) prng: &'a mut Prng,
     pub(super) stat_of: &'a mut dyn FnMut(&str) -> Option<Stat>,
+    /// The znodes below which the client may not create.
+    pub(super) closed: &'a BTreeSet<String>,
 }
 
 impl Requests<'_> {
@@ -47,8 +50,13 @@ impl Requests<'_> {
         let (path, acl) = (self.path(), Acl::anyone(31));
         let data = vec![self.prng.below(256) as u8; of(self.prng, &[0, 1, 30, 2000])];
         let flags = of(self.prng, &[0, 0, 0, 1]);
+        // Only zkctl answers createIfNotExists with success there.
+        let differs =
+            self.closed.contains(path.rsplit_once('/').unwrap().0) && (self.stat_of)(&path).is_some();
         match self.prng.below(12) {
-            0 => Op::Create { path, data, flags, ttl_ms: None, acl, with_stat: false },
+            kind if kind == 0 || (kind <= 4 && differs) => {
+                Op::Create { path, data, flags, ttl_ms: None, acl, with_stat: false }
+            }
             1..=4 => Op::Keeper(KeeperOp::CreateIfNotExists { path, data, flags, acl }),
             5 if is_alone && self.prng.chance(1, 2) => {
                 let path = of(self.prng, &["/keeper", "/keeper/feature_flags", "/keeper/a"]).to_owned();
