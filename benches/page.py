@@ -117,7 +117,7 @@ def figures(results: Results) -> str:
              ("median latency at 2,000 writes a second", "2,000 sets a second", "p50_ms"),
              ("p99.9 latency at 2,000 writes a second", "2,000 sets a second", "p999_ms"),
              ("resident memory of an idle server", "idle", "resident_mib")]
-    starts = [("time to start three empty servers", "start", "ms"), ("pause of `zkctl bench` after the leader is killed", "failover", "ms")]
+    starts = [("time to start three empty servers", "start", "ms")]
     commands = [["`zkctl status`", cell(results, "status", "ms")], ["`zkctl deploy` with nothing to change", cell(results, "second deploy", "ms")]]
     return f"""**Measured:** {setup["build"]}, and Apache ZooKeeper {setup["apache"]}. **Hardware:** {setup["hardware"]}.
 
@@ -135,7 +135,7 @@ For comparison, a server that replies without storing or replicating anything (`
 These figures were measured on three servers, with their data on disk.
 
 {beside_apache(results, light)}
-## Start and failover
+## Start
 
 {beside_apache(results, starts)}
 ## Large trees
@@ -186,7 +186,7 @@ def failovers(results: Results) -> str:
               *(pause(row, f"{client}_{place}", name) for row in ("leader killed", "leader frozen") for name in COLOURS)]
              for place in PLACES for client in CLIENTS]
     return (table(["client", *of_both("leader killed", "leader frozen")], lines)
-            + f"\nMeasured with {setup['build']}, and Apache ZooKeeper {setup['apache']}, on {setup['hardware']}.\n")
+            + f"\nMeasured with {setup['build']}, and Apache ZooKeeper {setup['apache']}.\n")
 
 def failover_headline(results: Results) -> str:
     ours, theirs = (cell(results, "leader killed", "Java_follower_ms", name) for name in COLOURS)
@@ -228,7 +228,7 @@ def conditions(results: Results) -> str:
     setup = results.setups[0]
     lines = [[title, *(cell(results, row, key, name) for name in COLOURS), gain(results, row, key)] for title, row, key in rows]
     return (table(["figure", "zkctl", "Apache", "ratio"], lines)
-            + f"\nMeasured with {setup['build']}, and Apache ZooKeeper {setup['apache']}, on {setup['hardware']}.\n")
+            + f"\nMeasured with {setup['build']}, and Apache ZooKeeper {setup['apache']}.\n")
 
 def large_values(results: Results) -> str:
     lines = [[f"{LOAD_NAMES[mix]} of {kilobytes} KB, data on {place}",
@@ -237,14 +237,14 @@ def large_values(results: Results) -> str:
              for row, (mix, kilobytes, place) in LARGE_LOADS.items()]
     setup = results.setups[0]
     return (table(["load", "zkctl", "Apache", "ratio", SPREAD, *of_both("CPU per request", "busiest thread")], lines)
-            + f"\nMeasured with {setup['build']}, and Apache ZooKeeper {setup['apache']}, on {setup['hardware']}.\n")
+            + f"\nMeasured with {setup['build']}, and Apache ZooKeeper {setup['apache']}.\n")
 
 def bounded_disk(results: Results) -> str:
     lines = [[f"{kilobytes} KB", *(f"{results.median(f'{kilobytes} KB, bounded', key, name):.2f}"
                                    for key in ("disk_share", "amplification") for name in COLOURS)] for kilobytes in BOUNDED_KILOBYTES]
     setup = results.setups[0]
     return (table(["value", *of_both("share of the disk's rate", "bytes on disk per byte of value")], lines)
-            + f"\nMeasured with {setup['build']}, and Apache ZooKeeper {setup['apache']}, on {setup['hardware']}.\n")
+            + f"\nMeasured with {setup['build']}, and Apache ZooKeeper {setup['apache']}.\n")
 
 def beside_keeper(results: Results) -> str:
     rows = (("reads", "gets beside Keeper", "per_second"), ("writes", "sets beside Keeper", "per_second"),
@@ -253,7 +253,7 @@ def beside_keeper(results: Results) -> str:
             ("KeeperMap: insert of 5,000 keys", "KeeperMap", "insert_ms"), ("KeeperMap: scan of 5,000 keys", "KeeperMap", "scan_ms"))
     lines = [[title, cell(results, row, key), cell(results, row, key, "keeper"), gain(results, row, key, "keeper")] for title, row, key in rows]
     setup = results.setups[0]
-    return table(["figure", "zkctl", "Keeper", "ratio"], lines) + f"\nMeasured with {setup['build']}, on {setup['hardware']}.\n"
+    return table(["figure", "zkctl", "Keeper", "ratio"], lines) + f"\nMeasured with {setup['build']}.\n"
 
 def clickhouse_load(results: Results) -> str:
     row, setup = "ClickHouse's load", results.setups[0]
@@ -261,7 +261,7 @@ def clickhouse_load(results: Results) -> str:
              for name, title in (("zkctl", "zkctl"), ("apache", "Apache"), ("keeper", "Keeper"))]
     return (table(["server", "answered", "p50", "p99.9 of reads", "p99.9 of multis"], lines)
             + f"\nThe rate was {number(results.median(row, 'rate'))} requests a second. "
-            + f"Measured with {setup['build']}, and Apache ZooKeeper {setup['apache']}, on {setup['hardware']}.\n")
+            + f"Measured with {setup['build']}, and Apache ZooKeeper {setup['apache']}.\n")
 
 def many_sessions(results: Results) -> str:
     rows = {LOAD_NAMES[mix]: f"{mix}, 200 sessions" for mix in ("get", "set")}
@@ -269,13 +269,13 @@ def many_sessions(results: Results) -> str:
              for title, row in rows.items()]
     setup = results.setups[0]
     return (table(["load", "zkctl", "Apache", "null server", "ratio to Apache"], lines)
-            + f"\nMeasured with {setup['build']}, and Apache ZooKeeper {setup['apache']}, on {setup['hardware']}.\n")
+            + f"\nMeasured with {setup['build']}, and Apache ZooKeeper {setup['apache']}.\n")
 
 def snapshots(results: Results) -> str:
     lines = [[row, *(cell(results, row, key) for key in ("set_p50_ms", "set_p999_ms", "get_p999_ms"))] for row in results.rows]
     setup = results.setups[0]
     return (table(["40 s", "sets: p50", "sets: p99.9", "gets: p99.9"], lines)
-            + f"\n`snapshot take` took {cell(results, 'with `snapshot take`', 'snapshot_s')}. Measured with {setup['build']}, on {setup['hardware']}.\n")
+            + f"\n`snapshot take` took {cell(results, 'with `snapshot take`', 'snapshot_s')}. Measured with {setup['build']}.\n")
 
 def commands(results: Results) -> str:
     def time(row: str) -> str:
@@ -286,7 +286,7 @@ def commands(results: Results) -> str:
               time(f"{name} from far, small"), time(f"{name} from far, large")] for name in names]
     setup = results.setups[0]
     return (table(["command", "small", "large", "far, small", "far, large"], lines)
-            + f"\nMeasured with {setup['build']}, on {setup['hardware']}.\n")
+            + f"\nMeasured with {setup['build']}.\n")
 
 def fill(block: str, texts: dict[str, str], root: Path, to: Path) -> None:
     """Replaces what stands between the marks of `block` in each page. Pages that `to` lacks are taken from `root`."""
