@@ -208,13 +208,18 @@ fn readdress(views: &[NodeView], goal: &MemberList, lists: &mut [(Sid, MemberLis
     changed
 }
 
-/// Whether a running server does not know the leader, or seeks it at an address that it no longer has. The server may never learn the
-/// `live` list.
+/// Whether a running server may never learn the `live` list: it does not know the leader or seeks it on another host, or it has other
+/// ports for a member. It then calls where no server listens, and listens where no server calls.
 fn is_astray(view: &NodeView, live: &MemberList, views: &[NodeView]) -> bool {
-    let Some(leader) = views.iter().find(|view| view.says_it_leads()) else { return false };
-    let host = |list: &MemberList| Some(list.get(leader.node.sid)?.address().host.clone());
-    let sought = view.members().and_then(|own| host(&own));
-    view.is_running() && view.service() == Service::No && sought != host(live)
+    let own = view.members().unwrap_or_default();
+    let misses_leader = views.iter().find(|view| view.says_it_leads()).is_some_and(|leader| {
+        let host = |list: &MemberList| Some(list.get(leader.node.sid)?.address().host.clone());
+        host(&own) != host(live)
+    });
+    let ports = |member: &Member| (member.address().quorum_port, member.address().election_port);
+    let has_other_ports = |member: &Member| live.get(member.sid).is_some_and(|it| ports(it) != ports(member));
+    let has_old_ports = own.version < live.version && own.members.iter().any(has_other_ports);
+    view.is_running() && view.service() == Service::No && (misses_leader || has_old_ports)
 }
 
 /// The common member list, if all servers can reconfig: the newest from a reconfig, else the one that all started with.

@@ -550,3 +550,13 @@ fn the_only_voter_moves_to_an_outdated_clone_only_after_three_mishaps() {
         [Happens(Event::Clone(1)), Edits(Edit::SpareHosts(&[2])), Happens(Event::SwapAddresses(3, 1))];
     is_beyond_the_rules(Start::Recovered, &story, Rule::NoWriteIsLost);
 }
+
+#[test]
+fn the_advice_of_status_brings_back_a_host_that_has_missed_new_ports() {
+    let ports = set("defaults", "{ quorum_port: 2888, election_port: 3888 }");
+    let mut world = after(Start::Healthy, &[Happens(Event::Away(&[3])), Edits(ports), Move::JobDeploys]);
+    world.play(Happens(Event::Mend)).unwrap();
+    world.expect("status", 10);
+    world.follow_status().unwrap();
+    world.expect("status", 0);
+}

@@ -16,6 +16,8 @@ use crate::base::claim::Claim;
 /// The most commands that may follow a failed one. Each mishap of a story may take several. Advice that needs more is a dead end.
 const ADVICE_MAX: usize = 30;
 const READ_ONLY: [&str; 6] = ["status", "logs", "check", "audit", "data", "backup"];
+/// The commands in a status that the operator runs without a second thought.
+const ADVISED_BY_STATUS: [&str; 5] = ["deploy", "start", "restart", "lead", "remove"];
 /// The commands that take the flags of `deploy`.
 const DEPLOYING: [&str; 2] = ["deploy", "move"];
 
@@ -125,6 +127,26 @@ impl World {
             }
         }
         Err(self.violation(Rule::AdviceLeadsSomewhere, "the advice does not end"))
+    }
+
+    /// Runs `status`, and then each command that it advises and that changes the ensemble. Such a command may refuse, with advice of its
+    /// own. It must not find that it has nothing to do.
+    pub(super) fn follow_status(&mut self) -> Result<(), Violation> {
+        let (status, mut tried) = (Line::parse("status"), BTreeSet::new());
+        loop {
+            let said = self.run(&status)?.said;
+            let advised = quoted_commands(&said).filter_map(|words| self.fill_in(&words, &status));
+            let is_modelled = |line: &Line| ADVISED_BY_STATUS.contains(&line.verb.as_str());
+            let Some(line) = advised.filter(is_modelled).find(|line| !tried.contains(line)) else {
+                return Ok(());
+            };
+            let ran = self.run(&line)?;
+            if ran.steps.is_empty() && !ran.said.contains("error: ") {
+                let what = format!("status advises `{line}`, which has nothing to do");
+                return Err(self.violation(Rule::AdviceLeadsSomewhere, what));
+            }
+            tried.insert(line);
+        }
     }
 
     /// Runs a command, and follows no advice.
@@ -309,10 +331,16 @@ fn includes(line: &Line, other: &Line) -> bool {
     only_allows_more && allows_any && Line { flags: line.flags.clone(), ..other.clone() } == *line
 }
 
-/// The command that stops a server of an unfinished change. The rows of a status hold their advice only as text.
+/// The words of each command that a text quotes. The rows of a status hold their advice only as text.
+fn quoted_commands(text: &str) -> impl Iterator<Item = Vec<String>> {
+    let commands = text.split("`zkctl ").skip(1).filter_map(|rest| Some(rest.split_once('`')?.0));
+    commands.map(|command| command.split(' ').map(str::to_owned).collect())
+}
+
+/// The command that stops a server of an unfinished change.
 fn removal_in_status(ran: &Ran) -> Option<Line> {
-    let (_, rest) = ran.said.split_once("give up each such server, as with ")?;
-    Some(Line::parse(rest.split('`').nth(1)?.strip_prefix("zkctl ")?))
+    let (_, rest) = ran.said.split_once("remove each such server, as with ")?;
+    Some(Line::parse(&quoted_commands(rest).next()?.join(" ")))
 }
 
 /// The same command, for an operator who has removed a member by hand that a command had added.

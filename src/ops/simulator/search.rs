@@ -161,6 +161,9 @@ impl Search {
             self.note(|| format!("{}, {command}", story()), &mut world, result);
             save_transcript(&world);
         }
+        let mut advised = world.clone();
+        let result = advised.follow_status();
+        self.note(|| format!("{}, the advice of status", story()), &mut advised, result);
         let result = world.finish();
         self.note(|| format!("{}, deploy", story()), &mut world, result);
         save_transcript(&world);
