@@ -66,7 +66,7 @@ impl Checks {
                 id = if id.trim_end_matches(':').matches(':').count() == 1 { "user:hash" } else { "user" };
                 if item.perms != 0 && !is_digest_hash(hash) {
                     let what = format!(
-                        "the ACL of {path} has a digest id for {} without a hash, so it matches nobody",
+                        "the ACL of {path} has a digest id for {} without a hash, so it matches no client",
                         escape_control(user, &[])
                     );
                     let fix = "write USER:HASH; `printf %s USER:PASSWORD | openssl sha1 -binary | base64` prints the hash";

@@ -11,6 +11,10 @@ pub const REQUEST: &str = "srvr+zkctl";
 pub const LISTED_MAX: usize = 3;
 /// A sequence counter is reported from 80 % of its range on.
 pub const HIGH_COUNTER_FROM: i32 = i32::MAX / 5 * 4;
+/// A write to the log that takes this many milliseconds is reported.
+pub const SLOW_WRITE_FROM_MS: u64 = 100;
+/// A client's certificate is reported when it expires within this many seconds.
+pub const EXPIRING_WITHIN_S: u64 = 30 * 24 * 60 * 60;
 
 /// Whether a size is at least three quarters of `jute.maxbuffer`.
 pub fn is_near_buffer(bytes: u64, max_buffer: u64) -> bool {
@@ -29,6 +33,9 @@ pub struct Vitals {
     /// By the ids of the members.
     pub client_ports: BTreeMap<i64, ClientPorts>,
     pub is_disk_full: bool,
+    /// Its free disk space is between the two thresholds.
+    pub is_disk_low: bool,
+    pub slow_write: Option<SlowWrite>,
     pub is_empty: bool,
     /// Its database lacks something that it has acknowledged.
     pub is_incomplete: bool,
@@ -46,7 +53,27 @@ pub struct Vitals {
     pub high_counters: Vec<HighCounter>,
     pub crowded: Vec<CrowdedAddress>,
     pub election: Option<Election>,
+    /// When and why it stopped leading, if that was the last role that it lost.
+    pub stepped_down: Option<Election>,
     pub failing: Vec<FailingClient>,
+    pub expiring: Vec<ExpiringClient>,
+}
+
+/// A write to the log that took `SLOW_WRITE_FROM_MS` or longer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SlowWrite {
+    pub ms: u64,
+    /// Whether it is of the last seconds. Apache ZooKeeper reports only the slowest one since its start.
+    pub is_recent: bool,
+}
+
+/// A client with a session, whose certificate expires within `EXPIRING_WITHIN_S`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ExpiringClient {
+    /// In seconds since 1970.
+    pub expires: u64,
+    /// As the address in `CrowdedAddress`.
+    pub subject: Option<String>,
 }
 
 /// 0 stands for no port.

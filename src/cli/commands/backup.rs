@@ -199,7 +199,7 @@ fn verify(files: &[PathBuf], screen: Screen) -> u8 {
                 out(&format!("{}\n", json!({ "schema": 1, "file": file, "backup": manifest })));
             }
             Ok((manifest, oldest)) => {
-                out(&format!("{}: whole\n{}", file.display(), summary(&manifest, oldest)))
+                out(&format!("{}: the backup is valid\n{}", file.display(), summary(&manifest, oldest)))
             }
             Err(failure) => code = refuse(failure.exit, &failure.what),
         }

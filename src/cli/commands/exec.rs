@@ -67,7 +67,7 @@ impl Exec {
                     print_output(screen, &said.node, &output);
                     let code = code_of(&output);
                     if code != 0 && !screen.json {
-                        err(&format!("{}: it ended with exit code {code}\n", said.node));
+                        err(&format!("{}: the command exited with code {code}\n", said.node));
                     }
                     worst = worst.max(code);
                 }

@@ -1,15 +1,14 @@
 //! `zkctl tls`: issues and revokes client certificates, finds clients without TLS, and rotates the CA.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use serde::Serialize;
+mod check;
 
 use super::prelude::*;
 use zkctl_ops::base::durable::{self, Access};
 use zkctl_ops::base::pem::is_update_of;
 use zkctl_ops::base::planted;
-use zkctl_ops::features::certificates::{self, RotateOptions};
+use zkctl_ops::features::certificates::{self, ClientCertificate, RotateOptions, VALID_DAYS};
 use zkctl_proto::text::Kind;
+use zkctl_proto::time::rfc3339;
 
 /// Make and revoke client certificates, and rotate the CA
 #[derive(Parser)]
@@ -22,29 +21,38 @@ Examples
   zkctl tls revoke anna
   zkctl tls rotate
 
-The inventory needs `tls: auto`. Certificates are valid for a year.")]
+The inventory needs `tls: auto`. Certificates are valid for a year, unless
+`zkctl tls client` gets --days.")]
 pub(super) enum Tls {
     /// Make a key and a certificate for a client
     #[command(args = ignores(&["yes"]))]
     #[command(after_help = "\
 Examples
   zkctl tls client anna
-  zkctl shell --server zk1:2181 --ca ca.pem --cert anna.pem")]
+  zkctl tls client visitor --days 7
+  zkctl shell --server zk1:2181 --ca ca.pem --cert anna.pem
+
+The audit log records the name and the expiry of the certificate.")]
     Client {
         /// The client's name in its certificate
         name: String,
         /// The directory for NAME.pem and ca.pem
         #[arg(long, value_name = "DIR", default_value = ".")]
         to: PathBuf,
+        /// For how many days the certificate is valid, at most a year
+        #[arg(long, value_name = "N", default_value_t = VALID_DAYS)]
+        #[arg(value_parser = clap::value_parser!(u64).range(1..=VALID_DAYS))]
+        days: u64,
     },
-    /// List the clients that do not use TLS
+    /// List the clients that do not use TLS, or whose certificate expires soon
     #[command(args = ignores(&["yes"]))]
     #[command(after_help = "\
 Examples
   zkctl tls check
   zkctl tls check -o json
 
-Clients without TLS cannot connect once you deploy `tls: { clients: required }`.")]
+Clients without TLS cannot connect once you deploy `tls: { clients: required }`.
+A connected client is also listed if its certificate expires within 30 days.")]
     Check,
     /// Shut out a client or a retired node by revoking its certificates
     #[command(after_help = "\
@@ -88,10 +96,10 @@ When all clients have new files, --finish drops the old CA.")]
 impl Run for Tls {
     fn run(self, cli: Invocation) -> u8 {
         match self {
-            Tls::Client { name, to } => {
-                cli.operate(async |context, screen| client(context, &name, &to, screen))
+            Tls::Client { name, to, days } => {
+                cli.operate(async |context, screen| client(context, &name, &to, days, screen).await)
             }
-            Tls::Check => cli.operate(check),
+            Tls::Check => cli.operate(check::run),
             Tls::Revoke { name, dry } => {
                 cli.change(&dry, async |context| certificates::revoke(context, &name, dry.dry_run).await)
             }
@@ -103,46 +111,28 @@ impl Run for Tls {
     }
 }
 
-/// A host with clients that do not use TLS.
-#[derive(Default, Serialize)]
-struct PlainHost {
-    host: String,
-    connections: usize,
-    nodes: BTreeSet<String>,
-}
-
-async fn check(context: &Context, screen: Screen) -> Result<u8, Failure> {
-    let told = features::connections(context).await?;
-    let code = missing(&told);
-    let mut hosts = BTreeMap::<String, PlainHost>::new();
-    for connection in told.into_iter().flat_map(|said| said.result.unwrap_or_default()) {
-        if connection.tls == Some(false) {
-            let host = connection.address.rsplit_once(':').map_or("", |(host, _)| host).to_owned();
-            let found =
-                hosts.entry(host.clone()).or_insert_with(|| PlainHost { host, ..PlainHost::default() });
-            found.connections += 1;
-            found.nodes.insert(connection.node);
-        }
-    }
-    let hosts: Vec<PlainHost> = hosts.into_values().collect();
-    if screen.json {
-        print_json(&json!({ "schema": 1, "without_tls": hosts }));
-        return Ok(code);
-    }
-    for PlainHost { host, connections, nodes } in &hosts {
-        let connections = zkctl_data::counted(*connections as u64, "connection");
-        let nodes: Vec<&str> = nodes.iter().map(String::as_str).collect();
-        out(&format!("{host}: {connections} without TLS, to {}\n", nodes.join(", ")));
-    }
-    if hosts.is_empty() && code == 0 {
-        out("all currently connected clients use TLS\n");
-    }
-    Ok(code)
-}
-
-fn client(context: &Context, name: &str, to: &Path, screen: Screen) -> Result<u8, Failure> {
-    let made = certificates::client_certificate(context, name)?;
+async fn client(context: &Context, name: &str, to: &Path, days: u64, screen: Screen) -> Result<u8, Failure> {
+    let made = certificates::client_certificate(context, name, days).await?;
+    let (subject, expires) = (&made.subject, rfc3339(made.expires()));
     let (own, authority) = (to.join(format!("{name}.pem")), to.join("ca.pem"));
+    let step = format!("issue a client certificate for {subject}, valid until {expires}");
+    features::audited(context, None, vec![step], async { save(&made, to, &own, &authority) }).await?;
+    let (own, authority) = (own.display().to_string(), authority.display().to_string());
+    if screen.json {
+        print_json(&json!({
+            "schema": 1, "certificate": own, "authority": authority, "subject": subject, "expires": expires
+        }));
+    } else {
+        out(&format!(
+            "{own}  the client's key and certificate, valid until {expires}; only you can read it\n{authority}  the CA of the \
+             servers' certificates\nIn an ACL the client is x509:{subject}\n"
+        ));
+    }
+    Ok(0)
+}
+
+/// Writes the client's file `own` and the CA's file `authority`, which both lie in `to`.
+fn save(made: &ClientCertificate, to: &Path, own: &Path, authority: &Path) -> Result<(), Failure> {
     planted::refuse_redirection(to).map_err(|error| unwritten(to, &error))?;
     if let Some(planted) = planted::on_path(to, Path::new("ca.pem")) {
         return Err(
@@ -150,7 +140,7 @@ fn client(context: &Context, name: &str, to: &Path, screen: Screen) -> Result<u8
         );
     }
     // ca.pem is the same for all clients of the cluster. A rotation adds a CA to it, and takes one away.
-    let known = match std::fs::File::open(&authority).and_then(|file| Kind::KeyStore.read_bytes(file)) {
+    let known = match std::fs::File::open(authority).and_then(|file| Kind::KeyStore.read_bytes(file)) {
         Err(error) if error.kind() == std::io::ErrorKind::FileTooLarge => {
             return Err(Failure::new(exit::FAILED, format!("{} {error}", authority.display())));
         }
@@ -165,31 +155,19 @@ fn client(context: &Context, name: &str, to: &Path, screen: Screen) -> Result<u8
         std::path::absolute(to).is_ok_and(|to| to.ancestors().any(|dir| dir.join(".git").exists()));
     if is_in_git
         && !own.exists()
-        && let Err(error) = zkctl_ops::base::git_ignore::add(&own)
+        && let Err(error) = zkctl_ops::base::git_ignore::add(own)
     {
         err(&format!("warning: git does not ignore {}: {error}\n", own.display()));
     }
-    write(&own, &made.pem, Access::PRIVATE)?;
+    write(own, &made.pem, Access::PRIVATE)?;
     if known.is_none() {
-        write(&authority, &made.authority, Access::Mode(0o644))?;
+        write(authority, &made.authority, Access::Mode(0o644))?;
     } else if known.as_deref() != Some(made.authority.as_bytes()) {
         // Running clients may read it at any moment.
-        durable::replace(&authority, &made.authority, Access::Mode(0o644))
-            .map_err(|error| unwritten(&authority, &error))?;
+        durable::replace(authority, &made.authority, Access::Mode(0o644))
+            .map_err(|error| unwritten(authority, &error))?;
     }
-    let (own, authority) = (own.display().to_string(), authority.display().to_string());
-    if screen.json {
-        print_json(
-            &json!({ "schema": 1, "certificate": own, "authority": authority, "subject": made.subject }),
-        );
-    } else {
-        out(&format!(
-            "{own}  the client's key and certificate, valid for a year; only you can read it\n{authority}  the CA of the servers' \
-             certificates\nIn an ACL the client is x509:{}\n",
-            made.subject
-        ));
-    }
-    Ok(0)
+    Ok(())
 }
 
 /// Writes a file that is not there yet.

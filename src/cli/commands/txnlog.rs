@@ -191,7 +191,7 @@ impl Scan {
         let range = first.zip(last).map(|(a, b)| format!(", {a} to {b}")).unwrap_or_default();
         match end.map(|end| damage(&end).filter(|_| !may_be_torn || end.follows != Follows::Nothing)) {
             Ok(None) if self.shows_txns => {}
-            Ok(None) => out(&format!("{name}: whole; {count} txns{range}\n")),
+            Ok(None) => out(&format!("{name}: valid; {count} txns{range}\n")),
             Ok(Some(damage)) => {
                 self.code = refuse(exit::FAILED, &format!("{name}: {damage}; {count} txns before{range}"))
             }

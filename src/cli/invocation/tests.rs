@@ -73,3 +73,16 @@ fn each_command_that_a_text_quotes_exists_with_its_flags() {
     ];
     assert_accepted("`zkctl ", '`', arguments, &incomplete);
 }
+
+#[test]
+fn each_command_of_an_alert_is_complete_and_names_its_inventory() {
+    let rules = include_str!("../../../templates/prometheus-alerts.yaml");
+    let summaries = rules.lines().filter(|line| line.trim_start().starts_with("summary:"));
+    for rest in summaries.flat_map(|summary| summary.split("`zkctl ").skip(1)) {
+        let command = format!("zkctl {}", rest.split('`').next().unwrap());
+        assert!(command.ends_with(" -i @INVENTORY@"), "{command}");
+        definition()
+            .try_get_matches_from(command.split(' '))
+            .unwrap_or_else(|error| panic!("{command}: {error}"));
+    }
+}

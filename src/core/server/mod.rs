@@ -198,8 +198,8 @@ impl Server {
                 self.metrics.tally().auth_failed += 1;
                 self.metrics.tally().failed_handshakes += 1;
             }
-            Event::ClientCertificate { conn, subject } => {
-                self.connections.on_certificate(&self.settings, conn, subject)
+            Event::ClientCertificate { conn, subject, expires } => {
+                self.connections.on_certificate(&self.settings, conn, subject, expires)
             }
             Event::ClientBytes { conn, bytes } => self.on_client_bytes(now, conn, bytes, out),
             Event::ClientMoved { conn, to_io_thread } => self.connections.on_moved(conn, to_io_thread),

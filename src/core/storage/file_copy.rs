@@ -234,7 +234,7 @@ pub(super) fn describe(last: Zxid, time_ms: Option<i64>) -> String {
         None => "its newest snapshot".to_owned(),
     };
     format!(
-        "this database was put back from a copy of its files. It has the writes up to {until} (zxid {last}). Later writes are \
+        "this database was restored from a copy of its files. It has the writes up to {until} (zxid {last}). Later writes are \
          lost, unless another voter has them"
     )
 }

@@ -53,7 +53,7 @@ pub enum RecoveryError {
     /// The newest log segment is missing.
     #[error(
         "{file} is missing, although it had been synced to disk up to offset {offset} (either it was deleted, \
-         or older files were put back); restore the file, or move the whole data directory away and let the \
+         or older files were restored); restore the file, or move the whole data directory away and let the \
          server synchronize from the others. If the log was shortened on purpose, remove zkctl.durable instead"
     )]
     Missing {
@@ -97,7 +97,7 @@ impl RecoveryError {
             }
             RecoveryError::NoSnapshot { why } => format!("no snapshot can be read ({why})"),
             RecoveryError::Missing { file, .. } => format!(
-                "{file}, the newest log file, is missing (either it was deleted, or older files were put back)"
+                "{file}, the newest log file, is missing (either it was deleted, or older files were restored)"
             ),
             RecoveryError::LogDirectory(what) => what.to_string(),
             RecoveryError::CorruptSnapshot { file, last } => {

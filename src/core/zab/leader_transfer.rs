@@ -76,7 +76,9 @@ impl Zab {
     pub(super) fn on_appointed(&mut self, now: Millis, appointment: Appointment, out: &mut Vec<Action>) {
         let reason = format!("server {} leads from now on", appointment.leader);
         self.leave_role(now, &reason, out);
-        self.last_loss = Some(format!("the leadership was transferred to server {}", appointment.leader));
+        if let Some(loss) = &mut self.last_loss {
+            loss.reason = format!("the leadership was transferred to server {}", appointment.leader);
+        }
         self.serve(Service::Changing, out);
         self.appointment = Some(appointment);
         self.take_over_until = Some(now + TAKE_OVER_MS);

@@ -94,6 +94,14 @@ impl Role {
     }
 }
 
+/// How a server ceased to lead or follow in broadcast.
+#[derive(Debug)]
+pub(crate) struct RoleLoss {
+    pub(crate) at: Millis,
+    pub(crate) was_leader: bool,
+    pub(crate) reason: String,
+}
+
 /// The protocol state of one server.
 ///
 /// Calls come in this order: [`Zab::new`], [`Zab::start`], and then [`Zab::handle`] for each input. The caller executes the actions of
@@ -124,8 +132,7 @@ pub struct Zab {
     /// The leader that this server has just given up. The election does not wait for its vote.
     silent_leader: Option<Sid>,
     looking_since: Millis,
-    /// Why this server last ceased to lead or follow in broadcast.
-    pub(crate) last_loss: Option<String>,
+    pub(crate) last_loss: Option<RoleLoss>,
     /// Until when the oracle lets this server decide without the other voter.
     approved_until: Option<Millis>,
 }
@@ -403,7 +410,8 @@ impl Zab {
         // without it.
         mutant!(ctx.withdraw_reconfig(ctx.shared.history.last()), LostReconfigKept => ());
         if self.is_in_broadcast() {
-            self.last_loss = Some(reason.to_owned());
+            let was_leader = matches!(self.role, Role::Leading(_));
+            self.last_loss = Some(RoleLoss { at: now, was_leader, reason: reason.to_owned() });
             self.change_lists_at = now + LISTS_TURN_MS;
             self.shared.members.go_by_own();
         }

@@ -116,7 +116,7 @@ fn where_the_newest_history_is_unknown_no_server_starts() {
         (&["1-5@1 6-9@3", "1-5@1 snapshot.200000000", "1-5@1"], "the logs of zk-1 lack txn 0x9"),
         (&["8-9@3", "1-5@1", "1-5@1"], "the logs of zk-0 begin after txn 0x5"),
         (&["1-9@1", "1-5@1 snapshot.7", "1-5@1"], "the history of zk-1 ends with a snapshot"),
-        (&["1-9@1!", "1-5@1", "1-5@1"], "zk-0 cannot be read (log.1: damaged at byte 16"),
+        (&["1-9@1!", "1-5@1", "1-5@1"], "zk-0 cannot be read (log.1: corrupt at byte 16"),
         (&["1-5@1 zkctl.untrusted", "1-5@1", "1-5@1"], "zkctl.untrusted marks the database as incomplete"),
         (&["", "1-5@1", "1-5@1"], "last size was 1, the volumes that are now empty"),
         (&["1-5@1", "", ""], "last size was 3, the volumes that are now empty"),

@@ -50,7 +50,10 @@ impl Advice {
     pub fn pasteable(words: &[&str], inventory: Option<&Path>) -> Advice {
         let inventory = inventory.map(Path::to_string_lossy);
         let flag = inventory.iter().flat_map(|file| ["-i", file]);
-        let arguments: Arguments = words.iter().copied().chain(flag).map(str::to_owned).collect();
+        let (own, operands) =
+            words.split_at(words.iter().position(|word| *word == "--").unwrap_or(words.len()));
+        let words = own.iter().copied().chain(flag).chain(operands.iter().copied());
+        let arguments: Arguments = words.map(str::to_owned).collect();
         Advice { text: format!("zkctl {}", shell_words::join(&arguments)), commands: vec![arguments] }
     }
 

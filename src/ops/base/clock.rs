@@ -1,7 +1,7 @@
 //! The wall clock.
 
 /// Seconds since 1970.
-pub(crate) fn unix_seconds() -> u64 {
+pub fn unix_seconds() -> u64 {
     #[cfg(test)]
     if let Some(seconds) = SIMULATED.get() {
         return seconds;

@@ -1,4 +1,4 @@
-//! For commands that change znodes through the client ports: checks whose ensemble it is, and records the change in its audit log.
+//! For commands that need no ssh, such as those that change znodes: checks whose ensemble it is, and records the change in its audit log.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::base::advice::{advice, zkctl};
 use crate::base::failure::Failure;
 use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::Answer;
-use crate::hosts::facts::Service;
+use crate::hosts::facts::{NodeView, Service};
 use crate::hosts::transport::{FactsTimeout, Host, NoFacts, Reply, SshClient, Target, Transport};
 use crate::inventory::{self, Ensemble, Inventory};
 use crate::runner::job::{Context, Job};
@@ -91,6 +91,15 @@ pub async fn refuse_other_cluster(context: &Context) -> Result<(), Failure> {
     job.usable_nodes(&views, |view| matches!(view.service(), Service::As(_))).await?;
     job.refuse_second_leader(&views).await?;
     job.end(Ok(())).await
+}
+
+/// The facts of the hosts that ssh reaches soon and without a prompt.
+pub(crate) async fn unattended_facts(context: &Context, inventory: &Inventory) -> Vec<NodeView> {
+    let unattended = Context { transport: Arc::new(OptionalSsh), ..context.clone() };
+    let job = Job::new(&unattended, inventory);
+    let views = job.inquiry().gather(false, FactsTimeout::InAll(ACCEPT_TIMEOUT)).await;
+    job.fleet.close().await;
+    views
 }
 
 /// Like `refuse_other_cluster`, for a command that otherwise needs no ssh. It asks the hosts only if the project gives a reason.

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::own_servers::check_for;
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
-use crate::features::certificates::{anonymous_tls, client_tls, own_tls};
+use crate::features::certificates::{accept, anonymous_tls, own_tls, take_only_tls};
 use crate::hosts::transport::Tunnel;
 use crate::inventory::kerberos::CLIENTS;
 use crate::inventory::{Connection, Ensemble, Node, is_wildcard};
@@ -127,11 +127,22 @@ impl ClientPorts {
     /// The TLS settings for a client, whenever the inventory has `tls` or the servers require it. Under `tls`, only a client
     /// without `--auth` falls back to plaintext, while a server lacks TLS: anybody on the network can make a server look so.
     pub async fn tls(&self, context: &Context, has_auth: bool) -> Result<Option<Tls>, Failure> {
-        let required = client_tls(&self.seen);
-        if self.seen.tls.is_none() || matches!(required, Ok(Some(_))) {
-            return required;
+        let own = own_tls(&self.seen);
+        if self.seen.tls.is_none() {
+            // Without a certificate, the servers' answers could change nothing.
+            let is_needed = !matches!(own, Ok(None)) && take_only_tls(&self.seen).await;
+            return if is_needed { own } else { Ok(None) };
         }
-        if required.is_ok() && self.any_lacks_tls().await {
+        let usable = match own {
+            Err(lack) => self.without_certificate(context, lack).await.map(Some),
+            own => own,
+        };
+        if let Ok(Some(tls)) = &usable
+            && accept(&self.seen, tls).await
+        {
+            return usable;
+        }
+        if !take_only_tls(&self.seen).await && self.any_lacks_tls().await {
             const WHY: &str = "the inventory has `tls`, but not all servers offer TLS";
             if has_auth {
                 let next = advice!(
@@ -143,15 +154,17 @@ impl ClientPorts {
             context.warning(format!("connecting without TLS: {WHY}; `zkctl deploy` enables it"));
             return Ok(None);
         }
-        let is_demanded = required.is_err() && self.seen.nodes.iter().any(Node::demands_certificates);
-        let lack = match required.and_then(|_| own_tls(&self.seen)) {
-            Ok(tls) => return Ok(tls),
-            Err(failure) => failure,
-        };
+        usable
+    }
+
+    /// The TLS settings for a client that has no certificate, for the reason in `lack`.
+    async fn without_certificate(&self, context: &Context, lack: Failure) -> Result<Tls, Failure> {
+        let is_demanded =
+            self.seen.nodes.iter().any(Node::demands_certificates) && take_only_tls(&self.seen).await;
         let why = match is_demanded {
             true => "the servers require a client certificate".to_owned(),
             false => match anonymous_tls(context, &self.seen).await {
-                Ok(tls) => return Ok(Some(tls)),
+                Ok(tls) => return Ok(tls),
                 Err(why) => why,
             },
         };

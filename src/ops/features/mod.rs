@@ -26,7 +26,7 @@ pub use client_ports::{ClientPorts, cluster_of, ensemble_check, hard_quotas};
 pub use deploy::deploy;
 pub use deploy::gone_names::gone_ids;
 pub use inspect::audit::audit;
-pub use inspect::fan_out::{LogFilter, LogLine, connections, exec, logs, order, words};
+pub use inspect::fan_out::{Clients, LogFilter, LogLine, clients, exec, logs, order, words};
 pub(crate) use inspect::fan_out::{UPLOAD_TIMEOUT, glance, lag_of};
 pub use inspect::{Builds, Examination, examine, lint, render, render_monitoring, show_through};
 pub use lifecycle::control::{ControlOptions, control};
@@ -40,6 +40,7 @@ pub use migrate::migrate;
 pub use own_servers::refuse_other_ensemble;
 
 pub use crate::identity::DeployRequest;
+pub use crate::planner::causes::expiry_text;
 pub use crate::planner::control::Verb;
 pub use crate::runner::job::{Context, NOT_BEGUN, NodeReply, Outcome, confirm};
 pub use crate::runner::left_over;

@@ -62,6 +62,6 @@ impl Inquiry<'_> {
 /// What the founding deploy tells the operator.
 pub(crate) fn pin_advice(cluster_id: &str) -> String {
     format!(
-        "to keep every checkout from creating or accepting another ensemble, add this line to the inventory:\ncluster_id: \"{cluster_id}\""
+        "add this line to the inventory, so that zkctl refuses any other ensemble on these hosts, and never creates a new one:\ncluster_id: \"{cluster_id}\""
     )
 }

@@ -333,7 +333,7 @@ fn leading_without_ssh(views: &[NodeView]) -> Option<Finding> {
         "{name} leads an ensemble at {address}:{client_port}, so this recovery would create a second ensemble"
     );
     let fix = format!(
-        "get the current inventory, and restore ssh access to {host}. To give up that ensemble and its writes instead, power its hosts \
+        "get the current inventory, and restore ssh access to {host}. To accept the loss of that ensemble and its writes instead, power its hosts \
          off and run this again"
     );
     Some(Finding::error(what, fix))

@@ -121,7 +121,7 @@ mod tests {
             (Standing::Joining, "joining"),
             (Standing::Unknown, "unknown"),
             (Standing::Behind, "behind"),
-            (Standing::DeclaredLost, "given up"),
+            (Standing::DeclaredLost, "declared lost"),
             (Standing::Forked, "forked"),
             (Standing::Misplaced, "misplaced"),
             (Standing::ForeignDatabase, "foreign database"),

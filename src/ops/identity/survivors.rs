@@ -74,7 +74,7 @@ pub(crate) fn unasked(ensemble: &Ensemble, views: &[NodeView], gone: &BTreeSet<S
     let is_listed = nodes.iter().any(|node| ensemble.node_of(node.sid).is_some());
     let removal = if is_listed { format!(", remove {names} from the inventory,") } else { String::new() };
     let fix = format!(
-        "restore ssh access to {names}, and run the command again. To give up those writes instead, power off {names}{removal} \
+        "restore ssh access to {names}, and run the command again. To accept the loss of those writes instead, power off {names}{removal} \
          and run the command again with {}",
         gone_flags(gone.iter().copied().chain(nodes.iter().map(|node| node.sid))).join(" ")
     );

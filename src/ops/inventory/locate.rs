@@ -35,7 +35,7 @@ impl SelectedBy {
         match self {
             SelectedBy::Argument => "as given",
             SelectedBy::Environment => "from ZKCTL_INVENTORY",
-            SelectedBy::Current => "deployed from here last",
+            SelectedBy::Current => "the last one deployed from this project",
             SelectedBy::Only => "the only one in inventories/",
         }
     }

@@ -18,7 +18,7 @@ pub(crate) fn replace_file(path: &Path, before: &str, text: &str) -> Result<(), 
         return Ok(());
     }
     if now.as_str() != before {
-        let what = format!("{} was changed by somebody else meanwhile; nothing was done", path.display());
+        let what = format!("{} was changed by another program meanwhile; nothing was done", path.display());
         return Err(Failure::new(exit::FAILED, what).next("run the command again"));
     }
     durable::rewrite(&path, now.rewrite(text)).map_err(failed)
@@ -42,7 +42,7 @@ mod tests {
         replace_file(&link, "a", "b").unwrap();
         std::fs::write(&file, "b and mine").unwrap();
         let refused = replace_file(&link, "b", "c").unwrap_err();
-        assert!(refused.what.contains("changed by somebody else meanwhile"), "{refused}");
+        assert!(refused.what.contains("changed by another program meanwhile"), "{refused}");
         assert_eq!(std::fs::read_to_string(&file).unwrap(), "b and mine");
     }
 }

@@ -2,26 +2,35 @@
 //!
 //! A fault goes into the server's row, and degrades the ensemble. A note explains or warns, and leaves the exit code alone.
 
+mod disks;
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::divergence::{Divergence, differing_digest};
 use super::status::{Health, NodeState, Row, Status, add_remark, duration};
 use crate::base::advice::{Advice, advice, zkctl};
+use crate::base::clock::unix_seconds;
 use crate::base::finding::{Finding, Severity};
 use crate::hosts::agent::{Charset, Mode, Srvr, is_apache};
 use crate::identity::databases::INCOMPLETE_CAUSES;
 use zkctl_proto::format::files::UNTRUSTED;
 use zkctl_proto::limits::JUTE_MAX_BUFFER;
+use zkctl_proto::time::rfc3339;
 use zkctl_proto::vitals::{
-    CrowdedAddress, FailingClient, HighCounter, LargeItem, LargeKind, Vitals, is_near_buffer,
+    CrowdedAddress, ExpiringClient, FailingClient, HighCounter, LargeItem, LargeKind, Vitals, is_near_buffer,
 };
 
 /// An older election is not mentioned.
 const RECENT_MS: u64 = 10 * 60 * 1000;
+/// A leader that stepped down longer before an election is not taken for its cause.
+const ELECTION_MS_MAX: u64 = 5000;
 const SEE_LOGS: &str = "for the reason, see the servers' logs from that time";
 const DIVERGED: &str = "see \"A server's data has diverged\" in docs/operating/disaster-recovery.md";
 
 /// What is known of one server.
+#[derive(Default)]
 pub(crate) struct ExaminedServer {
     /// The name of its row.
     pub(crate) name: String,
@@ -29,6 +38,10 @@ pub(crate) struct ExaminedServer {
     pub(crate) vitals: Vitals,
     /// As an Apache server has reported it.
     pub(crate) charset: Option<Charset>,
+    /// The command that deletes its old snapshots and logs. `None` without an inventory, or if its host has no binary for that.
+    pub(crate) purge: Option<Advice>,
+    /// The command that makes it the leader. `None` without an inventory, or if it cannot take the leadership in that way.
+    pub(crate) lead: Option<Advice>,
 }
 
 impl ExaminedServer {
@@ -61,11 +74,11 @@ pub(crate) fn explain(
             let fix = "give it as much memory as the other servers, and raise zkctl.treeLimitMb if it is set";
             add_fault(status, &server.name, &Finding::warning(what, fix));
         }
-        let own = notes_of(server, are_mismatches_explained).into_iter().chain(why_no_vote(
-            server,
-            servers,
-            &status.nodes,
-        ));
+        let own = disks::little_space(server)
+            .into_iter()
+            .chain(disks::slow_disk(server, servers, &status.nodes))
+            .chain(notes_of(server, are_mismatches_explained))
+            .chain(why_no_vote(server, servers, &status.nodes));
         notes.extend(own.map(|note| format!("{}: {note}", server.name)));
     }
     let of_all = charsets
@@ -73,6 +86,7 @@ pub(crate) fn explain(
         .chain(large_items(servers))
         .chain(high_counters(servers))
         .chain(unequal_buffers(servers))
+        .chain(expiring_certificates(servers))
         .chain(election(servers));
     notes.extend(of_all.map(|note| note.to_string()));
     notes
@@ -152,13 +166,6 @@ fn divergence_of(server: &ExaminedServer, all: &[Divergence]) -> Option<Finding>
 
 fn notes_of(server: &ExaminedServer, are_mismatches_explained: bool) -> Vec<Finding> {
     let (vitals, mut notes) = (&server.vitals, Vec::new());
-    if vitals.is_disk_full {
-        let fix = advice!(
-            "free some space on the host; `{}` deletes old snapshots and logs",
-            zkctl!("purge"; "--config", "ZOO_CFG", "--count", "3")
-        );
-        notes.push(Finding::warning("its disk is full", fix));
-    }
     if vitals.doubtful_mismatches > 0 && !are_mismatches_explained {
         let what = format!(
             "it has counted {} digest mismatches, but Apache ZooKeeper can report \
@@ -307,6 +314,33 @@ fn high_counters(servers: &[ExaminedServer]) -> Vec<Finding> {
     highest.into_iter().map(note).collect()
 }
 
+/// Each certificate is named once, to whichever servers its clients are connected.
+fn expiring_certificates(servers: &[ExaminedServer]) -> Vec<Finding> {
+    let all: BTreeSet<&ExpiringClient> = servers.iter().flat_map(|server| &server.vitals.expiring).collect();
+    let note = |ExpiringClient { expires, subject }: &ExpiringClient| {
+        let client =
+            subject.as_ref().map_or("a connected client".into(), |it| format!("the connected client {it}"));
+        let what = format!(
+            "the certificate of {client} {}; with an expired certificate, the client cannot reconnect",
+            expiry_text(*expires)
+        );
+        let fix = advice!(
+            "give the client a new certificate, and restart it; `{}` lists all such clients",
+            zkctl!("tls", "check")
+        );
+        Finding::warning(what, fix)
+    };
+    all.into_iter().map(note).collect()
+}
+
+/// Says when a certificate expires or has expired, given that time in seconds since 1970.
+pub fn expiry_text(expires: u64) -> String {
+    match expires.checked_sub(unix_seconds()) {
+        Some(left) => format!("expires in {} ({})", duration(left * 1000), rfc3339(expires)),
+        None => format!("has expired ({})", rfc3339(expires)),
+    }
+}
+
 fn unequal_buffers(servers: &[ExaminedServer]) -> Option<Finding> {
     let known = || servers.iter().filter_map(|server| Some((&server.name, server.vitals.max_buffer?)));
     let values: Vec<String> = known().map(|(name, bytes)| format!("{name} has {bytes}")).collect();
@@ -347,7 +381,15 @@ fn election(servers: &[ExaminedServer]) -> Option<Finding> {
             server.vitals.election.as_ref().filter(|election| election.ago_ms.abs_diff(ago_ms) < 2000)?;
         Some(format!("{} says: {}", server.name, election.reason.as_ref()?))
     };
-    let reason = std::iter::once(leader).chain(servers).find_map(witness);
+    // The followers only see the connection end, so the former leader knows best. It stepped down just before the election.
+    let former_leader = |server: &ExaminedServer| {
+        let step = server.vitals.stepped_down.as_ref()?;
+        let is_cause = (ago_ms.saturating_sub(500)..ago_ms + ELECTION_MS_MAX).contains(&step.ago_ms);
+        let reason = step.reason.as_ref().filter(|_| is_cause)?;
+        Some((step.ago_ms, format!("{} led before, and says: {reason}", server.name)))
+    };
+    let reason = servers.iter().filter_map(former_leader).min().map(|(_, reason)| reason);
+    let reason = reason.or_else(|| std::iter::once(leader).chain(servers).find_map(witness));
     let what = format!("{} was elected {} ago", leader.name, duration(ago_ms));
     match reason {
         Some(reason) => Some(Finding::warning(format!("{what} ({reason})"), "")),
@@ -358,20 +400,4 @@ fn election(servers: &[ExaminedServer]) -> Option<Finding> {
         }
         None => Some(Finding::warning(what, SEE_LOGS)),
     }
-}
-
-#[test]
-fn a_high_sequence_counter_is_named_once() {
-    let server = |next| {
-        let high_counters = vec![HighCounter { next, path: Some("/queue".into()) }];
-        ExaminedServer {
-            name: "zk".into(),
-            srvr: None,
-            charset: None,
-            vitals: Vitals { high_counters, ..Vitals::default() },
-        }
-    };
-    let notes = high_counters(&[server(1_800_000_001), server(1_800_000_000)]);
-    assert_eq!(notes.len(), 1);
-    assert!(notes[0].what.starts_with("the sequence counter of /queue is at 1800000001, 84 % of its range"));
 }

@@ -1,13 +1,16 @@
 //! What the plan of a deploy tells the operator besides its steps: the consequences, and the changes that must wait.
 
+use std::collections::BTreeSet;
+
 use super::connections::Progress;
 use super::goal::Goal;
 use super::membership::Change;
 use super::model::Effect;
 use super::render::{STANDALONE, needs_ensemble_mode};
 use super::{Plan, Step, arithmetic, differences, listening, service_user, split};
+use crate::base::advice::{advice, zkctl};
 use crate::base::claim::Claim;
-use crate::hosts::facts::{NodeView, Service, live_members};
+use crate::hosts::facts::{NodeView, Service, live_members, newest_members};
 use crate::identity::{DeployedList, MemberHistory};
 use crate::inventory::Node;
 use crate::inventory::node_names::name_for_new_node;
@@ -177,6 +180,21 @@ fn standalone_mode_off(goal: &Goal, plan: &Plan) -> Option<String> {
     })
 }
 
+/// A note if Prometheus needs other targets for the new `members`.
+fn scrape_targets(goal: &Goal, views: &[NodeView], members: &MemberList) -> Option<String> {
+    let hosts = |list: &MemberList| {
+        list.members.iter().map(|member| (member.sid, member.address().host.clone())).collect::<BTreeSet<_>>()
+    };
+    let is_monitored = goal.ensemble.nodes.iter().any(|node| node.metrics_port().is_some());
+    (is_monitored && hosts(&newest_members(views)?) != hosts(members)).then(|| {
+        let note = advice!(
+            "the targets for Prometheus change: afterwards, write them again with `{}`, and reload Prometheus",
+            zkctl!("render", "--monitoring", "--to", "DIR")
+        );
+        note.to_string()
+    })
+}
+
 /// Adds what the operator should know before agreeing.
 pub(super) fn add_consequences(goal: &Goal, views: &[NodeView], members: &MemberList, plan: &mut Plan) {
     if let Some((a, b)) = split(views) {
@@ -216,6 +234,7 @@ pub(super) fn add_consequences(goal: &Goal, views: &[NodeView], members: &Member
     }
     stranded_clients(goal, views, plan);
     plan.notes.extend(shut_out(views));
+    plan.notes.extend(scrape_targets(goal, views, members));
     plan.notes.extend(listening::notes(goal, views, plan));
     plan.notes.extend(service_user::note(views, plan));
     plan.notes.extend(standalone_mode_off(goal, plan));

@@ -103,7 +103,7 @@ impl Rollout {
             file(user)
         );
         let fix = advice!(
-            "restore the file. Otherwise run `{}`, and then `{}`, which makes a new value; a new session key ends all sessions",
+            "restore the file. Otherwise run `{}`, and then `{}`, which makes a new value; with a new session key, all sessions expire",
             zkctl!("stop"),
             zkctl!("deploy")
         );

@@ -314,7 +314,7 @@ fn unknown_learners(ensemble: &Ensemble, leader: &NodeView, views: &[NodeView]) 
     let places: Vec<String> = joining.iter().map(|server| server.place()).collect();
     let what = format!("{what}; an unfinished membership change has started {}", places.join(", "));
     let remove = zkctl!("remove", joining[0].contact.spec.name);
-    let fix = advice!("repeat that change to complete it, or give up each such server, as with `{}`", remove);
+    let fix = advice!("repeat that change to complete it, or remove each such server, as with `{}`", remove);
     Some(Finding::warning(what, fix))
 }
 

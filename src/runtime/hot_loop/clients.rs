@@ -103,8 +103,8 @@ impl Clients {
         }
         self.sockets.insert(conn, Socket::Here(token));
         ctx.handle(Event::ClientOpened { conn, ip: from.ip(), port: from.port(), is_secure, is_exempt });
-        if let Some(subject) = ready.subject {
-            ctx.handle(Event::ClientCertificate { conn, subject: &subject });
+        if let Some((subject, expires)) = ready.certificate {
+            ctx.handle(Event::ClientCertificate { conn, subject: &subject, expires });
         }
     }
 

@@ -6,8 +6,8 @@ use crate::failure::{ServeFailure, fail};
 use crate::logging;
 use crate::threading::usable_cores;
 use crate::tls::{
-    CertificateReporter, HandshakeFailure, HandshakeRole, Handshakes, Keys, Outcome, ReadyConnection,
-    RevocationWatch,
+    CertificateReporter, FailureKind, HandshakeFailure, HandshakeRole, Handshakes, Keys, Outcome,
+    ReadyConnection, RevocationWatch,
 };
 use mio::net::TcpStream;
 use mio::{Token, Waker};
@@ -224,7 +224,7 @@ impl Encryption {
         from: SocketAddr,
     ) -> Option<ReadyConnection> {
         let Some((keys, role)) = self.of_accepted(listener, from) else {
-            return Some(ReadyConnection { tcp, session: None, subject: None });
+            return Some(ReadyConnection { tcp, session: None, certificate: None });
         };
         match self.may_begin(listener, from.ip()) {
             Ok(()) => {
@@ -254,7 +254,8 @@ impl Encryption {
         other: SocketAddr,
         failure: &HandshakeFailure,
     ) {
-        let kind = if failure.is_refusal { WarningKind::Refusal } else { WarningKind::Handshake };
+        let kind =
+            if failure.kind == FailureKind::Refusal { WarningKind::Refusal } else { WarningKind::Handshake };
         self.warn(ctx, listener, other, kind, &failure.why);
     }
 

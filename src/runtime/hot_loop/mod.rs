@@ -27,7 +27,7 @@ use crate::kerberos::Kerberos;
 use crate::logging;
 use crate::net::listeners::Listeners;
 use crate::net::relocation::Relocation;
-use crate::tls::ReadyConnection;
+use crate::tls::{FailureKind, ReadyConnection};
 use acceptor::{Acceptor, CLIENTS, ELECTION, QUORUM, SECURE};
 use clients::{Clients, STREAMS_PER_TURN};
 use ctx::{Ctx, StreamOwner};
@@ -391,6 +391,7 @@ impl HotLoop {
         while let Some(ended) = self.encryption.take() {
             match ended {
                 (HandshakeOrigin::Accepted(port, from), Ok(ready)) => self.admit(port, ready, from),
+                (HandshakeOrigin::Accepted(..), Err(failure)) if failure.kind == FailureKind::Unused => {}
                 (HandshakeOrigin::Accepted(port, from), Err(failure)) => {
                     if matches!(port, CLIENTS | SECURE) {
                         self.ctx.handle(Event::ClientRefused);

@@ -6,7 +6,7 @@ use crate::connections::sockets::{self, Stream};
 use crate::connections::streams::Streams;
 use crate::net::peer_names::PeerNames;
 use crate::threading::{WakingSender, spawn, waking_channel};
-use crate::tls::{Outcome, Session};
+use crate::tls::{FailureKind, Outcome, Session};
 use mio::Waker;
 use mio::net::TcpStream;
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
@@ -221,7 +221,7 @@ impl Peers {
             }
             Err(failure) => {
                 encryption.warn_of_failure(ctx, None, address, &failure);
-                self.dial_next(ctx, link, failure.is_reset);
+                self.dial_next(ctx, link, failure.kind == FailureKind::Reset);
             }
         }
     }

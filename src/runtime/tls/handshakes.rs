@@ -15,7 +15,7 @@ use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 use zkctl_proto::limits;
-use zkctl_security::{check_names, explain, subject};
+use zkctl_security::{check_names, explain, subject, validity};
 
 const WAKER: Token = Token(usize::MAX);
 /// The first byte of a TLS connection. No other protocol on these ports begins with it.
@@ -53,23 +53,31 @@ pub(crate) struct ReadyConnection {
     pub(crate) tcp: TcpStream,
     /// `None`: it is not encrypted.
     pub(crate) session: Option<Session>,
-    /// The subject of the certificate that the peer has shown.
-    pub(crate) subject: Option<String>,
+    /// The subject of the certificate that the peer has shown, and its expiry in seconds since 1970.
+    pub(crate) certificate: Option<(String, u64)>,
 }
 
 /// Why a handshake has failed.
 #[derive(Debug)]
 pub(crate) struct HandshakeFailure {
     pub(crate) why: String,
-    /// One side has refused the other, mostly for its certificate. Port scans and health checks fail in other ways.
-    pub(crate) is_refusal: bool,
-    /// The connection was reset, as when the other process ends before it has accepted the connection.
-    pub(crate) is_reset: bool,
+    pub(crate) kind: FailureKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FailureKind {
+    /// One side has refused the other, mostly for its certificate.
+    Refusal,
+    /// The connection was reset, as when the other process exits before it has accepted the connection.
+    Reset,
+    /// The other side has closed the connection without sending a byte, as probes and health checks do.
+    Unused,
+    Other,
 }
 
 impl From<String> for HandshakeFailure {
     fn from(why: String) -> HandshakeFailure {
-        HandshakeFailure { why, is_refusal: false, is_reset: false }
+        HandshakeFailure { why, kind: FailureKind::Other }
     }
 }
 
@@ -81,16 +89,22 @@ impl From<&str> for HandshakeFailure {
 
 impl From<io::Error> for HandshakeFailure {
     fn from(error: io::Error) -> HandshakeFailure {
-        let is_reset = matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe);
-        HandshakeFailure { is_reset, ..error.to_string().into() }
+        let kind = match error.kind() {
+            ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => FailureKind::Reset,
+            _ => FailureKind::Other,
+        };
+        HandshakeFailure { why: error.to_string(), kind }
     }
 }
 
 impl From<rustls::Error> for HandshakeFailure {
     fn from(error: rustls::Error) -> HandshakeFailure {
         use rustls::Error::{AlertReceived, InvalidCertificate, NoCertificatesPresented};
-        let is_refusal = matches!(error, InvalidCertificate(_) | NoCertificatesPresented | AlertReceived(_));
-        HandshakeFailure { why: explain(&error), is_refusal, is_reset: false }
+        let kind = match error {
+            InvalidCertificate(_) | NoCertificatesPresented | AlertReceived(_) => FailureKind::Refusal,
+            _ => FailureKind::Other,
+        };
+        HandshakeFailure { why: explain(&error), kind }
     }
 }
 
@@ -295,8 +309,9 @@ impl<T> Thread<T> {
         let _ = self.poll.registry().deregister(&mut task.tcp);
         let Task { owner, tcp, .. } = task;
         let outcome = result.map(|()| {
-            let subject = connection.as_ref().and_then(certificate).and_then(subject);
-            ReadyConnection { tcp, session: connection.map(Session::new), subject }
+            let shown = connection.as_ref().and_then(certificate);
+            let certificate = shown.and_then(|shown| Some((subject(shown)?, validity(shown)?.end)));
+            ReadyConnection { tcp, session: connection.map(Session::new), certificate }
         });
         let _ = self.ended.send((owner, outcome));
         let _ = self.waker.wake();
@@ -326,11 +341,9 @@ impl<T> Handshake<T> {
         if !exchange(connection, &mut self.task.tcp)? {
             return Ok(HandshakeProgress::Waits);
         }
-        self.check_name().map(|()| HandshakeProgress::Done).map_err(|why| HandshakeFailure {
-            why,
-            is_refusal: true,
-            is_reset: false,
-        })
+        self.check_name()
+            .map(|()| HandshakeProgress::Done)
+            .map_err(|why| HandshakeFailure { why, kind: FailureKind::Refusal })
     }
 
     fn dial(&self, hosts: &[String]) -> Result<Connection, HandshakeFailure> {
@@ -365,10 +378,12 @@ impl<T> Handshake<T> {
 fn first_byte(tcp: &TcpStream) -> Result<Option<u8>, HandshakeFailure> {
     let mut first = [0];
     match tcp.peek(&mut first) {
-        Ok(0) => Err("the other side has closed the connection".into()),
-        Ok(_) => Ok(Some(first[0])),
+        Ok(1..) => Ok(Some(first[0])),
         Err(e) if e.kind() == ErrorKind::WouldBlock => Ok(None),
-        Err(e) => Err(e.into()),
+        Ok(0) | Err(_) => {
+            let why = "the other side has closed the connection".to_owned();
+            Err(HandshakeFailure { why, kind: FailureKind::Unused })
+        }
     }
 }
 

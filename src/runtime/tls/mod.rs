@@ -7,7 +7,7 @@ mod revocations;
 mod session;
 
 pub(super) use handshakes::{
-    HANDSHAKE, HandshakeFailure, HandshakeRole, Handshakes, Outcome, ReadyConnection, pending,
+    FailureKind, HANDSHAKE, HandshakeFailure, HandshakeRole, Handshakes, Outcome, ReadyConnection, pending,
 };
 pub(super) use keys::{Keys, certificate_left_s};
 pub(super) use report::CertificateReporter;

@@ -449,7 +449,7 @@ fn snapshots_and_logs_are_shown_compared_and_checked() {
     assert!(diff.starts_with("~ / (stat)\n+ /container\n+ /container/c\n"), "{diff}");
     assert_eq!(
         said(&["txnlog", "verify", &log], 0),
-        format!("{log}: whole; 53 txns, 0x100000001 to 0x100000035\n")
+        format!("{log}: valid; 53 txns, 0x100000001 to 0x100000035\n")
     );
     let txns = said(&["txnlog", "dump", &log], 0);
     assert_eq!(txns.lines().count(), 53);

@@ -4,6 +4,7 @@ mod advice;
 mod bench;
 mod causes;
 mod checkouts;
+mod client_certificates;
 mod commands;
 mod control_characters;
 mod direct;

@@ -12,7 +12,7 @@ use zkctl_proto::wire::quorum::{AuthInfo, encode_auth};
 fn a_forwarded_write_carries_the_subject_of_the_certificate() {
     let (mut stage, mut leader) = Leader::of(Server::new);
     connect_to_learner(&mut stage, &mut leader, 1);
-    stage.give(LEARNER, Event::ClientCertificate { conn: ConnId(1), subject: "CN=anna" });
+    stage.give(LEARNER, Event::ClientCertificate { conn: ConnId(1), subject: "CN=anna", expires: u64::MAX });
     stage.client_says(LEARNER, 1, &create(1, "/a", b""));
     let heard = leader.hear(&mut stage);
     let auth = heard.iter().find_map(|m| match m {

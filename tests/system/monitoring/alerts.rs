@@ -4,13 +4,19 @@ use harness::run_dir::fresh_dir;
 use std::fs;
 use std::process::Command;
 
+/// The summaries quote this name for a shell, for a Go template and for YAML.
+const INVENTORY: &str = r#"the "{{prod}}".yaml"#;
+
 /// A metric, and its values at a healthy server and at one that is not, one a minute.
 type Series = (&'static str, &'static str, &'static str);
 
 /// Each alert, with metrics at which it tells of the second server.
 const ALERTS: &[(&str, &[Series])] = &[
     ("ZooKeeperServerDown", &[("up", "1x20", "0x20")]),
+    ("ZooKeeperNoServerAnswers", &[("up", "stale", "stale"), ("learners", "stale", "stale")]),
     ("ZooKeeperNoLeader", &[("learners", "stale", "stale")]),
+    // Both targets follow a leader that is none, as after `replace`.
+    ("ZooKeeperLeaderNotScraped", &[("learners", "stale", "stale"), ("synced_observers", "0x20", "0x20")]),
     ("ZooKeeperNotServing", &[("up", "1x20", "1x20"), ("uptime", "1+60000x20", "stale")]),
     ("ZooKeeperVoterMissing", &[("synced_followers", "2x20", "1x20"), ("quorum_size", "3x20", "3x20")]),
     ("ZooKeeperWritesRefused", &[("writes_refused", "0x20", "1x20")]),
@@ -18,6 +24,7 @@ const ALERTS: &[(&str, &[Series])] = &[
         "ZooKeeperTreeNearLimit",
         &[("tree_bytes", "700x20", "900x20"), ("tree_limit_bytes", "1000x20", "1000x20")],
     ),
+    ("ZooKeeperDiskLow", &[("disk_low", "0x20", "1x20")]),
     ("ZooKeeperDiskFull", &[("disk_full", "0x20", "1x20")]),
     (
         "ZooKeeperValueNearLimit",
@@ -78,10 +85,10 @@ const HEALTHY: &[(&str, &str)] = &[("up", "1x20"), ("uptime", "1+60000x20"), ("l
 fn every_alert_fires_on_a_real_prometheus() {
     let dir = fresh_dir("alerts");
     let inventory = "cluster: prod\ndefaults: { metrics_port: 7000 }\ntls: auto\nnodes:\n- { name: zk1, id: 1, host: h }\n";
-    fs::write(dir.join("prod.yaml"), inventory).unwrap();
+    fs::write(dir.join(INVENTORY), inventory).unwrap();
     let mut render = Command::new(env!("CARGO_BIN_EXE_zkctl"));
     let rendered =
-        render.current_dir(&dir).args(["render", "prod.yaml", "--monitoring", "--to", "."]).output().unwrap();
+        render.current_dir(&dir).args(["render", INVENTORY, "--monitoring", "--to", "."]).output().unwrap();
     assert!(rendered.status.success(), "{rendered:?}");
     let rules = fs::read_to_string(dir.join("prometheus-alerts.yaml")).unwrap();
     let named = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: "));
@@ -107,6 +114,21 @@ fn every_alert_fires_on_a_real_prometheus() {
              count(ALERTS{{alertstate=\"firing\", instance=\"a\"}})\n    eval_time: 19m\n    exp_samples: []\n"
         );
     }
+    let summary = "prod has a leader, but Prometheus does not get its metrics. If the members have changed, \
+        `zkctl render --monitoring -i 'the \"{{prod}}\".yaml'` has the new targets.";
+    let only_an_observer = serde_json::json!({
+        "interval": "1m",
+        "input_series": [{ "series": r#"observer_master_id{job="zookeeper-prod"}"#, "values": "3x20" }],
+        "alert_rule_test": [{
+            "eval_time": "19m",
+            "alertname": "ZooKeeperLeaderNotScraped",
+            "exp_alerts": [{
+                "exp_labels": { "job": "zookeeper-prod", "severity": "warning" },
+                "exp_annotations": { "summary": summary },
+            }],
+        }],
+    });
+    tests += &format!("- {only_an_observer}\n");
     fs::write(dir.join("tests.yaml"), tests).unwrap();
     let said = Command::new("promtool").current_dir(&dir).args(["test", "rules", "tests.yaml"]).output();
     let said = said.expect("promtool of Debian's package prometheus");

@@ -254,8 +254,14 @@ fn alerts_and_panels_are_right_for_one_server_an_ensemble_and_a_mixed_one() {
     let mistakes: Vec<String> = jobs.iter().flat_map(|job| prometheus.mistakes(job)).collect();
     assert!(mistakes.is_empty(), "{mistakes:#?}");
     for job in jobs.iter().filter(|job| !job.is_standalone()) {
-        // These servers have no TLS.
-        assert_eq!(Vec::from_iter(prometheus.missing_metrics(job)), ["certificate_left_seconds"]);
+        // These servers have no TLS, and none is an observer.
+        assert_eq!(
+            Vec::from_iter(prometheus.missing_metrics(job)),
+            ["certificate_left_seconds", "observer_master_id"]
+        );
+        // By this metric a follower of either engine shows that it has a leader.
+        let with_leader = prometheus.values(&format!("synced_observers{{job=\"zookeeper-{}\"}}", job.name));
+        assert_eq!(with_leader.len(), 3, "{}", job.name);
     }
 
     for job in &mut jobs {
@@ -275,7 +281,8 @@ fn alerts_and_panels_are_right_for_one_server_an_ensemble_and_a_mixed_one() {
         });
     }
     for job in standalones.iter().chain(&*ensembles) {
-        prometheus.await_alerts(job, &["ServerDown firing", "NoLeader firing"]);
+        let critical = if job.is_standalone() { "NoServerAnswers firing" } else { "NoLeader firing" };
+        prometheus.await_alerts(job, &["ServerDown firing", critical]);
         let (title, serving) = &job.queries()[0];
         let expected = if job.is_standalone() { 0.0 } else { 1.0 };
         assert_eq!(prometheus.values(serving), [expected], "{}: {title}", job.name);

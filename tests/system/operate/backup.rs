@@ -147,7 +147,7 @@ fn backups_go_to_any_store_and_damage_in_them_is_found() {
     let piped = project.run("backup --to -");
     assert!(piped.status.success(), "{}", String::from_utf8_lossy(&piped.stderr));
     fs::write(project.path.join("piped.tar.gz"), &piped.stdout).unwrap();
-    assert!(project.expect("backup verify piped.tar.gz", 0).contains("piped.tar.gz: whole"));
+    assert!(project.expect("backup verify piped.tar.gz", 0).contains("piped.tar.gz: the backup is valid"));
     // Without zkctl.
     let listed = Command::new("tar").arg("tzf").arg(project.path.join("piped.tar.gz")).output().unwrap();
     let listed = String::from_utf8(listed.stdout).unwrap();

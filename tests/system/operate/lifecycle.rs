@@ -149,7 +149,7 @@ fn the_first_command_brings_up_three_servers_and_the_client_works() {
     let has_five = |log: &str| log.lines().filter(|line| line.contains("Z zk2 ")).count() == 5;
     Log::of(|| project.expect("logs -n 5 zk2", 0)).wait_until("five lines are shown", has_five);
     assert!(project.expect("exec -- echo here", 0).contains("zk1,zk2,zk3: here"));
-    assert!(project.expect("exec zk2 -- false", 1).contains("zk2: it ended with exit code 1"));
+    assert!(project.expect("exec zk2 -- false", 1).contains("zk2: the command exited with code 1"));
     let json = project.run("exec zk2 -o json -- echo here");
     let json: serde_json::Value = serde_json::from_slice(&json.stdout).unwrap();
     assert_eq!((json["nodes"][0].as_str(), json["stdout"].as_str()), (Some("zk2"), Some("here\n")));

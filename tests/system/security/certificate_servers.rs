@@ -87,9 +87,11 @@ fn a_refused_certificate_is_logged_with_address_and_cause() {
     let pki = Pki::make("refusals", &format!("{TUTORIAL}SUBJECT=$'/CN=old\\nline' SIGN=-sha1 issue old ca"));
     let (ensemble, port) = standalone("refusals", &pki, "");
     let server = &ensemble.servers[0];
-    // A health check must not use up the log's limit.
+    // A health check that only connects is neither logged nor counted. One that sends a word must not use up the log's limit.
     drop(TcpStream::connect(("127.0.0.1", port)).unwrap());
-    server.wait_for_log("TLS: the other side has closed the connection");
+    std::io::Write::write_all(&mut TcpStream::connect(("127.0.0.1", port)).unwrap(), b"ruok").unwrap();
+    server.wait_for_log("TLS: the other side does not speak TLS");
+    assert!(!server.complete_log().contains("has closed the connection"));
     let refuse = || assert!(!OpenSsl::connect(&pki, port, "old", &[]).gets_answer());
     refuse();
     const LINE: &str = "closed a connection from 127.0.0.1 to the client port: TLS: its certificate, CN=old?line, is refused: it \

@@ -31,8 +31,11 @@ spec:
   {{- /* Advice that needs an inventory is replaced. */}}
   {{- print ($.Files.Get "files/prometheus-alerts.yaml") ($.Files.Get "files/chart-alerts.yaml")
     | replace "@CLUSTER@" $cluster | replace "@CERTIFICATE_DAYS@" "7"
+    | replace " -i @INVENTORY@" ""
+    | replace " If the members have changed, `zkctl render --monitoring` has the new targets." ""
+    | replace " `zkctl status` has a command that deletes old snapshots and logs." ""
     | replace ", `zkctl start` starts what is stopped" ""
-    | replace "; start it, or replace it with `zkctl replace`" ""
+    | replace "; start it, or replace it with `zkctl replace NODE --host HOST`" ""
     | replace "`zkctl deploy` renews those that zkctl makes" "Renew the Secret in tls.secretName"
     | replace "`zkctl check` says whether the others can be reached, `zkctl logs` what" "`kubectl logs` says what"
     | replace "`zkctl status`" "`kubectl get pods`"

@@ -54,7 +54,7 @@ impl Admin {
                 self.on_transfer_ended(ctx.out, Ok(format!("server {leader} leads")));
             }
             _ => {
-                let why = "the other server did not begin to lead in time, and an election has begun";
+                let why = "this server has stopped leading, but has not joined another leader yet";
                 self.on_transfer_ended(ctx.out, Err(why.into()));
             }
         }

@@ -117,6 +117,9 @@ impl View<'_> {
         if self.settings.rules.x509 {
             let plain = self.connections.range(..).filter(|(_, client)| !client.is_secure()).count();
             all.push(gauge("connections_without_tls", plain as u64));
+            let certificates = self.connections.range(..).filter_map(|(_, client)| client.certificate());
+            let least = certificates.map(|certificate| certificate.left_s(now)).min();
+            all.extend(least.map(|left| gauge("client_certificate_left_seconds", left)));
         }
     }
 
@@ -169,6 +172,7 @@ impl View<'_> {
             gauge("data_log_dir_free_bytes", spaces.log.free),
             text("disk_room", self.replica.zab().disk_space().text()),
             gauge("disk_full", u64::from(self.replica.zab().disk_space() == DiskSpace::Full)),
+            gauge("disk_low", u64::from(self.replica.zab().disk_space() == DiskSpace::Low)),
             gauge("writes_refused", u64::from(self.db.refuses_writes(self.replica.zab()))),
             counter("refused_writes_count", self.metrics.stats().refused),
         ]);

@@ -5,10 +5,11 @@ use crate::server::connections::Client;
 use crate::server::replica::own_ports;
 use crate::zab::{DatabaseState, DiskSpace};
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use zkctl_proto::time::Now;
 use zkctl_proto::vitals::{
-    CrowdedAddress, Election, FailingClient, HIGH_COUNTER_FROM, HighCounter, LISTED_MAX, LargeItem, Vitals,
-    is_near_buffer,
+    CrowdedAddress, EXPIRING_WITHIN_S, Election, ExpiringClient, FailingClient, HIGH_COUNTER_FROM,
+    HighCounter, LISTED_MAX, LargeItem, SlowWrite, Vitals, is_near_buffer,
 };
 use zkctl_proto::wire::acl::perms;
 use zkctl_proto::wire::words::Word;
@@ -21,13 +22,17 @@ const PATH_BYTES_MAX: usize = 1024;
 impl View<'_> {
     pub(super) fn vitals(&self, now: Now, asker: &Client) -> Vitals {
         let zab = self.replica.zab();
-        let election = |since| Election { ago_ms: now.mono - since, reason: zab.last_loss.clone() };
+        let loss = zab.last_loss.as_ref();
+        let election =
+            |since| Election { ago_ms: now.mono - since, reason: loss.map(|loss| loss.reason.clone()) };
         Vitals {
             sid: (!self.settings.zab.standalone).then_some(self.settings.me.0),
             own_ports: own_ports(self.settings),
             started_ms: self.settings.began_wall_ms,
             client_ports: self.replica.ports.table().clone(),
             is_disk_full: zab.disk_space() == DiskSpace::Full,
+            is_disk_low: zab.disk_space() == DiskSpace::Low,
+            slow_write: self.metrics.recent_slow_write_ms(now).map(|ms| SlowWrite { ms, is_recent: true }),
             is_empty: zab.trust() == DatabaseState::New,
             is_incomplete: zab.trust() == DatabaseState::Lost,
             copy_waits_for: zab.awaited_by_copy().map(|voters| voters.iter().map(|sid| sid.0).collect()),
@@ -38,7 +43,9 @@ impl View<'_> {
             high_counters: self.high_counters(asker),
             crowded: self.crowded_addresses(asker),
             election: self.replica.role_since().map(election),
+            stepped_down: loss.filter(|loss| loss.was_leader).map(|loss| election(loss.at)),
             failing: self.failing_clients(),
+            expiring: self.expiring_clients(now),
             ..Vitals::default()
         }
     }
@@ -76,10 +83,10 @@ impl View<'_> {
             && ancestors.all(|znode| rules.allows(znode.acl(), perms::READ, identities))
     }
 
-    fn shown_address(&self, address: impl ToString) -> Option<String> {
+    fn shown_client(&self, name: impl ToString) -> Option<String> {
         let lists_clients =
             [Word::Stat, Word::Cons].iter().any(|word| self.settings.whitelist.allows(word.text()));
-        lists_clients.then(|| address.to_string())
+        lists_clients.then(|| name.to_string())
     }
 
     fn crowded_addresses(&self, asker: &Client) -> Vec<CrowdedAddress> {
@@ -88,7 +95,7 @@ impl View<'_> {
             .connections
             .per_address()
             .filter(|(ip, count)| limit > 0 && count - usize::from(*ip == asker.address().ip()) >= limit);
-        let entry = |(ip, _)| CrowdedAddress { address: self.shown_address(ip), limit: limit as u64 };
+        let entry = |(ip, _)| CrowdedAddress { address: self.shown_client(ip), limit: limit as u64 };
         crowded.take(LISTED_MAX).map(entry).collect()
     }
 
@@ -97,10 +104,20 @@ impl View<'_> {
         let mut failing: Vec<_> = clients.filter(|(failures, _)| failures.in_a_row >= FAILING_FROM).collect();
         failing.sort_by_key(|(failures, _)| Reverse(failures.in_a_row));
         let entries = failing.into_iter().take(LISTED_MAX).map(|(failures, address)| FailingClient {
-            address: self.shown_address(address),
+            address: self.shown_client(address),
             requests: failures.in_a_row.into(),
             last_error: failures.last_error.to_string(),
         });
         entries.collect()
+    }
+
+    fn expiring_clients(&self, now: Now) -> Vec<ExpiringClient> {
+        let certificates = self.connections.range(..).filter_map(|(_, client)| client.certificate());
+        let expiring: BTreeSet<_> = certificates
+            .filter(|certificate| certificate.left_s(now) < EXPIRING_WITHIN_S)
+            .map(|certificate| (certificate.expires, &certificate.subject))
+            .collect();
+        let entry = |(expires, subject)| ExpiringClient { expires, subject: self.shown_client(subject) };
+        expiring.into_iter().take(LISTED_MAX).map(entry).collect()
     }
 }

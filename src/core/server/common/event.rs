@@ -70,8 +70,8 @@ pub enum Event<'a> {
     },
     /// The TLS handshake of a client has failed. No other event names that connection.
     ClientRefused,
-    /// A client that has just connected has shown a valid certificate with this subject.
-    ClientCertificate { conn: ConnId, subject: &'a str },
+    /// A client that has just connected has shown a valid certificate with this subject. It `expires` in seconds since 1970.
+    ClientCertificate { conn: ConnId, subject: &'a str, expires: u64 },
     /// A client sent bytes.
     ClientBytes { conn: ConnId, bytes: &'a [u8] },
     /// From now on an I/O thread reads this connection, with a new `IoThreadClient`; or no I/O thread does any more. The server has all

@@ -89,11 +89,27 @@ pub(super) struct Arrival {
     pub(super) identities: IdentityCount,
 }
 
+/// The certificate that a client has shown.
+#[derive(Debug)]
+pub(crate) struct Certificate {
+    pub(crate) subject: String,
+    /// In seconds since 1970.
+    pub(crate) expires: u64,
+}
+
+impl Certificate {
+    /// Seconds until it expires; 0 after that.
+    pub(crate) fn left_s(&self, now: Now) -> u64 {
+        self.expires.saturating_sub_signed(now.wall.0 / 1000)
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct Client {
     pub(super) ip: IpAddr,
     pub(super) port: u16,
     pub(super) is_secure: bool,
+    pub(super) certificate: Option<Box<Certificate>>,
     /// `None` while the core reads the connection itself.
     pub(super) in_io_thread: Option<InIoThread>,
     pub(super) stage: ClientStage,
@@ -168,6 +184,7 @@ impl Client {
             ip,
             port,
             is_secure,
+            certificate: None,
             in_io_thread: None,
             stage: ClientStage::AwaitingHandshake,
             opened,
@@ -258,6 +275,11 @@ impl Client {
 
     pub(crate) fn is_secure(&self) -> bool {
         self.is_secure
+    }
+
+    /// The certificate of a client with a session. Probes have none, although they may show the server's own certificate.
+    pub(crate) fn certificate(&self) -> Option<&Certificate> {
+        self.certificate.as_deref().filter(|_| self.stage == ClientStage::Open && !self.is_probe)
     }
 
     /// When the connection counts as idle, if nothing arrives until then.

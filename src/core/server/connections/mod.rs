@@ -173,9 +173,10 @@ impl Connections {
         }
     }
 
-    pub(crate) fn on_certificate(&mut self, settings: &Settings, conn: ConnId, subject: &str) {
+    pub(crate) fn on_certificate(&mut self, settings: &Settings, conn: ConnId, subject: &str, expires: u64) {
         if let Some(client) = self.clients.get_mut(&conn) {
             client.identities.add(|all| settings.rules.add_certificate(all, subject));
+            client.certificate = Some(Box::new(client::Certificate { subject: subject.into(), expires }));
         }
     }
 

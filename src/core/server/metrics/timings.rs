@@ -8,11 +8,14 @@ use crate::server::common;
 use crate::zab::{Action, Message, Proposal, Service, Zab};
 use zkctl_proto::ids::LinkId;
 use zkctl_proto::time::{Millis, Now};
+use zkctl_proto::vitals::SLOW_WRITE_FROM_MS;
 use zkctl_proto::wire::txn::TxnHeader;
 use zkctl_proto::zxid::Zxid;
 
 /// A write to the log that takes longer gets a debug line, in microseconds. `fsync.warningthresholdms` gives a warning.
-const SLOW_SYNC: u64 = 100_000;
+const SLOW_SYNC: u64 = SLOW_WRITE_FROM_MS * 1000;
+/// `zkctl status` is told of a slow write for this many microseconds after its end.
+const SLOW_SYNC_KEPT: u64 = 5_000_000;
 
 /// Start times, in microseconds, of what has not ended yet.
 #[derive(Debug, Default)]
@@ -27,6 +30,9 @@ pub(super) struct Timings {
     snapshot: u64,
     /// When the current log batch was handed to the disk.
     log_write: u64,
+    is_writing_log: bool,
+    /// When the last slow write to the log ended, and how long it took.
+    slow_write: Option<(u64, u64)>,
     /// As leader: the last txn whose commit was measured.
     committed: Zxid,
     /// The number of txns in the next log batch.
@@ -137,6 +143,7 @@ impl Metrics {
 
     pub(crate) fn on_log_write_begun(&mut self, now: Now) {
         self.timings.log_write = now.micros;
+        self.timings.is_writing_log = true;
         if let txns @ 1.. = std::mem::take(&mut self.timings.appended) {
             self.stats.record(Sample::LogBatch, txns);
         }
@@ -145,9 +152,20 @@ impl Metrics {
     pub(crate) fn on_log_write_done(&mut self, now: Now, out: &mut Vec<common::Action>) {
         let took = now.micros.saturating_sub(self.timings.log_write);
         self.stats.syncs.record(now.micros, took);
+        self.timings.is_writing_log = false;
         if took > SLOW_SYNC {
+            self.timings.slow_write = Some((now.micros, took));
             self.debug_now(out, || format!("the disk took {} ms for a write to the log", took / 1000));
         }
+    }
+
+    /// How long the present write to the log has taken so far, or the last slow one if that is recent and took longer.
+    pub(crate) fn recent_slow_write_ms(&self, now: Now) -> Option<u64> {
+        let timings = &self.timings;
+        let present = timings.is_writing_log.then(|| now.micros.saturating_sub(timings.log_write));
+        let recent = timings.slow_write.filter(|(ended, _)| now.micros < ended + SLOW_SYNC_KEPT);
+        let longest = present.max(recent.map(|(_, took)| took))?;
+        (longest > SLOW_SYNC).then_some(longest / 1000)
     }
 
     /// With the last write to the log, all txns up to `durable` are on disk.

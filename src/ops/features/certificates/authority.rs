@@ -17,8 +17,9 @@ use crate::hosts::agent::sha256;
 use zkctl_security::{check_identity, check_names, plain_pem, subject, validity};
 
 const DAY: u64 = 24 * 60 * 60;
-/// Validity period of server and client certificates.
-const VALID_DAYS: u64 = 365;
+/// Validity period of server certificates, and the longest one of client certificates. A revocation covers the certificates that
+/// expire within this period, so a longer one would escape it.
+pub const VALID_DAYS: u64 = 365;
 /// With fewer days left, a certificate is renewed even if some clients do not trust the new one yet.
 const LAST_DAYS: u64 = 30;
 const AUTHORITY_VALID_DAYS: u64 = 20 * 365;
@@ -28,7 +29,8 @@ const AUTHORITY_VALID_DAYS: u64 = 20 * 365;
 pub(crate) enum Holder<'a> {
     /// A node's name, and the host names and addresses that its certificate must cover.
     Server(&'a str, &'a [String]),
-    Client(&'a str),
+    /// A client's name, and for how many days its certificate is valid.
+    Client(&'a str, u64),
 }
 
 /// A CA with its private key.
@@ -103,11 +105,11 @@ impl Authority {
             Holder::Server(name, hosts) => {
                 (Some(self.cluster.as_str()), name, hosts.to_vec(), vec![ServerAuth, ClientAuth])
             }
-            Holder::Client(name) => (None, name, vec![format!("{name}.client.invalid")], vec![ClientAuth]),
+            Holder::Client(name, _) => (None, name, vec![format!("{name}.client.invalid")], vec![ClientAuth]),
         };
         let key = KeyPair::generate()?;
         let mut params = params(cluster, name, hosts)?;
-        valid_for(&mut params, now, VALID_DAYS);
+        valid_for(&mut params, now, if let Holder::Client(_, days) = holder { days } else { VALID_DAYS });
         params.use_authority_key_identifier_extension = true;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = usages;
@@ -229,7 +231,7 @@ mod tests {
         for host in &hosts {
             assert_eq!(check_names(&certificate(&server), std::slice::from_ref(host)), Ok(()));
         }
-        let client = authority.issue(Holder::Client("zk1.example"), NOW).unwrap();
+        let client = authority.issue(Holder::Client("zk1.example", VALID_DAYS), NOW).unwrap();
         assert!(check_names(&certificate(&client), &hosts).is_err());
         assert_eq!(subject(&certificate(&client)).unwrap(), "CN=zk1.example");
     }

@@ -4,7 +4,9 @@
 mod addresses;
 mod anonymous;
 pub(crate) mod authority;
+mod clients;
 mod keyring;
+mod probes;
 mod retired;
 mod revoke;
 mod rollout;
@@ -15,16 +17,16 @@ mod trust;
 
 pub(crate) use addresses::{Addresses, check_upgrade, early_renewal};
 pub(crate) use anonymous::anonymous_tls;
+pub use authority::VALID_DAYS;
+pub(crate) use clients::own_tls;
+pub use clients::{ClientCertificate, client_certificate};
+pub(crate) use probes::{accept, take_only_tls};
 pub(crate) use retired::RetiredKeys;
 pub use revoke::revoke;
 pub use rotate::{RotateOptions, rotate};
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-use tokio::task::JoinSet;
-use tokio::time::timeout;
 
 use self::authority::{
     Authority, Holder, expiry, issue_time_after, node_subject, reason_to_renew, urgent_reason_to_renew,
@@ -36,22 +38,16 @@ use crate::base::clock::unix_seconds;
 use crate::base::failure::{Failure, exit};
 use crate::base::pem::certificates_in;
 use crate::hosts::facts::NodeView;
-use crate::inventory::tls::{Certificates, for_node, own_authority};
+use crate::inventory::tls::{Certificates, for_node};
 use crate::inventory::{self, Ensemble, Node, is_wildcard};
 use crate::planner::goal::Certificate;
 use crate::planner::step::AuthorityFile;
 use crate::runner::job::Context;
-use zkctl_client::{Tls, takes_only_tls};
-use zkctl_proto::config::{ALLOW_WEAK_CERTIFICATES, Store, TlsSettings};
+use zkctl_proto::config::ALLOW_WEAK_CERTIFICATES;
 use zkctl_proto::ids::Sid;
 use zkctl_proto::text::Kind;
 use zkctl_security::{check_chain, check_identity, check_names, pem_certificates, plain_pem, revoked_lines};
 
-/// The name in the client certificate of zkctl's own commands.
-const OWN_NAME: &str = "zkctl";
-/// Longest wait for the first server to show whether it requires TLS, and for each further one.
-const FIRST_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-const FURTHER_PROBE_TIMEOUT: Duration = Duration::from_millis(200);
 /// Follows the reason for a certificate that the old CA cannot cross-sign.
 const NEEDS_NEW_AUTHORITY: &str =
     "; the new CA signs the next one, which only clients with the new ca.pem accept";
@@ -292,21 +288,6 @@ fn outdated(place: &str) -> Failure {
         .advise(next)
 }
 
-/// A client's key and certificate, and the CA certificate, as PEM.
-pub struct ClientCertificate {
-    pub pem: String,
-    pub authority: String,
-    /// The client's identity in ACLs.
-    pub subject: String,
-}
-
-/// `tls client`: a certificate for a client of the inventory's ensemble.
-pub fn client_certificate(context: &Context, name: &str) -> Result<ClientCertificate, Failure> {
-    let (_, inventory) = context.inventory()?;
-    check_client_name(name)?;
-    of_client(&inventory.ensemble, name)
-}
-
 fn check_client_name(name: &str) -> Result<(), Failure> {
     if name == "ca" {
         return Err(Failure::new(
@@ -328,11 +309,6 @@ fn own_place<'a>(ensemble: &'a Ensemble, otherwise: &str) -> Result<&'a str, Fai
     Err(Failure::new(exit::INVALID, what).next(next))
 }
 
-fn of_client(ensemble: &Ensemble, name: &str) -> Result<ClientCertificate, Failure> {
-    let place = own_place(ensemble, "issue the client's certificate with the same CA")?;
-    for_client(&Keyring::read(ensemble, place)?.ok_or_else(|| no_authority(ensemble, place))?, name)
-}
-
 fn no_authority(ensemble: &Ensemble, place: &str) -> Failure {
     let what = format!("the certificate authority of cluster {} is not in `{place}`", ensemble.name);
     Failure::new(exit::INVALID, what)
@@ -340,83 +316,7 @@ fn no_authority(ensemble: &Ensemble, place: &str) -> Failure {
 }
 
 fn issue_to(authority: &Authority, holder: Holder<'_>, now: u64) -> Result<String, Failure> {
-    let (Holder::Server(name, _) | Holder::Client(name)) = holder;
+    let (Holder::Server(name, _) | Holder::Client(name, _)) = holder;
     let failed = |e| invalid(format!("tls: no certificate could be made for {name}: {e}"));
     authority.issue(holder, now).map_err(failed)
-}
-
-/// During a rotation, the files work at each of its stages and after it.
-fn for_client(keyring: &Keyring, name: &str) -> Result<ClientCertificate, Failure> {
-    let pem = issue_to(&keyring.newest, Holder::Client(name), unix_seconds())?;
-    let pem = pem + &keyring.cross_certificate().unwrap_or_default();
-    Ok(ClientCertificate { pem, authority: keyring.certificates(), subject: format!("CN={name}") })
-}
-
-/// The TLS settings for a client on the operator's machine, by what the servers require now. `None` if TLS is not required, or
-/// there is no certificate.
-pub(crate) fn client_tls(ensemble: &Ensemble) -> Result<Option<Tls>, Failure> {
-    // Without a certificate, the servers' answers could change nothing.
-    if ensemble.tls.is_none() && matches!(own_tls(ensemble), Ok(None)) {
-        return Ok(None);
-    }
-    match (take_only_tls(ensemble), ensemble.nodes.iter().any(Node::takes_only_tls)) {
-        (Some(false), _) | (None, false) => Ok(None),
-        (Some(true), _) => own_tls(ensemble),
-        // Before the first deploy there may be no certificate yet.
-        (None, true) => Ok(own_tls(ensemble).unwrap_or_default()),
-    }
-}
-
-/// Whether the running servers require TLS from clients. `None` if none responds.
-fn take_only_tls(ensemble: &Ensemble) -> Option<bool> {
-    let servers = ensemble.client_ports();
-    let ask = async {
-        let mut asked = JoinSet::new();
-        for (host, port) in servers {
-            asked.spawn(async move { takes_only_tls(&host, port).await });
-        }
-        let mut answers = Vec::new();
-        // While TLS is rolled out, only some servers may require it. Do not wait long for unreachable ones.
-        while let Ok(Some(answer)) = timeout(
-            if answers.is_empty() { FIRST_PROBE_TIMEOUT } else { FURTHER_PROBE_TIMEOUT },
-            asked.join_next(),
-        )
-        .await
-        {
-            answers.extend(answer.ok().flatten());
-        }
-        (!answers.is_empty()).then(|| answers.contains(&true))
-    };
-    // The caller may be a task of another runtime.
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
-    std::thread::scope(|scope| scope.spawn(move || runtime.block_on(ask)).join().ok()?)
-}
-
-/// TLS settings with a certificate for zkctl's own client. `None` if the inventory has no `tls` and no earlier deploy left a CA
-/// file.
-pub(crate) fn own_tls(ensemble: &Ensemble) -> Result<Option<Tls>, Failure> {
-    let certificate = match (ensemble.tls.as_ref().map(|tls| &tls.certificates), ensemble.nodes.first()) {
-        (Some(Certificates::Given { cert, key, ca }), Some(node)) => {
-            let Certificate { authority, new } = given(ensemble, node, [key, cert, ca])?;
-            let pem = new.map(|(pem, _)| pem).unwrap_or_default();
-            ClientCertificate { pem, authority, subject: String::new() }
-        }
-        (Some(_), _) => of_client(ensemble, OWN_NAME)?,
-        (None, _) => match Keyring::read(ensemble, &own_authority(&ensemble.name))? {
-            Some(keyring) => for_client(&keyring, OWN_NAME)?,
-            None => return Ok(None),
-        },
-    };
-    let store = |name: &str| Store { location: name.into(), ..Store::default() };
-    let settings = TlsSettings {
-        key_store: store("client.pem"),
-        trust_store: store("ca.pem"),
-        allows_weak: ensemble.nodes.iter().any(allows_weak),
-        ..TlsSettings::default()
-    };
-    let read = |name: &str| {
-        let pem = if name == "ca.pem" { &certificate.authority } else { &certificate.pem };
-        Ok(pem.clone().into_bytes())
-    };
-    Tls::load(&settings, &read).map(Some).map_err(|why| invalid(format!("tls: {why}")))
 }

@@ -53,7 +53,8 @@ pub(super) async fn explain(status: &mut Status, all: &[Asked], login: &Login) -
             }
             None => vitals.digests.clear(),
         }
-        servers.push(ExaminedServer { name, srvr, vitals, charset: asked.probe.charset.clone() });
+        let charset = asked.probe.charset.clone();
+        servers.push(ExaminedServer { name, srvr, vitals, charset, ..ExaminedServer::default() });
     }
     let mut census = Census::new(servers.iter().any(|server| server.vitals.doubtful_mismatches > 0));
     while census.add(&answers) {

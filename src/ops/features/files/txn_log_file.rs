@@ -79,7 +79,7 @@ pub fn damage(end: &End) -> Option<String> {
             format!("a record has the checksum {computed:#x} instead of {found:#x}")
         }
     };
-    Some(format!("damaged at byte {}: {what}", end.offset))
+    Some(format!("corrupt at byte {}: {what}", end.offset))
 }
 
 /// Why a log file was not repaired.
@@ -141,7 +141,7 @@ pub fn repair(log: &Path, data_dir: Option<&Path>) -> Result<Repaired, RepairErr
         None => parent.to_owned(),
     };
     let mark = data.join(UNTRUSTED);
-    let reason = format!("{name} was {damage}, and `zkctl txnlog repair` has cut it there\n");
+    let reason = format!("{name} was {damage}, and `zkctl txnlog repair` has truncated it there\n");
     // The server may run as another user than the operator.
     let like = at(log, fs::metadata(log))?;
     at(&mark, durable::replace(&mark, reason, Access::Like(&like)))?;

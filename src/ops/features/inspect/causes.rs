@@ -1,23 +1,28 @@
 //! The causes that `status` finds with an inventory: those of `planner::causes`, and those that only the hosts show.
 
+use std::path::Path;
 use std::sync::Arc;
 
-use crate::base::advice::{advice, zkctl};
+use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::hosts::facts::{self, Lack, NodeView};
 use crate::hosts::transport::{FactsTimeout, Fleet};
-use crate::inventory::Ensemble;
+use crate::inventory::{Engine, Ensemble};
 use crate::planner::causes::{self, ExaminedServer};
 use crate::planner::divergence::{Census, Round};
 use crate::planner::status::{Health, Status};
 use zkctl_proto::limits::{DISK_SPACE_HARD_BYTES, JUTE_MAX_BUFFER};
 
-/// Adds the faults to the status, and returns the notes.
+/// A server that has no thresholds of its own is nearly out of space below this: two log files of the default size, and the reserve.
+const LOW_SPACE_BYTES: u64 = 2 * (64 << 20) + DISK_SPACE_HARD_BYTES;
+
+/// Adds the faults to the status, and returns the notes. The commands for disks name the `inventory`, if the operator has named it.
 pub(super) async fn explain(
     status: &mut Status,
     fleet: &Arc<Fleet>,
     ensemble: &Ensemble,
     views: &[NodeView],
+    inventory: Option<&Path>,
 ) -> Vec<String> {
     // A host that has not answered would delay each round.
     let serving = views.iter().filter(|view| view.srvr().is_some());
@@ -38,7 +43,8 @@ pub(super) async fn explain(
     let has_quorum = status.health == Health::Degraded;
     let mut notes: Vec<String> = views.iter().filter_map(|view| database_note(view, has_quorum)).collect();
     notes.extend(views.iter().filter_map(exit_note));
-    notes.extend(causes::explain(status, &Vec::from_iter(views.iter().map(examined)), census.proven));
+    let servers: Vec<ExaminedServer> = views.iter().map(|view| examined(view, inventory)).collect();
+    notes.extend(causes::explain(status, &servers, census.proven));
     notes
 }
 
@@ -46,14 +52,15 @@ fn round(views: &[NodeView]) -> Round {
     views.iter().filter_map(|view| Some((view.node.name.clone(), view.srvr()?.clone()))).collect()
 }
 
-fn examined(view: &NodeView) -> ExaminedServer {
+fn examined(view: &NodeView, inventory: Option<&Path>) -> ExaminedServer {
     let facts = view.facts.as_ref().ok();
     let mut vitals = facts.map(|facts| facts.vitals.clone()).unwrap_or_default();
     if vitals.max_buffer.is_none() {
         // The server has not reported on itself.
         vitals.max_buffer = max_buffer(view);
-        let free = facts.and_then(|facts| facts.free_bytes);
-        vitals.is_disk_full |= view.is_deployed() && free.is_some_and(|free| free < DISK_SPACE_HARD_BYTES);
+        let free = facts.and_then(|facts| facts.free_bytes).filter(|_| view.is_deployed());
+        vitals.is_disk_full |= free.is_some_and(|free| free < DISK_SPACE_HARD_BYTES);
+        vitals.is_disk_low |= free.is_some_and(|free| free < LOW_SPACE_BYTES);
     }
     // Its row says these already.
     vitals.has_diverged &= facts.is_none_or(|facts| facts.digest_mismatches == 0);
@@ -61,7 +68,18 @@ fn examined(view: &NodeView) -> ExaminedServer {
         (vitals.is_empty, vitals.is_incomplete) = (false, false);
     }
     let (name, charset) = (view.node.name.clone(), facts.and_then(|facts| facts.charset.clone()));
-    ExaminedServer { name, srvr: view.srvr().cloned(), vitals, charset }
+    let can_lead = view.in_inventory && view.runs(|engine| engine.takes_admin_commands);
+    let lead = can_lead.then(|| Advice::pasteable(&["lead", &name], inventory));
+    ExaminedServer { name, srvr: view.srvr().cloned(), vitals, charset, purge: purge(view, inventory), lead }
+}
+
+/// `purge` works on the files of its own machine, so the node's binary runs it there.
+fn purge(view: &NodeView, inventory: Option<&Path>) -> Option<Advice> {
+    let has_binary = view.facts.as_ref().ok()?.release.is_some() && view.node_file()?.engine == Engine::Zkctl;
+    let (name, paths) = (&view.node.name, &view.node.paths);
+    let (binary, zoo_cfg) = (format!("{}/zkctl", paths.bin()), paths.zoo_cfg());
+    let words = ["exec", name, "--", &binary, "purge", "--config", &zoo_cfg, "--count", "3"];
+    (view.in_inventory && has_binary).then(|| Advice::pasteable(&words, inventory))
 }
 
 /// Apache ZooKeeper reads the setting only from its JVM's properties.

@@ -21,6 +21,7 @@ use crate::runner::job::{Context, Job, NodeReply};
 use zkctl_proto::config::nearest;
 use zkctl_proto::wire::order::Order;
 use zkctl_proto::wire::words::{self, Word};
+use zkctl_reports::certificates::{self, Report, TlsClient};
 use zkctl_reports::sessions::{self, Connection};
 
 /// Timeout of an `exec` command.
@@ -111,21 +112,33 @@ pub async fn words(
     Ok(out)
 }
 
-/// The client connections that each server has.
-pub async fn connections(context: &Context) -> Result<Vec<NodeReply<Vec<Connection>>>, Failure> {
+/// The clients of one server.
+pub struct Clients {
+    pub connections: Vec<Connection>,
+    /// Those of the connections that use TLS.
+    pub with_tls: Vec<TlsClient>,
+}
+
+/// The clients that each server has.
+pub async fn clients(context: &Context) -> Result<Vec<NodeReply<Clients>>, Failure> {
     let (job, nodes) = Job::open(context, &[])?;
     let views = glance(&job.fleet, &job.ensemble).await;
-    let order = Order::List(Word::Cons).to_string();
-    let request = |node| Request::Order { node, order: order.clone() };
-    let told = read_texts(&job, &nodes, &views, &request).await;
-    job.fleet.close().await;
-    let read = |said: NodeReply<String>| {
-        let text =
-            said.result.and_then(|text| serde_json::from_str::<String>(&text).map_err(|e| e.to_string()));
-        let result = text.map(|text| sessions::connections(&said.node, &text).collect());
-        NodeReply { node: said.node, result }
+    let ask = async |order: String| {
+        read_texts(&job, &nodes, &views, &|node| Request::Order { node, order: order.clone() }).await
     };
-    Ok(told.into_iter().map(read).collect())
+    let (listings, reports) =
+        tokio::join!(ask(Order::List(Word::Cons).to_string()), ask(certificates::COMMAND.into()));
+    job.fleet.close().await;
+    let read = |(listing, report): (NodeReply<String>, NodeReply<String>)| {
+        let result = listing.result.and_then(|text| {
+            let text: String = serde_json::from_str(&text).map_err(|e| e.to_string())?;
+            let report: Report = serde_json::from_str(&report.result?).map_err(|e| e.to_string())?;
+            let connections = sessions::connections(&listing.node, &text).collect();
+            Ok(Clients { connections, with_tls: report.clients })
+        });
+        NodeReply { node: listing.node, result }
+    };
+    Ok(listings.into_iter().zip(reports).map(read).collect())
 }
 
 /// The failure for a word that is not in the servers' whitelist.

@@ -19,7 +19,7 @@ use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::facts::{self, ClientPorts, NodeView};
 use crate::hosts::transport::{FactsTimeout, Fleet};
 use crate::identity::{Inquiry, Project, unfinished_move};
-use crate::inventory::{self, Connection, InventoryError, Manager};
+use crate::inventory::{self, Connection, InventoryError, Manager, Node};
 use crate::planner::causes::add_danger;
 use crate::planner::render::Renderer;
 use crate::planner::status::{Health, Status, status, status_without_deploy};
@@ -63,7 +63,9 @@ async fn survey(context: &Context, fleet: &Arc<Fleet>, names: &[String]) -> Resu
     let (_, inventory) = context.inventory()?;
     let named = chosen(&inventory.ensemble, names)?;
     let ensemble = &inventory.ensemble;
-    let remote = if ensemble.connection == Connection::Local { Vec::new() } else { ensemble.nodes.clone() };
+    // A server that takes only TLS would not answer in plaintext, and would log a warning.
+    let is_asked = |node: &&Node| ensemble.connection != Connection::Local && !node.takes_only_tls();
+    let remote = ensemble.nodes.iter().filter(is_asked).cloned().collect();
     let project = &Project::open(&context.directory, &inventory);
     let inquiry = Inquiry { fleet, ensemble, project };
     let (mut views, client_ports) = tokio::join!(
@@ -89,7 +91,7 @@ async fn survey(context: &Context, fleet: &Arc<Fleet>, names: &[String]) -> Resu
         None => status(ensemble, &views),
     };
     add_danger(&mut status, inquiry.second_ensemble(&views).await);
-    let notes = causes::explain(&mut status, fleet, ensemble, &views).await;
+    let notes = causes::explain(&mut status, fleet, ensemble, &views, context.argument.as_deref()).await;
     status.nodes.retain(|row| names.is_empty() || named.iter().any(|node| node.name == row.node));
     let build = |view: &NodeView| Some((view.node.name.clone(), view.process()?.release.clone()?));
     Ok(Examination { status, builds: views.iter().filter_map(build).collect(), notes })
@@ -184,8 +186,9 @@ pub fn render(
 
 /// `render --monitoring`: the files for Prometheus and Grafana, written into a directory if one is named.
 pub fn render_monitoring(context: &Context, to: Option<&Path>) -> Result<Vec<Rendering>, Failure> {
-    let (_, inventory) = context.inventory()?;
-    let Some(files) = monitoring::files(&inventory.ensemble) else {
+    let (file, inventory) = context.inventory()?;
+    let file = file.strip_prefix(&context.directory).unwrap_or(&file);
+    let Some(files) = monitoring::files(&inventory.ensemble, file) else {
         let text = "no server has a port for its metrics; add `metrics_port: 7000` to the inventory's `defaults`, and deploy. \
                     Nodes that share a host each need their own `metrics_port`";
         return Err(Failure::new(exit::INVALID, text));

@@ -1,5 +1,7 @@
 //! Prometheus scrape configuration, alert rules and a Grafana dashboard for an ensemble.
 
+use std::path::Path;
+
 use crate::hosts::agent::sha256;
 use crate::inventory::{Ensemble, Node, is_wildcard};
 use crate::planner::listening::{METRICS, with_defaults};
@@ -14,8 +16,8 @@ const FILES: [(&str, &str); 3] = [
     ("grafana-dashboard.json", include_str!("../../../../templates/grafana-dashboard.json")),
 ];
 
-/// The name and content of each file. `None` if no server has a metrics port.
-pub(super) fn files(ensemble: &Ensemble) -> Option<Vec<(&'static str, String)>> {
+/// The name and content of each file. `None` if no server has a metrics port. The alerts' commands name the `inventory`.
+pub(super) fn files(ensemble: &Ensemble, inventory: &Path) -> Option<Vec<(&'static str, String)>> {
     let target = |address: &str, port| match address.contains(':') {
         true => format!("\"[{address}]:{port}\""),
         false => format!("\"{address}:{port}\""),
@@ -27,9 +29,17 @@ pub(super) fn files(ensemble: &Ensemble) -> Option<Vec<(&'static str, String)>> 
     let days = ensemble.renewal_due_days().to_string();
     let fill = |text: &str| {
         let text = text.replace("@CLUSTER@", &ensemble.name).replace("@TARGETS@", &targets.join(", "));
-        text.replace("@CERTIFICATE_DAYS@", &days).replace("@UID@", &uid(&ensemble.name))
+        let text = text.replace("@CERTIFICATE_DAYS@", &days).replace("@UID@", &uid(&ensemble.name));
+        text.replace("@INVENTORY@", &in_summary(inventory))
     };
     (!targets.is_empty()).then(|| FILES.map(|(name, text)| (name, fill(text))).into())
+}
+
+/// A file name as a word of a command in an alert's summary, which is a Go template in a YAML string with double quotes.
+fn in_summary(file: &Path) -> String {
+    let word = shell_words::quote(&file.to_string_lossy()).replace("{{", "{{ `{{` }}");
+    let quoted = serde_json::Value::from(word).to_string();
+    quoted[1..quoted.len() - 1].to_owned()
 }
 
 /// Where Prometheus reaches the node's metrics port. A loopback address would mean Prometheus's own host.
@@ -54,7 +64,10 @@ fn uid(cluster: &str) -> String {
 mod tests {
     use super::*;
     use crate::inventory::parse;
-    use std::path::Path;
+
+    fn files(ensemble: &Ensemble) -> Option<Vec<(&'static str, String)>> {
+        super::files(ensemble, Path::new("inventories/prod.yaml"))
+    }
 
     fn ensemble(line: &str) -> Ensemble {
         let nodes = "nodes:\n- {name: a, id: 1, host: h}\n- {name: b, id: 2, host: 'fd00::1'}\n";

@@ -39,3 +39,42 @@ fn the_advice_after_a_loss_of_quorum_names_each_lost_member() {
     let failure = world.run(&remove).unwrap_err();
     assert_eq!(failure.advice().commands(), [["deploy", "--gone", "2", "--gone", "3"]]);
 }
+
+#[test]
+fn a_server_that_has_missed_a_change_of_the_peers_ports_rejoins_after_the_advised_deploy() {
+    for lost_meanwhile in [None, Some("zk1")] {
+        let world = World::running("advice-ports", "zk1 zk2 zk3");
+        world.lose([3]);
+        world.write(&inventory("zk1 zk2 zk3", "defaults: { quorum_port: 2888, election_port: 3888 }\n"));
+        world.refuses(&Invocation::Deploy, "zk3: its host cannot be reached");
+        world.hosts.heal();
+        world.hosts.start("zk3");
+        assert_eq!(world.shown(), "zk1/3 zk2/3 zk3?/3");
+        lost_meanwhile.into_iter().for_each(|name| world.hosts.stop(name));
+        let status = world.block_on(examine(&world.context(), &[])).unwrap().status;
+        assert!(status.nodes[2].remark.as_ref().unwrap().contains("`zkctl deploy`"), "{status:?}");
+        world.run(&Invocation::Deploy).unwrap();
+        assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
+        assert!(!world.run(&Invocation::Deploy).unwrap().done);
+    }
+}
+
+#[test]
+fn a_change_of_the_members_says_to_render_the_targets_again() {
+    const NOTE: &str = "the targets for Prometheus change";
+    let world = World::new("advice-targets", "zk1 zk2 zk3");
+    world.write(&inventory("zk1 zk2 zk3", "defaults: { metrics_port: 7000 }\n"));
+    let remove = Invocation::Members(MemberChange::Remove { name: "zk4".into(), gone: false });
+    for (command, is_told) in [
+        (Invocation::Deploy, false),
+        (add("zk4", 4, Role::Observer), true),
+        (Invocation::Members(MemberChange::Convert { name: "zk4".into(), role: Role::Participant }), false),
+        (replace("zk3", "10.0.0.9"), true),
+        (remove, true),
+        (Invocation::Deploy, false),
+    ] {
+        world.run(&command).unwrap();
+        let told = world.told();
+        assert_eq!(told.contains(NOTE), is_told, "{told}");
+    }
+}

@@ -37,7 +37,7 @@ impl UntrustedUser {
         let user = &self.name;
         let (what, if_ours) = match &self.has {
             Holding::Record(path) => (
-                format!("{path} belongs to the user {user}, so zkctl does not believe it"),
+                format!("{path} belongs to the user {user}, so zkctl does not trust it"),
                 format!(
                     " If an administrator has given the node's directory to {user}, give it back with `chown -hR`."
                 ),

@@ -6,7 +6,10 @@ use std::fs;
 use super::protocol::{Answer, NodeFacts, NodeSpec};
 use super::{Mntr, Mode, Srvr, sockets, static_settings};
 use zkctl_client::WordError;
-use zkctl_proto::vitals::{CrowdedAddress, Election, LISTED_MAX, LargeItem, LargeKind, REQUEST, Vitals};
+use zkctl_proto::vitals::{
+    CrowdedAddress, Election, LISTED_MAX, LargeItem, LargeKind, REQUEST, SLOW_WRITE_FROM_MS, SlowWrite,
+    Vitals,
+};
 use zkctl_proto::wire::words::ServerReport;
 use zkctl_reports::sessions;
 
@@ -30,7 +33,8 @@ where
     if !srvr.is_some_and(is_apache)
         && let Some(vitals) = Vitals::parse(&word(REQUEST).await.unwrap_or_default())
     {
-        return vitals;
+        // The vitals of 0.6.0 lack this.
+        return Vitals { is_disk_low: vitals.is_disk_low || is_disk_low(mntr), ..vitals };
     }
     let Some(srvr) = srvr else { return Vitals::default() };
     let mut vitals = of_metrics(srvr, mntr);
@@ -55,11 +59,18 @@ where
     vitals
 }
 
+fn is_disk_low(mntr: Mntr<'_>) -> bool {
+    mntr.text("disk_room") == Some("low")
+}
+
 fn of_metrics(srvr: &Srvr, mntr: Mntr<'_>) -> Vitals {
     let mismatches = mntr.number("digest_mismatches_count").unwrap_or(0);
     let answer = |bytes| LargeItem { kind: LargeKind::Answer, bytes, path: None };
+    let slowest_ms = mntr.number("max_fsynctime").filter(|ms| *ms >= SLOW_WRITE_FROM_MS);
     Vitals {
         is_disk_full: mntr.text("disk_room") == Some("full"),
+        is_disk_low: is_disk_low(mntr),
+        slow_write: slowest_ms.map(|ms| SlowWrite { ms, is_recent: false }),
         has_diverged: mismatches > 0 && !is_apache(srvr),
         doubtful_mismatches: if is_apache(srvr) { mismatches } else { 0 },
         large: Vec::from_iter(mntr.number("max_client_response_size").map(answer)),

@@ -92,14 +92,30 @@ impl Executor {
         .await
     }
 
-    /// Asks the leader to transfer its leadership to a node.
+    /// Asks the leader to transfer its leadership to a node. A leader with a slow disk reports a failure if it is late to follow its
+    /// successor, so the facts decide.
     async fn lead(&self, node: &Node, leader: Option<&Node>) -> Result<String, Failure> {
         let failed = "leadership was not transferred";
         let Some(leader) = leader else {
             return Err(self.failure_on(node, failed, "no server leads now".into()));
         };
         let order = Order::Lead(Some(node.sid)).to_string();
-        self.order(leader, order, failed).await.map(|_| "leads".into())
+        match self.order(leader, order, failed).await {
+            Err(failure) if self.await_leader().await != Some(node.sid) => Err(failure),
+            _ => Ok("leads".into()),
+        }
+    }
+
+    /// The server that leads, as soon as one does. `None` if none does within `ELECTION_TIMEOUT`.
+    async fn await_leader(&self) -> Option<Sid> {
+        let begun = Instant::now();
+        loop {
+            let found = leader(&self.glance(false).await).map(|node| node.sid);
+            if found.is_some() || begun.elapsed() > ELECTION_TIMEOUT {
+                return found;
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
     }
 
     /// Has the leader run a reconfig. First all servers learn which ids were taken over, because a replaced server may return.

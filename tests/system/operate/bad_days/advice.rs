@@ -65,7 +65,7 @@ const PHRASES: &[(Reading, &[&str])] = &[
         &[
             "remove the lost nodes from the inventory",
             "remove the node from the inventory, and repeat the command",
-            "To give up those writes instead",
+            "To accept the loss of those writes instead",
         ],
     ),
     (

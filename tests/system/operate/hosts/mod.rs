@@ -4,6 +4,7 @@
 mod architectures;
 mod bastion;
 mod benchmark;
+mod causes;
 mod check;
 mod doc_examples;
 mod import;

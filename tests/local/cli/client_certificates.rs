@@ -1,0 +1,59 @@
+//! The lifetime of a client's certificate: `tls client` sets it, and `status`, `tls check` and a metric show its end.
+
+use std::fs;
+
+use harness::project::Project;
+use harness::wait::block_on;
+use zkctl::client::{Client, Options, Tls};
+use zkctl::config::{Store, TlsSettings};
+
+fn options_with(project: &Project, file: &str) -> Options {
+    let store = |file: &str| Store { location: file.into(), ..Store::default() };
+    let settings =
+        TlsSettings { key_store: store(file), trust_store: store("ca.pem"), ..TlsSettings::default() };
+    let tls = Tls::load(&settings, &|file| fs::read(project.path.join(file)).map_err(|e| e.to_string()));
+    Options { tls: Some(tls.unwrap()), ..Options::default() }
+}
+
+#[test]
+fn a_certificate_that_expires_soon_is_named_while_its_client_is_connected() {
+    let project = Project::new("expiring");
+    project.edit("nodes:", "tls: { clients: required }\nnodes:");
+    project.expect("deploy --yes", 0);
+    project.expect("tls client anna --days 5", 0);
+    project.expect("tls client bert", 0);
+    project.expect("tls client carl --days 366", 2);
+    assert!(project.expect("audit", 0).contains("tls client anna --days 5"));
+
+    block_on(async {
+        let first = project.servers()[..1].to_vec();
+        let anna = Client::connect(first.clone(), options_with(&project, "anna.pem")).await.unwrap();
+        let bert = Client::connect(first, options_with(&project, "bert.pem")).await.unwrap();
+        let said = project.expect("status", 0) + &project.expect("tls check", 0);
+        assert!(said.contains("the certificate of the connected client CN=anna expires in "), "{said}");
+        assert!(said.contains("127.0.0.1: the certificate of CN=anna expires in "), "{said}");
+        assert!(!said.contains("bert"), "{said}");
+        assert_eq!(project.json("tls check")["expiring"][0]["subject"], "CN=anna");
+        let metrics = project.expect("words mntr zk1", 0);
+        let left = metrics.split_once("client_certificate_left_seconds").unwrap().1;
+        let left: u64 = left.split_whitespace().next().unwrap().parse().unwrap();
+        assert_eq!(left.div_ceil(24 * 60 * 60), 5);
+        anna.close().await.unwrap();
+        bert.close().await.unwrap();
+    });
+    assert!(!project.expect("status", 0).contains("anna"));
+    project.expect("ls /", 0);
+    let metrics = project.expect("words mntr", 0);
+    let failed = metrics.lines().filter(|line| line.contains("unsuccessful_handshake"));
+    assert_eq!(
+        Vec::from_iter(failed.map(|line| line.split_whitespace().last())),
+        [Some("0"); 3],
+        "{metrics}"
+    );
+
+    // The servers would take a new certificate with a short lifetime for one of the revoked ones.
+    project.expect("tls revoke anna --yes", 0);
+    assert!(project.expect("tls client anna --days 30 --to new", 1).contains("CN=anna was revoked"));
+    assert!(!project.path.join("new").exists());
+    project.expect("tls client anna --to new", 0);
+}
