@@ -44,12 +44,8 @@ fn a_certificate_that_expires_soon_is_named_while_its_client_is_connected() {
     assert!(!project.expect("status", 0).contains("anna"));
     project.expect("ls /", 0);
     let metrics = project.expect("words mntr", 0);
-    let failed = metrics.lines().filter(|line| line.contains("unsuccessful_handshake"));
-    assert_eq!(
-        Vec::from_iter(failed.map(|line| line.split_whitespace().last())),
-        [Some("0"); 3],
-        "{metrics}"
-    );
+    let failed = metrics.split_once("zk_unsuccessful_handshake").unwrap().1;
+    assert_eq!(Vec::from_iter(failed.split_whitespace().take(3)), ["0"; 3]);
 
     // The servers would take a new certificate with a short lifetime for one of the revoked ones.
     project.expect("tls revoke anna --yes", 0);

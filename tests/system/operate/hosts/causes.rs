@@ -93,12 +93,10 @@ fn under_tls_no_command_makes_a_handshake_fail() {
         // Each failed handshake is counted, whereas the log has a limit.
         let failed_handshakes = || {
             let metrics = world.zkctl("words mntr").expect(0).both();
-            Vec::from_iter(
-                metrics.lines().filter(|it| it.contains("unsuccessful_handshake")).map(str::to_owned),
-            )
+            let counts = metrics.split_once("zk_unsuccessful_handshake").unwrap().1.split_whitespace();
+            Vec::from_iter(counts.take(3).map(|count| count.parse::<u64>().unwrap()))
         };
         let before = failed_handshakes();
-        assert_eq!(before.len(), 3);
         for command in ["status", "check", "ls /", "tls check", "top --count 1", "deploy --dry-run"] {
             world.zkctl(command).expect(0);
             assert_eq!(failed_handshakes(), before, "{command} with tls: {tls}");
