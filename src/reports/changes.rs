@@ -33,6 +33,31 @@ pub struct Change {
     pub was_ephemeral: bool,
 }
 
+impl Change {
+    /// The zxid as a number, whose upper half is the epoch.
+    pub fn zxid_number(&self) -> u64 {
+        u64::from_str_radix(self.zxid.trim_start_matches("0x"), 16).unwrap_or(0)
+    }
+}
+
+/// For how many txns each txn of `changes` stands: more than 1 if they do not reach back to the zxid `after`, which is `ms` ago.
+/// `changes` are what [`last`] has returned for `count`.
+pub fn sample_weight(changes: &[Change], count: usize, after: u64, ms: u64) -> f64 {
+    let [first, .., last] = changes else { return 1.0 };
+    let (oldest, newest) = (first.zxid_number(), last.zxid_number());
+    if oldest <= after {
+        1.0
+    } else if after > 0 && newest >> 32 == after >> 32 {
+        // There may be fewer than `count`, since a log is read up to a limit in bytes too.
+        (newest - after) as f64 / (newest - oldest + 1) as f64
+    } else if changes.len() >= count {
+        // Zxids do not tell how many txns an earlier epoch had.
+        (ms as f64 / (last.time - first.time).max(1) as f64).max(1.0)
+    } else {
+        1.0
+    }
+}
+
 /// The last `count` changes, oldest first. `names` are the files of a log directory. Fails if one cannot be read.
 pub fn last<F: Read + Seek>(
     names: &[String],
@@ -150,5 +175,25 @@ mod tests {
         assert_eq!(last(3), all[all.len() - 3..]);
         assert!(all.iter().all(|change| change.path.starts_with('/') && change.zxid.starts_with("0x1")));
         assert!(["created", "changed", "deleted"].iter().all(|what| all.iter().any(|c| c.what == *what)));
+    }
+
+    #[test]
+    fn a_sample_is_weighted_by_zxids_within_an_epoch_and_by_time_across_epochs() {
+        let change = |(zxid, time): (u64, i64)| Change {
+            time,
+            zxid: format!("{zxid:#x}"),
+            session: "0x1".into(),
+            what: "changed".into(),
+            path: "/a".into(),
+            was_ephemeral: false,
+        };
+        let weight = |first, last, count, after| {
+            sample_weight(&[(first, 0), (last, 250)].map(change), count, after, 1000)
+        };
+        let (old, new) = (1 << 32, 2 << 32);
+        assert_eq!([39, 38, 20].map(|after| weight(old + 39, old + 40, 5, old + after)), [1.0, 1.0, 10.0]);
+        assert_eq!([old + 39, new + 39].map(|first| weight(first, new + 40, 2, old + 20)), [4.0, 4.0]);
+        // The whole log of a new ensemble.
+        assert_eq!(weight(old + 39, old + 40, 5, 0), 1.0);
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use zkctl_reports::changes::Change;
+use zkctl_reports::changes::{CHANGES, Change, sample_weight};
 
 /// After a longer time without a request, counting begins anew.
 const INTERVAL_MAX: Duration = Duration::from_secs(20);
@@ -16,14 +16,10 @@ pub(super) struct WriteRates {
     counted: Option<(u64, Instant)>,
 }
 
-fn zxid_of(change: &Change) -> u64 {
-    u64::from_str_radix(change.zxid.trim_start_matches("0x"), 16).unwrap_or(0)
-}
-
 impl WriteRates {
     /// The rates since the last call, by session; `None` at first. `changes` are the last ones of the log, oldest first.
     pub(super) fn next(&mut self, changes: &[Change]) -> Option<BTreeMap<String, f64>> {
-        let newest = changes.last().map_or(0, zxid_of);
+        let newest = changes.last().map_or(0, Change::zxid_number);
         let (after, then) = self.counted.replace((newest, Instant::now()))?;
         let interval = then.elapsed();
         (interval < INTERVAL_MAX).then(|| rates(changes, after, interval))
@@ -32,13 +28,11 @@ impl WriteRates {
 
 /// A multi is one write. If the changes do not reach back to the zxid `after`, they are a sample of all txns since then.
 fn rates(changes: &[Change], after: u64, interval: Duration) -> BTreeMap<String, f64> {
-    let [oldest, newest] = [changes.first(), changes.last()].map(|change| change.map_or(0, zxid_of));
-    let is_sample = oldest > after && newest >> 32 == after >> 32;
-    let weight = if is_sample { (newest - after) as f64 / (newest - oldest + 1) as f64 } else { 1.0 };
+    let weight = sample_weight(changes, CHANGES, after, interval.as_millis() as u64);
     let txns = changes.chunk_by(|a, b| a.zxid == b.zxid).map(|txn| &txn[0]);
     let mut rates = BTreeMap::new();
     // The servers themselves delete containers, and the ephemerals of a session that has ended.
-    for txn in txns.filter(|txn| zxid_of(txn) > after && txn.what != "ended" && txn.session != "0x0") {
+    for txn in txns.filter(|txn| txn.zxid_number() > after && txn.what != "ended" && txn.session != "0x0") {
         *rates.entry(txn.session.clone()).or_default() += weight / interval.as_secs_f64();
     }
     rates
@@ -48,20 +42,34 @@ fn rates(changes: &[Change], after: u64, interval: Duration) -> BTreeMap<String,
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_end_of_a_log_stands_for_the_whole_interval() {
-        let change = |zxid: u64, session: &str| Change {
+    fn change(zxid: u64, session: &str) -> Change {
+        Change {
             time: 0,
             zxid: format!("{zxid:#x}"),
             session: session.into(),
             what: "changed".into(),
             path: "/a".into(),
             was_ephemeral: false,
-        };
+        }
+    }
+
+    #[test]
+    fn the_end_of_a_log_stands_for_the_whole_interval() {
         let changes = [change(38, "0x1"), change(39, "0x1"), change(40, "0x2"), change(40, "0x2")];
         let since = |after| Vec::from_iter(rates(&changes, after, Duration::from_secs(2)).into_values());
         assert_eq!(since(38), [0.5, 0.5]);
         assert_eq!(since(10), [10.0, 5.0]);
         assert!(since(40).is_empty());
+    }
+
+    #[test]
+    fn an_election_does_not_lower_the_rate() {
+        let in_half_a_second =
+            |n: u64| Change { time: 500 * i64::from(n > 0), ..change((2 << 32) + 5000 + n, "0x1") };
+        let changes = Vec::from_iter((0..CHANGES as u64).map(in_half_a_second));
+        assert_eq!(
+            Vec::from_iter(rates(&changes, (1 << 32) + 7, Duration::from_secs(2)).into_values()),
+            [2000.0]
+        );
     }
 }

@@ -9,6 +9,7 @@ use super::{NodeAgent, WatchedServer};
 use crate::hosts::agent::Change;
 use crate::hosts::agent::protocol::{Request, Response};
 use zkctl_proto::top::{Counts, PathCounts, Report, busiest_group};
+use zkctl_reports::changes::sample_weight;
 
 /// The most changes that are read. If an interval has more, those that were read stand for all of it.
 const CHANGES_MAX: usize = 5000;
@@ -17,10 +18,6 @@ const CHANGES_MAX: usize = 5000;
 pub(super) struct LogPosition {
     zxid: u64,
     at: Instant,
-}
-
-fn zxid_of(change: &Change) -> u64 {
-    u64::from_str_radix(change.zxid.trim_start_matches("0x"), 16).unwrap_or(0)
 }
 
 /// Every server's log has the writes of all. The error is that of the last one.
@@ -58,16 +55,17 @@ pub(super) async fn load(
             return None;
         }
     };
-    let last = changes.last().map(zxid_of).max(before.as_ref().map(|before| before.zxid));
+    let last = changes.last().map(Change::zxid_number).max(before.as_ref().map(|before| before.zxid));
     *position = Some(LogPosition { zxid: last.unwrap_or(0), at: Instant::now() });
     let before = before?;
     let ms = (before.at.elapsed().as_millis() as u64).max(1);
-    let scale = scale(&changes, before.zxid, ms);
+    let scale = sample_weight(&changes, CHANGES_MAX, before.zxid, ms);
     // Other servers count the writes of their own clients, or were not asked for.
     let is_part = has_counters || nodes.len() < all_nodes;
     let sessions: BTreeSet<&String> = listed.iter().flat_map(|(_, listed)| &listed.sessions).collect();
-    changes
-        .retain(|change| zxid_of(change) > before.zxid && (!is_part || sessions.contains(&change.session)));
+    changes.retain(|change| {
+        change.zxid_number() > before.zxid && (!is_part || sessions.contains(&change.session))
+    });
     for client in loads.iter_mut().flat_map(|load| &mut load.report.clients) {
         let own = changes.iter().filter(|change| change.session == client.name.session);
         client.path = busiest_group(own.map(|change| change.path.as_str()), depth);
@@ -83,20 +81,6 @@ pub(super) async fn load(
     let rest = rest.into_iter().filter(|(_, counts)| *counts != Counts::default());
     report.operations.extend(rest.map(|(name, counts)| (name.to_owned(), counts)));
     Some(report)
-}
-
-/// For how many changes each one stands: more than 1 if they do not reach back to the zxid `after`, which is `ms` ago.
-fn scale(changes: &[Change], after: u64, ms: u64) -> f64 {
-    match changes {
-        // A log is read from its end, up to a limit in bytes too.
-        [first, .., last] if after > 0 && zxid_of(first) > after && zxid_of(first) >> 32 == after >> 32 => {
-            (zxid_of(last) - after) as f64 / (zxid_of(last) - zxid_of(first) + 1) as f64
-        }
-        [first, .., last] if changes.len() >= CHANGES_MAX && zxid_of(first) > after => {
-            (ms as f64 / (last.time - first.time).max(1) as f64).max(1.0)
-        }
-        _ => 1.0,
-    }
 }
 
 fn counted(changes: &[Change], scale: f64, depth: usize) -> Report {
@@ -139,7 +123,6 @@ mod tests {
             was_ephemeral: false,
         };
         let changes = [change(39, "changed"), change(40, "created"), change(40, "deleted")];
-        assert_eq!([39, 38, 20].map(|after| scale(&changes, after, 1000)), [1.0, 1.0, 10.0]);
         let report = counted(&changes, 10.0, 0);
         let rows =
             report.paths.iter().chain(&report.operations).map(|(name, counts)| (&**name, counts.requests));
