@@ -1,6 +1,6 @@
 //! The last changes of znodes, from the end of a txn log. Apache's servers write the same log.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, Read, Seek, SeekFrom};
 
 use serde::{Deserialize, Serialize};
@@ -28,9 +28,10 @@ pub struct Change {
     /// `created`, `changed`, `deleted` or `acl`; `ended` is the end of the session that an ephemeral belonged to.
     pub what: String,
     pub path: String,
-    /// Whether a deleted znode is known to have been ephemeral, which takes its creation in the part of the log that was read.
-    #[serde(default)]
-    pub was_ephemeral: bool,
+    /// Whether a deleted znode was ephemeral. Only its creation tells, so this is unknown if that is not in the part of the log that
+    /// was read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub was_ephemeral: Option<bool>,
 }
 
 impl Change {
@@ -64,12 +65,18 @@ pub fn last<F: Read + Seek>(
     count: usize,
     open: impl Fn(&str) -> io::Result<F>,
 ) -> io::Result<Vec<Change>> {
-    let mut all = Vec::new();
+    let mut all: Vec<Change> = Vec::new();
     for first in files::all(names, "log").into_iter().rev().take(FILES_MAX) {
         let name = files::log_name(first);
         let read = open(&name).and_then(|mut file| tail(&mut file));
         let (bytes, is_whole) = read.map_err(|e| io::Error::new(e.kind(), format!("{name}: {e}")))?;
-        all = [last_of(&bytes, count - all.len()), all].concat();
+        let (earlier, created) = last_of(&bytes, count - all.len());
+        for change in
+            all.iter_mut().filter(|change| change.what == "deleted" && change.was_ephemeral.is_none())
+        {
+            change.was_ephemeral = created.get(change.path.as_str()).copied();
+        }
+        all = [earlier, all].concat();
         if all.len() >= count || !is_whole {
             break;
         }
@@ -106,52 +113,47 @@ fn last_used(bytes: &[u8]) -> Option<usize> {
     bytes[block..end].iter().rposition(|byte| *byte != 0).map(|at| block + at)
 }
 
-/// The last changes in these records.
-fn last_of(bytes: &[u8], count: usize) -> Vec<Change> {
-    let (mut last, mut ephemerals) = (VecDeque::new(), BTreeSet::new());
+/// The paths of the znodes that txns have created and not deleted, and whether each is ephemeral.
+type CreatedZnodes<'a> = BTreeMap<&'a str, bool>;
+
+/// The last changes in these records, and the znodes that all of the records have created.
+fn last_of(bytes: &[u8], count: usize) -> (Vec<Change>, CreatedZnodes<'_>) {
+    let (mut last, mut created) = (VecDeque::new(), CreatedZnodes::new());
     // The server may be writing the last record. Those before it are whole.
     for record in Records::new(bytes, 0).filter_map(|(_, body)| TxnRecord::decode(body).ok()) {
-        put(&record.header, &record.txn, &mut ephemerals, &mut last);
+        put(&record.header, &record.txn, &mut created, &mut last);
         last.drain(..last.len().saturating_sub(count));
     }
-    last.into()
+    (last.into(), created)
 }
 
-/// Adds the changes of a txn. `zkctl status` leaves some that only check something. `ephemerals` has the paths of the ephemeral
-/// znodes that earlier txns have created and not deleted.
-fn put<'a>(
-    header: &TxnHeader,
-    txn: &Txn<'a>,
-    ephemerals: &mut BTreeSet<&'a str>,
-    out: &mut VecDeque<Change>,
-) {
+/// Adds the changes of a txn. `zkctl status` leaves some that only check something.
+fn put<'a>(header: &TxnHeader, txn: &Txn<'a>, created: &mut CreatedZnodes<'a>, out: &mut VecDeque<Change>) {
     let change = |what: &str, path: &str| Change {
         time: header.time,
         zxid: hex(header.zxid.wire()),
         session: hex(header.session.0),
         what: what.to_owned(),
         path: path.to_owned(),
-        was_ephemeral: false,
+        was_ephemeral: None,
     };
     match txn {
         Txn::Create(create) => {
-            if create.kind == (CreateKind::Plain { ephemeral: true }) {
-                ephemerals.insert(create.path);
-            } else {
-                ephemerals.remove(create.path);
-            }
+            created.insert(create.path, create.kind == CreateKind::Plain { ephemeral: true });
             out.push_back(change("created", create.path));
         }
         Txn::Delete { path } => {
-            out.push_back(Change { was_ephemeral: ephemerals.remove(path), ..change("deleted", path) });
+            out.push_back(Change { was_ephemeral: created.remove(path), ..change("deleted", path) });
         }
         Txn::SetData { path, .. } => out.push_back(change("changed", path)),
         Txn::SetAcl { path, .. } => out.push_back(change("acl", path)),
         Txn::CloseSession { paths: Some(paths) } => {
-            out.extend(paths.iter().map(|path| Change { was_ephemeral: true, ..change("ended", path) }));
+            out.extend(
+                paths.iter().map(|path| Change { was_ephemeral: Some(true), ..change("ended", path) }),
+            );
         }
         Txn::Multi(multi) if multi.failed() => {}
-        Txn::Multi(multi) => multi.iter().for_each(|(_, txn)| put(header, &txn, ephemerals, out)),
+        Txn::Multi(multi) => multi.iter().for_each(|(_, txn)| put(header, &txn, created, out)),
         Txn::Check { .. }
         | Txn::CreateSession { .. }
         | Txn::CloseSession { paths: None }
@@ -163,6 +165,50 @@ fn put<'a>(
 mod tests {
     use super::*;
     use std::io::Cursor;
+    use zkctl_proto::format::txn_log::{write_header, write_record};
+    use zkctl_proto::ids::SessionId;
+    use zkctl_proto::wire::acl::AclList;
+    use zkctl_proto::wire::opcode::OpCode;
+    use zkctl_proto::wire::txn::CreateTxn;
+    use zkctl_proto::zxid::Zxid;
+
+    /// A log file whose txns count from the zxid `first`.
+    fn log_of(first: i64, txns: &[(OpCode, Txn<'_>)]) -> Cursor<Vec<u8>> {
+        let mut log = Vec::new();
+        write_header(&mut log, 0);
+        for (zxid, &(op, txn)) in (first..).zip(txns) {
+            let zxid = Zxid::from_wire(zxid).unwrap();
+            let header = TxnHeader { session: SessionId(1), cxid: 1, zxid, time: 1, op };
+            let mut body = Vec::new();
+            TxnRecord { header, txn, digest: None }.encode(&mut body);
+            write_record(&mut log, &body);
+        }
+        Cursor::new(log)
+    }
+
+    #[test]
+    fn a_deleted_znode_is_ephemeral_persistent_or_unknown_by_its_creation_in_any_log() {
+        let create = |path, ephemeral| {
+            let kind = CreateKind::Plain { ephemeral };
+            (
+                OpCode::Create,
+                Txn::Create(CreateTxn { path, data: None, acl: AclList::OPEN, kind, parent_cversion: 1 }),
+            )
+        };
+        let delete = |path| (OpCode::Delete, Txn::Delete { path });
+        let older = log_of(1, &[create("/lock", true), create("/job", false)]);
+        let newer = log_of(
+            3,
+            &[delete("/lock"), delete("/job"), delete("/old"), create("/lock", false), delete("/lock")],
+        );
+        let open = |name: &str| Ok(if name == "log.1" { older.clone() } else { newer.clone() });
+        let changes = last(&["log.1".into(), "log.3".into()], 1000, open).unwrap();
+        let deleted = changes.iter().filter(|change| change.what == "deleted");
+        assert_eq!(
+            Vec::from_iter(deleted.map(|change| (&*change.path, change.was_ephemeral))),
+            [("/lock", Some(true)), ("/job", Some(false)), ("/old", None), ("/lock", Some(false))]
+        );
+    }
 
     #[test]
     fn the_last_changes_of_a_log_are_told() {
@@ -185,7 +231,7 @@ mod tests {
             session: "0x1".into(),
             what: "changed".into(),
             path: "/a".into(),
-            was_ephemeral: false,
+            was_ephemeral: None,
         };
         let weight = |first, last, count, after| {
             sample_weight(&[(first, 0), (last, 250)].map(change), count, after, 1000)

@@ -49,7 +49,7 @@ mod tests {
             session: session.into(),
             what: "changed".into(),
             path: "/a".into(),
-            was_ephemeral: false,
+            was_ephemeral: None,
         }
     }
 

@@ -120,7 +120,7 @@ mod tests {
             session: "0x1".into(),
             what: what.into(),
             path: "/a".into(),
-            was_ephemeral: false,
+            was_ephemeral: None,
         };
         let changes = [change(39, "changed"), change(40, "created"), change(40, "deleted")];
         let report = counted(&changes, 10.0, 0);

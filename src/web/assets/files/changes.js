@@ -14,8 +14,11 @@ const WORDS = { created: "created", changed: "changed", deleted: "deleted", acl:
 const clock = (ms) => new Date(ms).toLocaleTimeString("en-GB");
 const day = (ms) => new Date(ms).toLocaleDateString("en-GB", { weekday: "long", day: "numeric", month: "long" });
 
-/// Whether `zkctl recover` undoes it. The servers themselves, as session 0, delete empty containers and expired TTL znodes.
+/// Whether `zkctl recover` may undo it. The servers themselves, as session 0, delete empty containers and expired TTL znodes.
 const is_recoverable = (change) => change.what === "deleted" && !change.was_ephemeral && change.session !== "0x0";
+/// Whether the log leaves open that the deleted znode was ephemeral.
+const may_be_ephemeral = (change) => change.was_ephemeral === undefined;
+const UNKNOWN_KIND = "The last changes do not show whether it was ephemeral. If it was not, this brings it back:";
 
 function row(change, command) {
   const what = change.what === "children" ? `${number(change.times)} children deleted`
@@ -63,11 +66,14 @@ export function changes(view, about, signal) {
     const rows = joined(by_parent(found));
     // The command finds the last deletion of a path. `all` begins with the newest change.
     const command = (change) => {
-      if (change.what === "children") return [el("small.note", {}, "This prints the command that brings them back:"), recover_command(about)];
+      if (change.what === "children") {
+        return [el("small.note", {}, "This prints the command that brings back those that were not ephemeral:"), recover_command(about)];
+      }
       if (!is_recoverable(change)) return false;
       const own = all.filter(({ path }) => path === change.path);
       const at = own.findIndex(({ what }) => what === "deleted" || what === "ended");
-      return own[at].zxid === change.zxid && command_for(change.path, at > 0);
+      if (own[at].zxid !== change.zxid) return false;
+      return [may_be_ephemeral(change) && el("small.note", {}, UNKNOWN_KIND), command_for(change.path, at > 0)];
     };
     const more = rows.length - limit;
     const heads = ["Path", "What", "When", "Session", "Zxid"];

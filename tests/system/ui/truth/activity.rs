@@ -79,4 +79,16 @@ pub(super) fn changes_shows_commands_that_work(scene: &Scene) {
     run(undo, "--yes");
     client.sync();
     assert_eq!(client.get("/jobs").1.num_children, 20);
+
+    // At most 4 MB of each of three log files are read.
+    client.insist(OpCode::Create, &ephemeral_body("/old-lease"));
+    (0..14).for_each(|_| client.set("/kept", &vec![1; 1_000_000]));
+    client.insist(OpCode::Delete, &delete_body("/old-lease"));
+    client.create("/new", b"");
+    client.insist(OpCode::Delete, &delete_body("/new"));
+    let doubts = "return [...document.querySelectorAll('tbody th')]
+        .filter((head) => head.textContent.includes('do not show whether it was ephemeral')).map((head) => head.firstChild.data)";
+    until("the deletion is shown", || commands("/new").len() == 1);
+    assert_eq!(browser.run(doubts), json!(["/old-lease"]));
+    look(browser, "changes-unknown-kind");
 }
