@@ -168,15 +168,20 @@ fn failure(why: &str) -> Output {
 /// What to do when sudo has refused with this message.
 pub(crate) fn fix(said: &str, user: &str) -> String {
     let write = |line: String| format!("write `{line}` into /etc/sudoers.d/zkctl there");
+    // In sudoers, the backslash of a user such as `CORP\anna` is escaped.
+    let entry = user.replace('\\', r"\\");
+    // The last is the only message of sudo-rs for a command that is not allowed.
+    let is_denied =
+        ["sudoers file", "not allowed", "I'm afraid I can't do that"].iter().any(|text| said.contains(text));
     // Translations of the message keep the word.
     if said.split(|c: char| !c.is_ascii_alphanumeric()).any(|word| word.eq_ignore_ascii_case("tty")) {
-        format!("zkctl runs commands without a terminal: {}", write(format!("Defaults:{user} !requiretty")))
+        format!("zkctl runs commands without a terminal: {}", write(format!("Defaults:{entry} !requiretty")))
     } else if said.contains("not found") {
         "install sudo there, or log in as root without ssh.become".into()
-    } else if said.contains("sudoers file") || said.contains("not allowed") {
-        format!("let {user} run all commands: {}", write(format!("{user} ALL=(ALL) ALL")))
+    } else if is_denied {
+        format!("let {user} run all commands: {}", write(format!("{entry} ALL=(ALL) ALL")))
     } else {
-        let without = write(format!("{user} ALL=(ALL) NOPASSWD: ALL"));
+        let without = write(format!("{entry} ALL=(ALL) NOPASSWD: ALL"));
         format!(
             "type the right password at a terminal, refer to the password in ssh.become_password, or {without}"
         )
@@ -193,5 +198,20 @@ mod tests {
             "Sorry, user me is not allowed to execute '/usr/bin/timeout 6 sh -c a='1'\nb' as root on h.";
         let expected = "Sorry, user me is not allowed to execute commands of zkctl as root on h.";
         assert_eq!(without_command(said), expected);
+    }
+
+    #[test]
+    fn a_denial_of_sudo_rs_is_not_taken_for_a_wrong_password() {
+        let denied = fix("sudo: I'm sorry me. I'm afraid I can't do that", "me");
+        assert!(denied.starts_with("let me run all commands: write `me ALL=(ALL) ALL`"), "{denied}");
+        assert!(fix("sudo: interactive authentication is required", "me").contains("ssh.become_password"));
+    }
+
+    #[test]
+    fn a_domain_user_is_escaped_in_each_line_for_sudoers() {
+        for said in ["you must have a tty", "is not in the sudoers file", "a password is required"] {
+            let fix = fix(said, r"CORP\anna");
+            assert!(fix.split('`').nth(1).unwrap().contains(r"CORP\\anna "), "{fix}");
+        }
     }
 }
