@@ -160,19 +160,23 @@ pub(crate) fn lacks_quorum(views: &[NodeView]) -> bool {
 
 fn report_unchecked(out: &mut Findings<'_>, here: &CheckedHost, trouble: &Trouble) {
     let node = &here.nodes[0];
-    let login = node.ssh.user.as_ref().map(|user| format!("{user}@")).unwrap_or_default();
+    let (login, as_user) = match &node.ssh.user {
+        Some(user) if crate::hosts::transport::fits_command_line(user) => (format!("{user}@"), String::new()),
+        Some(user) => (String::new(), format!(" (with `User {user}` in your ssh configuration)")),
+        None => (String::new(), String::new()),
+    };
     let ssh = format!("ssh {login}{}", node.host);
     match trouble {
         Trouble::Unreachable(reason) => {
             let reason = reason.strip_prefix(&format!("{}: ", node.host)).unwrap_or(reason);
-            let fix = format!("when `{ssh}` works from here, check again");
+            let fix = format!("when `{ssh}` works from here{as_user}, check again");
             out.add(Severity::Unreachable, &here.names(), reason.to_owned(), fix);
         }
         Trouble::Slow(reason) => {
             let reason = reason.strip_prefix(&format!("{}: ", node.host)).unwrap_or(reason);
             let what = format!("the host answers, but too slowly to be checked: {reason}");
             let fix = format!(
-                "find out what keeps the host busy, for example with `{ssh} uptime`, and check again"
+                "find out what keeps the host busy, for example with `{ssh} uptime`{as_user}, and check again"
             );
             out.add(Severity::Unreachable, &here.names(), what, fix);
         }
@@ -183,7 +187,7 @@ fn report_unchecked(out: &mut Findings<'_>, here: &CheckedHost, trouble: &Troubl
             out.add(Severity::Error, &here.names(), format!("commands cannot run as root: {said}"), fix);
         }
         Trouble::NoCommands(said) => {
-            let fix = format!("make `{ssh} date` work");
+            let fix = format!("make `{ssh} date` work{as_user}");
             out.add(Severity::Error, &here.names(), format!("commands do not run there: {said}"), fix);
         }
     }

@@ -252,6 +252,15 @@ fn a_host_that_does_not_answer_is_one_finding() {
 }
 
 #[test]
+fn a_domain_user_is_not_advised_on_the_command_line_of_ssh() {
+    let mut world = World::new(&format!("ssh: {{ user: 'CORP\\anna' }}\n{NAMES}"), &[]);
+    world.hosts[0].report = Err(Trouble::Unreachable("10.0.0.1: no answer within 5 s".into()));
+    let fix =
+        r"when `ssh 10.0.0.1` works from here (with `User CORP\anna` in your ssh configuration), check again";
+    assert_eq!(world.shown(), [format!("Unreachable zk1: no answer within 5 s | {fix}")]);
+}
+
+#[test]
 fn myid_is_read_as_the_server_reads_it() {
     for text in ["\u{feff}1\r\n", "01", "1\n# zk1\n"] {
         let mut world = World::new(NAMES, &[]);

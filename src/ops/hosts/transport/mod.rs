@@ -43,6 +43,7 @@ pub use fleet::{Fleet, Found};
 pub(crate) use lock::Hold;
 pub(crate) use lock::{HostLock, LockError};
 pub(crate) use ssh::Target;
+pub(crate) use ssh_config::fits_command_line;
 pub(crate) use sudo::fix as sudo_fix;
 pub(crate) use tunnel::Tunnel;
 pub(crate) use upload::{Program, unoptimized};

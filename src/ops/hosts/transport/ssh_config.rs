@@ -217,7 +217,7 @@ fn destination(host: &str, ssh: &Ssh) -> Vec<OsString> {
 
 /// OpenSSH 10.6 refuses a user such as `CORP\anna` on its command line, and accepts it in its configuration. Other users stay on the
 /// command line, where ssh does not expand a `%`.
-fn fits_command_line(user: &str) -> bool {
+pub(crate) fn fits_command_line(user: &str) -> bool {
     !user.contains(['\\', '$'])
 }
 
