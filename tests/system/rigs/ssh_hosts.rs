@@ -316,11 +316,12 @@ impl SshHosts {
         self.hosts.iter_mut().find(|h| h.name == name).unwrap().sshd = Some(child);
     }
 
-    /// Restarts a host's sshd under strace. The host must have a process that keeps its files meanwhile.
-    pub(crate) fn trace_sshd(&mut self, name: &str) {
-        let trace = self.path(&format!("{name}.trace"));
+    /// Restarts a host's sshd under strace, which writes these system calls to NAME.trace. The host must have a process that keeps
+    /// its files meanwhile.
+    pub(crate) fn trace_sshd(&mut self, name: &str, calls: &str) {
+        let (trace, calls) = (self.path(&format!("{name}.trace")), format!("trace={calls}"));
         let tracer =
-            ["strace", "-f", "--seccomp-bpf", "-qq", "-e", "trace=execve", "-e", "signal=none", "-o", &trace];
+            ["strace", "-f", "--seccomp-bpf", "-qqy", "-e", &calls, "-e", "signal=none", "-o", &trace];
         self.hosts.iter_mut().find(|h| h.name == name).unwrap().tracer = tracer.map(String::from).into();
         self.stop_sshd(name);
         self.start_sshd(name);

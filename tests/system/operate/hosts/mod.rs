@@ -8,6 +8,7 @@ mod causes;
 mod check;
 mod doc_examples;
 mod import;
+mod newer_tools;
 mod other_users;
 mod releases;
 mod secret;

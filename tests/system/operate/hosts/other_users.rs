@@ -248,7 +248,7 @@ fn root_runs_nothing_of_another_user_in_any_command() {
         until("mallory's Apache ZooKeeper listens", || world.listens(host, 4181));
         world.on(host, "install -d -m 1777 /data/server");
         as_user(&world, host, "mallory", &format!("leave_files {host}"));
-        world.trace_sshd(host);
+        world.trace_sshd(host, "execve");
     }
     for line in EVERY_COMMAND {
         world.shell(&format!("zkctl {line}")).expect(0);

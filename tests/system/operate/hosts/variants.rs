@@ -8,6 +8,7 @@ use crate::operate::hosts::HOSTS;
 use crate::rigs::load::Operator as _;
 use crate::rigs::ssh_hosts::SshHosts;
 use Step::{Client, Host, NewHostKey, Peer, Run, Ssh, Typed};
+use harness::command::must;
 
 /// The host is zk1, with the account `deploy`. Each field is what differs from `PLAIN`.
 struct Variant {
@@ -19,6 +20,8 @@ struct Variant {
     /// The login shell of `deploy`.
     shell: &'static str,
     sudoers: &'static str,
+    /// Whether sudo-rs lacks a setting of `sudoers`. The row is left out where that is the sudo.
+    needs_original_sudo: bool,
     /// Keys of the inventory's `ssh`, besides the user.
     ssh: &'static str,
     /// Further keys of the node.
@@ -52,6 +55,7 @@ const PLAIN: Variant = Variant {
     sshd: "",
     shell: "/bin/sh",
     sudoers: "",
+    needs_original_sudo: false,
     ssh: "",
     node: "",
     inventory: "",
@@ -62,6 +66,12 @@ const PLAIN: Variant = Variant {
 const PASSWORD: &str = r#"it's "$ecret" \n é"#;
 const WITH_PASSWORD: &str = "deploy ALL=(ALL) ALL";
 const SUDO_PROMPT: &str = "sudo password for deploy@";
+/// Texts that the rows expect of sudo, and those that they expect of sudo-rs instead.
+const SUDO_RS_TEXTS: [(&str, &str); 3] = [
+    ("a password is required", "interactive authentication is required"),
+    ("deploy is not in the sudoers file", "I'm afraid I can't do that"),
+    ("not allowed to execute commands of zkctl", "I'm afraid I can't do that"),
+];
 
 const DEPLOY: Step = Run("zkctl deploy --yes", 0, &["healthy: 1 of 1 voters serve", "!NOISE"]);
 const WORKS: Step = Run("zkctl exec -- id -un", 0, &["zk1: deploy\n", "!warning"]);
@@ -456,6 +466,15 @@ const VARIANTS: &[Variant] = &[
         ],
         ..PLAIN
     },
+    Variant {
+        name: "a user that the host does not have",
+        steps: &[Run(
+            "sed -i 's/user: deploy/user: typo/' inventories/*; zkctl deploy --yes",
+            4,
+            &["the login was refused", "Check ssh.user", "typo@192.168.10.126"],
+        )],
+        ..PLAIN
+    },
     Variant { name: "shell: tcsh", shell: "/usr/bin/tcsh", steps: &[NOISY, EXACT], ..PLAIN },
     Variant { name: "shell: fish", shell: "/usr/bin/fish", steps: &[NOISY, EXACT], ..PLAIN },
     Variant { name: "shell: zsh", shell: "/usr/bin/zsh", steps: &[NOISY, EXACT], ..PLAIN },
@@ -625,8 +644,24 @@ const VARIANTS: &[Variant] = &[
         ..PLAIN
     },
     Variant {
+        name: "sudo: a user who may run no command or only some, and the fix for it",
+        ssh: "become: sudo, become_password: 'file:../password'",
+        steps: &[
+            Run("zkctl check", 8, &["deploy is not in the sudoers file", "`deploy ALL=(ALL) ALL`", "!right password"]),
+            Run(
+                "echo 'deploy ALL=(ALL) /usr/bin/id' >>zk1-etc-sudoers; zkctl deploy --yes",
+                4,
+                &["not allowed to execute commands of zkctl", "`deploy ALL=(ALL) ALL`", "!right password"],
+            ),
+            Host("test ! -e /data/server"),
+            Run("echo 'deploy ALL=(ALL) ALL' >>zk1-etc-sudoers; zkctl check", 0, &["ready"]),
+        ],
+        ..PLAIN
+    },
+    Variant {
         name: "sudo: requiretty, and the fix for it",
         sudoers: "Defaults requiretty\ndeploy ALL=(ALL) NOPASSWD: ALL",
+        needs_original_sudo: true,
         ssh: "become: sudo",
         steps: &[
             Run("zkctl check", 8, &["`Defaults:deploy !requiretty`", "!NOPASSWD"]),
@@ -653,7 +688,7 @@ const VARIANTS: &[Variant] = &[
     },
 ];
 
-fn try_variant(variant: &Variant) {
+fn try_variant(variant: &Variant, is_sudo_rs: bool) {
     let mut world = SshHosts::new(&HOSTS[..variant.hosts]);
     let inventory = |world: &SshHosts, ssh: &str| {
         let head = format!("cluster: one\nssh: {{ user: deploy, {ssh} }}\npaths: {{ base: /data/server }}\n");
@@ -697,6 +732,8 @@ fn try_variant(variant: &Variant) {
         };
         let done = done.expect(*code);
         for text in *texts {
+            let of_sudo_rs = SUDO_RS_TEXTS.iter().find(|(original, _)| is_sudo_rs && original == text);
+            let text = of_sudo_rs.map_or(*text, |(_, text)| text);
             match text.strip_prefix('!') {
                 Some(absent) => assert!(!done.both().contains(absent), "{absent} in\n{}", done.both()),
                 None => _ = done.says(text),
@@ -709,11 +746,13 @@ fn try_variant(variant: &Variant) {
 #[ignore = "takes a minute or more: make gate-slow"]
 fn every_host_variant_works_or_gets_the_right_fix() {
     let wanted = std::env::var("VARIANT").unwrap_or_default();
-    let chosen: Vec<&Variant> = VARIANTS.iter().filter(|variant| variant.name.contains(&wanted)).collect();
+    let is_sudo_rs = must("sudo", &["--version"]).starts_with("sudo-rs");
+    let possible = VARIANTS.iter().filter(|variant| !(is_sudo_rs && variant.needs_original_sudo));
+    let chosen: Vec<&Variant> = possible.filter(|variant| variant.name.contains(&wanted)).collect();
     assert!(!chosen.is_empty(), "no variant has `{wanted}` in its name");
     let fails = |variant: &&Variant| {
         println!("=== {}", variant.name);
-        catch_unwind(AssertUnwindSafe(|| try_variant(variant))).is_err()
+        catch_unwind(AssertUnwindSafe(|| try_variant(variant, is_sudo_rs))).is_err()
     };
     let failed: Vec<&str> = chosen.into_iter().filter(fails).map(|variant| variant.name).collect();
     assert!(failed.is_empty(), "{failed:#?}");
