@@ -206,6 +206,11 @@ impl Hosts {
         });
     }
 
+    /// Begins a reboot, as `systemctl reboot` on the host does.
+    pub(crate) fn request_reboot(&self, host: &str) {
+        self.on_machine(host, |machine| machine.reboot = RebootStage::Requested);
+    }
+
     /// Lets the reboots that commands have begun run to their end.
     pub(crate) fn finish_reboots(&self) {
         let (mut network, mut locks) = (self.network(), self.locks());

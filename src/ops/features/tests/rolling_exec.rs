@@ -240,6 +240,28 @@ fn a_host_that_does_not_reboot_in_time_gets_its_server_back_and_ends_the_run() {
 }
 
 #[test]
+fn a_signal_is_a_failure_unless_a_shutdown_has_sent_it() {
+    let (segv, kill, term) = (139, 137, 143);
+    for (code, reboots, succeeds) in [(term, true, true), (segv, true, false), (kill, false, false)] {
+        let world = World::with_units("exec-signal");
+        let hosts = world.hosts.clone();
+        world.hosts.answer_commands(move |host, command| {
+            if reboots && is_operators(command) {
+                hosts.request_reboot(host);
+            }
+            is_operators(command).then(|| Output::example(code, "", ""))
+        });
+        let invocation = exec("zk1 --reboot -- apt-get upgrade");
+        if succeeds {
+            world.run(&invocation).unwrap();
+            assert!(world.told().contains("cannot tell whether the command had finished: exit code 143"));
+        } else {
+            world.refuses(&invocation, &format!("the command has failed: exit code {code}"));
+        }
+    }
+}
+
+#[test]
 fn another_operator_who_locks_the_rebooted_host_ends_the_run() {
     let world = World::with_units("exec-locked");
     let hosts = world.hosts.clone();

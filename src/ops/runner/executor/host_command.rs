@@ -18,8 +18,8 @@ use crate::runner::event::Event;
 /// Longest wait from the end of the command until the host has booted again. Then the step fails.
 const REBOOT_TIMEOUT: Duration = Duration::from_mins(20);
 const BOOT_POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// A shell or sudo reports a command that a signal has terminated with an exit code above this one.
-const SIGNAL_CODE_BASE: i32 = 128;
+/// The exit codes with which a shell or sudo reports the signals of a shutdown: SIGHUP, SIGKILL and SIGTERM.
+const SHUTDOWN_CODES: [i32; 3] = [129, 137, 143];
 
 impl Executor {
     /// Runs the command once on the host of these nodes.
@@ -40,11 +40,14 @@ impl Executor {
         let before = Boot::of(&self.fleet, &Target::of(&self.ensemble, node)).await;
         let before = before.map_err(|why| self.failure_on(node, "its host's boot id cannot be read", why))?;
         // A shutdown drops the connection, or terminates the command with a signal.
-        if let Ok(output) = self.run_and_show(command, &nodes).await
-            && output.code.is_some_and(|code| (1..=SIGNAL_CODE_BASE).contains(&code))
-        {
-            return Err(self.command_failure(node, &output));
-        }
+        let cut_short = match self.run_and_show(command, &nodes).await {
+            Ok(output) if output.is_ok() => None,
+            Ok(output) if self.was_ended_by_shutdown(node, &output, &before).await => {
+                Some(output.with_code(b""))
+            }
+            Ok(output) => return Err(self.command_failure(node, &output)),
+            Err(why) => Some(why),
+        };
         self.tell(node, "waiting until its host has rebooted");
         let begun = Instant::now();
         let result = self.await_reboot(node, &before).await;
@@ -54,7 +57,23 @@ impl Executor {
         };
         self.reporter.report(&Event::Done { node: node.name.clone(), text });
         result?;
+        if let Some(why) = cut_short {
+            let text = format!(
+                "{}: its host has rebooted, but zkctl cannot tell whether the command had finished: {why}",
+                node.name
+            );
+            self.reporter.report(&Event::Note(text));
+        }
         self.lock_again(&nodes).await
+    }
+
+    /// Whether the command has got a signal of a shutdown, and its host is going down. The OOM killer sends such a signal too.
+    async fn was_ended_by_shutdown(&self, node: &Node, output: &Output, before: &Boot) -> bool {
+        if output.code.is_some_and(|code| !SHUTDOWN_CODES.contains(&code)) {
+            return false;
+        }
+        let now = Boot::of(&self.fleet, &Target::of(&self.ensemble, node)).await;
+        !now.is_ok_and(|boot| boot.id == before.id && boot.phase != Phase::ShutdownPending)
     }
 
     async fn run_and_show(&self, command: &HostCommand, nodes: &[Node]) -> Result<Output, String> {
