@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::other_deploys::{EarlierHosts, OtherInventory};
+use super::other_deploys::{OtherInventory, RecordedEnsemble};
 use super::ownership::Ownership;
 use super::recoveries::{Recoveries, RecoveryRecord};
 use super::{DeployRequest, cluster_id, misplaced};
@@ -18,19 +18,20 @@ pub(crate) struct Evidence {
     /// Only if a node is not at the inventory's paths.
     pub(super) other_inventories: Vec<OtherInventory>,
     /// Only if the inventory has no pin.
-    pub(super) earlier_hosts: Option<EarlierHosts>,
+    pub(super) recorded_ensemble: Option<RecordedEnsemble>,
     pub(super) recoveries: Vec<RecoveryRecord>,
     pub(super) request: Arc<DeployRequest>,
 }
 
 /// Gives each node its standing in the cluster of this name.
 pub(crate) fn judge(cluster: &str, evidence: &Evidence, views: &mut [NodeView]) {
-    let id = evidence.pin.clone().or_else(|| cluster_id(cluster, views));
+    let recorded_id = || Some(evidence.recorded_ensemble.as_ref()?.cluster_id.clone());
+    let id = evidence.pin.clone().or_else(recorded_id).or_else(|| cluster_id(cluster, views));
     let ownership = Ownership { name: cluster, id, is_pinned: evidence.pin.is_some(), views };
     let recoveries = Recoveries::new(cluster, &evidence.recoveries, views, &evidence.request.gone);
     let of_node = |view: &NodeView| {
         let judgement = match evidence
-            .earlier_hosts
+            .recorded_ensemble
             .as_ref()
             .and_then(|it| it.judge(cluster, view))
             .or_else(|| ownership.judge(view))

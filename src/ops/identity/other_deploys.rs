@@ -1,8 +1,8 @@
-//! What follows if the project's last deploy of a cluster was from another inventory, or to other hosts.
+//! What follows if the project's last deploy of a cluster was from another inventory, or of another ensemble than the hosts have.
 
 use std::path::{Path, PathBuf};
 
-use super::Project;
+use super::{Project, cluster_id};
 use crate::base::durable;
 use crate::base::finding::Finding;
 use crate::base::support::names_in;
@@ -22,13 +22,15 @@ impl OtherInventory {
     }
 }
 
-/// The last deploy of an inventory that has none of those hosts any more.
-pub(super) struct EarlierHosts {
-    cluster_id: String,
+/// The ensemble that the project has last deployed from an inventory whose nodes now belong to another one of that name.
+///
+/// Only the ids tell the two apart: a checkout without the project's records may have founded the other ensemble on the same hosts.
+pub(super) struct RecordedEnsemble {
+    pub(super) cluster_id: String,
     hosts: Vec<String>,
 }
 
-impl EarlierHosts {
+impl RecordedEnsemble {
     /// The judgement of a node whose cluster has that name, and another id.
     pub(super) fn judge(&self, cluster: &str, view: &NodeView) -> Option<Judgement> {
         let file = view.cluster_file().filter(|file| file.name == cluster && file.id != self.cluster_id)?;
@@ -40,8 +42,8 @@ impl EarlierHosts {
             self.cluster_id
         );
         let fix = format!(
-            "check the hosts in the inventory; the data is still on the earlier hosts unless that ensemble was destroyed. If the \
-             new ensemble is the right one, add `cluster_id: \"{}\"` to the inventory",
+            "check the nodes in the inventory; the data is still on the earlier nodes unless they were destroyed or wiped. If the \
+             ensemble of this node is the right one, add `cluster_id: \"{}\"` to the inventory",
             file.id
         );
         let finding = Some(Finding::error(what, fix).on(&view.node.name));
@@ -77,23 +79,30 @@ impl Project {
         files.into_iter().filter_map(read).collect()
     }
 
-    pub(super) fn earlier_hosts(&self, ensemble: &Ensemble) -> Option<EarlierHosts> {
-        let hosts = deployed_hosts(self.directory.as_ref()?, &ensemble.name);
-        if hosts.is_empty() || ensemble.nodes.iter().any(|node| hosts.contains(&node.host)) {
+    /// `None` unless most cluster files among these facts have another id than the project has deployed.
+    pub(super) fn recorded_ensemble(
+        &self,
+        ensemble: &Ensemble,
+        views: &[NodeView],
+    ) -> Option<RecordedEnsemble> {
+        let name = &ensemble.name;
+        let deployed_id = self.deployed_id(ensemble)?;
+        let has_file = views.iter().filter_map(NodeView::cluster_file).any(|file| file.name == *name);
+        if !has_file || cluster_id(name, views).as_ref() == Some(&deployed_id) {
             return None;
         }
-        Some(EarlierHosts { cluster_id: self.deployed_id(ensemble)?, hosts })
+        // An operator removes the record of the nodes to say that their ensemble no longer exists.
+        let hosts = deployed_hosts(self.directory.as_ref()?, name);
+        (!hosts.is_empty()).then_some(RecordedEnsemble { cluster_id: deployed_id, hosts })
     }
 
     /// Whether the project's records are about other nodes than those of these facts, so that destroying these does not end the
     /// recorded cluster: a move has left them behind, or they are those of a namesake.
     pub(crate) fn records_other_nodes(&self, ensemble: &Ensemble, views: &[NodeView]) -> bool {
-        let is_namesake =
-            |earlier: EarlierHosts| views.iter().any(|view| earlier.judge(&ensemble.name, view).is_some());
         let has_moved_on =
             self.directory.as_ref().is_some_and(|it| inventory::has_other_deployed_nodes(it, ensemble))
                 && self.other_deployed_file(ensemble).is_some()
                 && !views.iter().any(|view| view.in_inventory && view.is_deployed());
-        has_moved_on || self.earlier_hosts(ensemble).is_some_and(is_namesake)
+        has_moved_on || self.recorded_ensemble(ensemble, views).is_some()
     }
 }

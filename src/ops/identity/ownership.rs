@@ -11,6 +11,7 @@ use crate::hosts::agent::{Directory, DirectoryUser, Owner, Storage};
 use crate::hosts::facts::search::FoundNode;
 use crate::hosts::facts::{Judgement, Lack, NodeView, Standing};
 use zkctl_proto::config::Role;
+use zkctl_proto::ids::Sid;
 
 /// The cluster that an inventory means, among the facts of its nodes.
 pub(super) struct Ownership<'a> {
@@ -32,8 +33,10 @@ impl Ownership<'_> {
             let finding = Some(Finding::error(what, fix).on(&view.node.name));
             Judgement { standing, is_in_doubt: false, finding }
         };
+        let superseded = self.superseded(view);
         if let Some((file, pin)) =
             view.cluster_file().zip(self.id()).filter(|(file, id)| self.is_pinned && file.id != *id)
+            && superseded.is_none()
         {
             let (dir, name, id) = (&view.node.paths.dir, file.name, file.id);
             let what = format!(
@@ -46,7 +49,7 @@ impl Ownership<'_> {
                 ..judgement(Standing::OtherCluster, what, fix.into())
             });
         }
-        if let Some(what) = self.other_cluster(view) {
+        if let Some(what) = self.other_cluster(view).filter(|_| superseded.is_none()) {
             let fix =
                 "name that cluster's inventory with -i, or give the node another directory in this inventory";
             return Some(judgement(Standing::OtherCluster, what, fix.into()));
@@ -58,6 +61,13 @@ impl Ownership<'_> {
         {
             let fix = "give the node a `paths.data` and a `paths.txlog` of its own";
             return Some(judgement(Standing::SharedDirectory, what, fix.into()));
+        }
+        if let Some(what) = superseded {
+            let fix = advice!(
+                "run `{}` to set aside its database under another name, and to let the node join as a new server",
+                zkctl!("deploy", "--set-aside", view.node.name)
+            );
+            return Some(judgement(Standing::ForeignDatabase, what, fix));
         }
         if let Some(fault) = view.cluster_file_fault()
             && let Some((standing, why)) = self.without_cluster_file(view, storage)
@@ -118,6 +128,34 @@ impl Ownership<'_> {
             let (dir, name) = (&view.node.paths.dir, self.name);
             (self.id() != Some(&file.id))
                 .then(|| format!("{dir} belongs to another cluster that is also called `{name}`"))
+        })
+    }
+
+    /// The description of a node that is left of an earlier cluster of this name, as a virtual machine that has returned from an old
+    /// snapshot. This cluster has taken the directories of a quorum of its voters, so no ensemble needs its database.
+    ///
+    /// A node of a namesake that lives elsewhere has its voters on other hosts, or in other directories.
+    fn superseded(&self, view: &NodeView) -> Option<String> {
+        let id = self.id()?;
+        let file = view.cluster_file().filter(|file| file.name == self.name && file.id != id)?;
+        let successor = |sid: Sid| {
+            let contact = file.nodes.get(&sid.0)?;
+            self.views.iter().find(|other| {
+                (&other.node.host, &other.node.paths.dir) == (&contact.host, &contact.spec.dir)
+                    && other.cluster_file().is_some_and(|file| file.id == id)
+            })
+        };
+        // If most machines have returned from snapshots, the one that has not looks the same, but was deployed later.
+        let deployed_at = |view: &NodeView| Some(view.history()?.deployed.first()?.at.clone());
+        let is_taken = |sid| successor(sid).is_some_and(|other| deployed_at(view) <= deployed_at(other));
+        // A leader may have given its database to the others.
+        let is_superseded =
+            view.members()?.is_quorum(is_taken) && !view.says_it_leads() && view.storage().is_some();
+        is_superseded.then(|| {
+            format!(
+                "{} is from before cluster `{}` was created anew: it has the cluster id {}, and the other nodes have {id}",
+                view.node.paths.dir, self.name, file.id
+            )
         })
     }
 

@@ -80,7 +80,7 @@ impl Project {
             pin: self.pin.clone(),
             deployed_id,
             other_inventories: if is_misplaced { self.other_inventories(ensemble) } else { Vec::new() },
-            earlier_hosts: self.pin.is_none().then(|| self.earlier_hosts(ensemble)).flatten(),
+            recorded_ensemble: self.pin.is_none().then(|| self.recorded_ensemble(ensemble, views)).flatten(),
             recoveries: self.recoveries(ensemble, views),
             request: Arc::clone(&self.request),
         }
@@ -167,6 +167,16 @@ impl Project {
         };
         self.write("deploy", ensemble, &serde_json::to_string_pretty(&record)?)?;
         remember_nodes(directory, ensemble)
+    }
+
+    /// Gives the record of the last deploy the id that a deploy is about to write. Its own nodes would otherwise count as another
+    /// ensemble from its second step on.
+    pub(crate) fn note_cluster_id(&self, ensemble: &Ensemble, id: &str) -> io::Result<()> {
+        let Some(last) = self.last_deploy(ensemble).filter(|last| last.cluster_id != id) else {
+            return Ok(());
+        };
+        let record = DeployRecord { cluster_id: id.to_owned(), ..last };
+        self.write("deploy", ensemble, &serde_json::to_string_pretty(&record)?)
     }
 
     /// Removes the records of the cluster that these facts show, after it was destroyed. The record of a recovery stays for as long as

@@ -6,7 +6,7 @@ use super::goal::Goal;
 use super::{Action, Step};
 use crate::hosts::agent::protocol::{Answer, NodeFacts};
 use crate::hosts::agent::{Directory, Owner, Storage};
-use crate::hosts::facts::{Judgement, Lack, NodeView, Service, Standing};
+use crate::hosts::facts::{Judgement, Lack, NodeView, Service, Standing, live_members};
 use crate::identity::databases::{can_rejoin, has_stray_logs};
 use crate::identity::earlier::was_removed_by_hand;
 use crate::identity::{self, Evidence, Intent};
@@ -24,7 +24,9 @@ pub(crate) fn prepare(goal: &Goal, views: &[NodeView]) -> Preparation {
     let (mut stopped, mut set_aside, mut adopted) = (Vec::new(), Vec::new(), Vec::new());
     // A copied zoo.cfg may name a port on which the original answers.
     let is_idle = |view: &NodeView| !view.is_running() || view.service() == Service::No;
-    let may_stop = |view: &NodeView| is_idle(view) || is_declared_lost(view);
+    // Unless the servers authenticate each other, one of an earlier cluster follows the leader.
+    let is_spare = |view: &NodeView| is_of_other_cluster(view, &goal.cluster_id) && members_are_quorum(views);
+    let may_stop = |view: &NodeView| is_idle(view) || is_declared_lost(view) || is_spare(view);
     for view in preparation.views.iter_mut().filter(|view| view.in_inventory && may_stop(view)) {
         let owner = Owner::new(&goal.ensemble.name, &goal.cluster_id, &view.node);
         let is_named = goal.request.set_aside.iter().flatten().any(|name| *name == view.node.name);
@@ -54,10 +56,10 @@ pub(crate) fn prepare(goal: &Goal, views: &[NodeView]) -> Preparation {
             let is_retried = view.facts.as_ref().is_ok_and(|facts| facts.unit_alone);
             stopped.extend((view.is_running() || is_retried).then(|| view.node.name.clone()));
             set_aside.push(view.node.name.clone());
-            as_if_set_aside(view, owner);
-            if was_declared_lost {
+            if has_obsolete_configuration(view, &goal.cluster_id) {
                 as_if_unconfigured(view);
             }
+            as_if_set_aside(view, owner);
         } else if adopts && is_adoptable(view) {
             preparation.notes.push(format!(
                 "{} takes over the database in {}",
@@ -93,6 +95,23 @@ fn judge_again(cluster: &str, views: &mut [NodeView]) {
 pub(crate) fn is_declared_lost(view: &NodeView) -> bool {
     matches!(view.judgement.standing, Standing::DeclaredLost | Standing::Forked)
         && !view.judgement.is_in_doubt
+}
+
+/// Whether the node's configuration is set aside with its database: it is that of a lost server, or of an earlier cluster.
+pub(crate) fn has_obsolete_configuration(view: &NodeView, cluster_id: &str) -> bool {
+    is_declared_lost(view) || is_of_other_cluster(view, cluster_id)
+}
+
+pub(crate) fn is_of_other_cluster(view: &NodeView, cluster_id: &str) -> bool {
+    view.cluster_file().is_some_and(|file| file.id != cluster_id)
+}
+
+/// Whether a quorum of the voters serves, without the nodes that a deploy may not act on.
+fn members_are_quorum(views: &[NodeView]) -> bool {
+    let serves =
+        |view: &NodeView| identity::permits(Intent::Deploy, view) && matches!(view.service(), Service::As(_));
+    let is_serving = |sid| views.iter().any(|view| view.node.sid == sid && serves(view));
+    live_members(views).is_some_and(|list| list.is_quorum(is_serving))
 }
 
 pub(super) fn note_on_setting_aside(view: &NodeView) -> String {

@@ -109,9 +109,10 @@ fn standing_remark(view: &NodeView) -> Option<Finding> {
     match view.judgement.standing {
         // The row has the reason why its facts are unknown.
         Standing::Misplaced if view.facts.is_err() => Some(Finding::warning(finding.fix.text(), "")),
-        Standing::Misplaced => {
+        Standing::Misplaced | Standing::OtherCluster => {
             Some(Finding::warning(&finding.what, advice!("`{}` says how to go on", zkctl!("check"))))
         }
+        Standing::ForeignDatabase => Some(Finding::warning(&finding.what, finding.fix.clone())),
         Standing::Behind => None,
         Standing::DeclaredLost if view.judgement.is_in_doubt => {
             Some(Finding::warning("it has missed the last recovery", ""))

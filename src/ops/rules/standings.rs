@@ -6,7 +6,7 @@ use crate::base::finding::Finding;
 use crate::hosts::facts::{NodeView, Service, Standing};
 use crate::identity::databases::{self, has_stray_logs};
 use crate::identity::{DeployRequest, Intent, permits, unreadable};
-use crate::planner::preparation::{is_declared_lost, why_not_adoptable};
+use crate::planner::preparation::{is_declared_lost, is_of_other_cluster, why_not_adoptable};
 
 const KEEP_FOREIGN_DATA: &str = "leave out --data, or correct the inventory; before you delete those files by hand, check \
                                  whether a stopped ensemble still needs them";
@@ -56,7 +56,9 @@ pub(super) fn against_deploy(situation: &Situation<'_>) -> Vec<Finding> {
     let of_inventory = |is_wanted: fn(&NodeView) -> bool| {
         Vec::from_iter(views.iter().filter(|view| view.in_inventory && is_wanted(view)))
     };
+    let foreign = of_inventory(|view| view.judgement.standing == Standing::ForeignDatabase);
     for view in refused.iter_mut().filter(|view| !view.judgement.is_in_doubt) {
+        let is_superseded = is_of_other_cluster(view, &situation.deploy().goal.cluster_id);
         let Some(finding) = &mut view.judgement.finding else { continue };
         finding.fix = match view.judgement.standing {
             Standing::OtherCluster => format!("give the node another directory, or correct the inventory{adoption}").into(),
@@ -73,11 +75,15 @@ pub(super) fn against_deploy(situation: &Situation<'_>) -> Vec<Finding> {
                 "power its host off, and add --gone {}. To use the host again, list the node in the inventory",
                 view.node.sid
             ).into(),
+            Standing::ForeignDatabase if is_superseded => advice!(
+                "to rename its database and let the node join as a new server, {}",
+                with_set_aside(request, &foreign)
+            ),
             Standing::ForeignDatabase => advice!(
                 "if the wrong disk is mounted, mount the right one. If the directory belongs to another ensemble that is \
                  stopped, give this node a different directory in the inventory. To rename that database and start \
                  without it, {}{adoption}",
-                with_set_aside(request, &of_inventory(|view| view.judgement.standing == Standing::ForeignDatabase))
+                with_set_aside(request, &foreign)
             ),
             _ => continue,
         };

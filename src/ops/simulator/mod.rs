@@ -11,7 +11,7 @@
 //! | `checkout`, `edits`, `commands` | the operator's machine |
 //! | `events`, `moves`, `world`, `operator` | what happens in a story, and how advice is followed |
 //! | `rules`, `claims` | what must hold |
-//! | `search`, `samples`, `evidence`, `faulty_records`, `findings`, `rule_stories`, `secret_stories`, `comparison` | the tests |
+//! | `search`, `samples`, `evidence`, `namesakes`, `faulty_records`, `findings`, `rule_stories`, `secret_stories`, `comparison` | the tests |
 
 mod agent;
 mod checkout;
@@ -29,6 +29,7 @@ mod hosts;
 mod locks;
 mod machine;
 mod moves;
+mod namesakes;
 mod network;
 mod operator;
 mod reboots;

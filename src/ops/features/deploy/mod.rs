@@ -325,6 +325,12 @@ impl Operation for Converge<'_> {
 
     fn begin(&mut self, _: &mut Plan, views: &Vec<NodeView>) -> Result<(), Failure> {
         self.has_begun = true;
+        if let Err(error) = self.job.project.note_cluster_id(&self.job.ensemble, &self.goal.state.cluster_id)
+        {
+            self.job.context.warning(format!(
+                ".zkctl could not be written ({error}), so this project still records the id of an earlier ensemble"
+            ));
+        }
         if let Some(arguments) = &self.goal.state.request.move_arguments()
             && let Err(error) = unfinished_move::begin(&self.job.project, &self.job.ensemble, arguments)
         {

@@ -21,7 +21,8 @@ pub(crate) enum Standing {
     OtherCluster,
     /// Another server runs on its data or log directory, or is deployed with that directory.
     SharedDirectory,
-    /// Its database is another cluster's, or nothing shows whose it is. No server on its host needs that database.
+    /// Its database is another cluster's, or nothing shows whose it is. No server on its host needs that database. The whole node may
+    /// be left of an earlier cluster, whose place this one has taken.
     ForeignDatabase,
     /// Its host has not answered.
     Unknown,

@@ -14,7 +14,7 @@ use crate::hosts::facts::{NodeView, Standing, search};
 use crate::hosts::transport::{Command, Output, by_host};
 use crate::identity::{cluster_id, unmarked};
 use crate::inventory::{Connection, Node};
-use crate::planner::preparation::is_declared_lost;
+use crate::planner::preparation::has_obsolete_configuration;
 use crate::runner::event::Event;
 use zkctl_proto::format::files::OWNER;
 
@@ -89,11 +89,12 @@ impl Executor {
     ) -> Result<(), Failure> {
         let aside = format!("version-2.set-aside-{}", utc_now().replace([':', '-'], ""));
         for view in nodes {
-            let command = database::set_aside(&view.node, &aside, &self.owner_of(view, views)?);
+            let owner = self.owner_of(view, views)?;
+            let command = database::set_aside(&view.node, &aside, &owner);
             let done = self.run_script(view, command).await;
             done.map_err(|why| self.failure_on(&view.node, "its database could not be set aside", why))?;
             // This comes last, because only its configuration shows that the node was given up.
-            if is_declared_lost(view) {
+            if has_obsolete_configuration(view, &owner.cluster_id) {
                 let done = self.retire_configuration(view).await;
                 done.map_err(|why| {
                     self.failure_on(&view.node, "its configuration could not be set aside", why)
