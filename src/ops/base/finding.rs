@@ -66,6 +66,21 @@ impl Finding {
         Finding::new(Severity::Warning, what, fix)
     }
 
+    /// A check could not run on a host, for the reason `why`. `question` is what it would have found out, as in `whether its files
+    /// are there`. It counts like the worst answer: `Verdict::weigh` refuses a plan that depends on it.
+    pub(crate) fn unknown(question: &str, why: &str) -> Finding {
+        Finding::new(Severity::Unreachable, format!("cannot tell {question}: {why}"), "run the command again")
+    }
+
+    /// Like `unknown`, for a question whose worst answer refuses nothing, or that the next attempt cannot answer either.
+    pub(crate) fn unchecked(question: &str, why: &str) -> Finding {
+        Finding::unknown(question, why).into_remark()
+    }
+
+    fn into_remark(self) -> Finding {
+        Finding { severity: Severity::Warning, fix: Advice::default(), ..self }
+    }
+
     /// An error that prevents any deploy and concerns no particular host.
     pub(crate) fn of_ensemble(why: &Failure) -> Finding {
         Finding::error(&why.what, why.advice())
@@ -154,6 +169,15 @@ impl Verdict {
     /// Adds findings that do not refuse the plan. One that refuses it for other nodes stays a refusal.
     pub(crate) fn warn(&mut self, findings: impl IntoIterator<Item = Finding>) {
         findings.into_iter().for_each(|finding| _ = self.add(finding, None));
+    }
+
+    /// Adds a finding about something that the plan may need. If it does, an error or an unknown answer refuses it.
+    pub(crate) fn weigh(&mut self, finding: Finding, is_needed: bool) {
+        match (finding.severity, is_needed) {
+            (Severity::Warning, _) | (Severity::Error, false) => self.warn([finding]),
+            (Severity::Unreachable, false) => self.warn([finding.into_remark()]),
+            (severity, true) => self.refuse(severity.exit_code(), [finding]),
+        }
     }
 
     pub(crate) fn append(&mut self, other: Verdict) {

@@ -318,13 +318,11 @@ pub(super) async fn check(job: &Job<'_>, plan: &Plan, views: &[NodeView]) -> Ver
                 node.judge_old_unit(&found, &mut verdict);
                 node.judge_failed(&found, plan, &mut verdict);
             }
-            Err(why) if node.stops || node.takes_over() => {
-                let what =
-                    format!("cannot tell which other services would stop together with the server: {why}");
-                let finding = Finding::error(what, "run the command again").on(&node.view.node.name);
-                verdict.refuse(exit::PARTIAL, [Finding { severity: Severity::Unreachable, ..finding }]);
+            Err(why) => {
+                let finding =
+                    Finding::unknown("which other services would stop together with the server", &why);
+                verdict.weigh(finding.on(&node.view.node.name), node.stops || node.takes_over());
             }
-            Err(_) => {}
         }
     }
     verdict

@@ -12,16 +12,19 @@ use crate::inventory::{LISTEN_ON_ALL, Node, is_wildcard};
 use crate::runner::job::Job;
 
 /// The finding if a server with a higher id cannot connect to the address that the running server of `view` would announce.
-pub(super) async fn unreachable(job: &Job<'_>, view: &NodeView, views: &[NodeView]) -> Option<Finding> {
-    let line = view.kept_own_line().filter(|line| !line.is_same_place && !is_wildcard(&line.listens_at))?;
-    release_numbers(&view.srvr()?.version).filter(|release| *release >= [3, 5, 0])?;
+/// Fails if the host of such a server cannot try that.
+pub(super) async fn unreachable(
+    job: &Job<'_>,
+    view: &NodeView,
+    views: &[NodeView],
+) -> Result<Option<Finding>, String> {
+    let release = view.srvr().and_then(|srvr| release_numbers(&srvr.version));
+    let line = view.kept_own_line().filter(|line| !line.is_same_place && !is_wildcard(&line.listens_at));
+    let Some(line) = line.filter(|_| release >= Some([3, 5, 0])) else { return Ok(None) };
     let node = Node { address: line.listens_at.clone(), ..view.node.clone() };
     for caller in views.iter().filter(|other| other.node.sid > node.sid && other.is_running()) {
-        let Ok(said) =
-            job.fleet.run(&job.ensemble, &caller.node, dial(&node)).await.and_then(Output::into_text)
-        else {
-            continue;
-        };
+        let said = job.fleet.run(&job.ensemble, &caller.node, dial(&node)).await.and_then(Output::into_text);
+        let said = said.map_err(|why| format!("{} could not try its address: {why}", caller.node.name))?;
         let mut report = HostReport::default();
         read(&mut report, &said);
         if report.dials.iter().any(|dial| dial.port == node.election_port && dial.reach != Reach::Open) {
@@ -35,8 +38,8 @@ pub(super) async fn unreachable(job: &Job<'_>, view: &NodeView, views: &[NodeVie
                 node.paths.zoo_cfg(),
                 line.called
             );
-            return Some(Finding::error(what, fix));
+            return Ok(Some(Finding::error(what, fix)));
         }
     }
-    None
+    Ok(None)
 }

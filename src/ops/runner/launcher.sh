@@ -1,5 +1,5 @@
 # Pairs of a kind and a name: what starts a server (`program` or `unit`), and what it opens (`file` or `directory`). Prints why it
-# could not start, after the kind, or nothing.
+# could not start, after the kind, or nothing. Fails if systemd does not answer.
 problem() {
   case $1 in
     directory) if ! [ -d "$2" ] && { [ -e "$2" ] || [ -L "$2" ]; }; then echo "$2 is in the way: it is no directory"; fi ;;
@@ -11,7 +11,8 @@ problem() {
       fi
       ;;
     unit)
-      case $(systemctl show -p LoadState -p Transient -- "$2" 2>/dev/null) in
+      state=$(systemctl show -p LoadState -p Transient -- "$2") || return
+      case $state in
         *LoadState=not-found*) echo "systemd has no unit file for $2" ;;
         *LoadState=masked*) echo "$2 is masked" ;;
         *LoadState=error* | *LoadState=bad-setting*) echo "systemd cannot load $2" ;;
@@ -21,6 +22,7 @@ problem() {
   esac
 }
 while [ $# -gt 0 ]; do
-  problem "$1" "$2" | sed "s/^/$1 /"
+  why=$(problem "$1" "$2") || exit
+  [ -z "$why" ] || { echo "$1 $why" && exit; }
   shift 2
-done | head -n 1
+done

@@ -81,13 +81,11 @@ pub(crate) async fn check(job: &Job<'_>, plan: &Plan, views: &[NodeView], extent
         let view = &views[at];
         match answer {
             Ok(text) => verdict.append(judge(view, &work, &OtherUsers::read(&text), extent)),
-            Err(why) if work.uses_files() => {
-                let what =
-                    format!("cannot tell whether other users have put files into its directories: {why}");
-                let finding = Finding::new(Severity::Unreachable, what, "run the command again");
-                verdict.refuse(exit::PARTIAL, [finding.on(&view.node.name)]);
+            Err(why) => {
+                let finding =
+                    Finding::unknown("whether other users have put files into its directories", &why);
+                verdict.weigh(finding.on(&view.node.name), work.uses_files());
             }
-            Err(_) => {}
         }
     }
     verdict

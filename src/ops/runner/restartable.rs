@@ -9,7 +9,7 @@ use super::engine_change::check_engine_change;
 use super::{bystanders, callbacks};
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::failure::exit;
-use crate::base::finding::{Finding, Severity, Verdict};
+use crate::base::finding::{Finding, Verdict};
 use crate::base::support::keyed_lines;
 use crate::engine::Installation;
 use crate::hosts::facts::{NodeView, named_files};
@@ -158,6 +158,11 @@ impl Stopped<'_> {
             verdict.warn([Finding::warning(what, "").on(node)]);
         }
     }
+
+    fn report_unknown(&self, verdict: &mut Verdict, why: &str) {
+        let finding = Finding::unknown("whether its server could be started again", why);
+        verdict.weigh(finding.on(&self.view.node.name), self.start.is_some());
+    }
 }
 
 /// The findings that follow from the facts alone. They are checked again before every step.
@@ -204,21 +209,20 @@ pub(crate) async fn check(job: &Job<'_>, plan: &Plan, views: &[NodeView]) -> Ver
                 };
                 server.report(&mut verdict, Finding::error(why, fix));
             }
-            Err(why) if server.start.is_some() => {
-                let what = format!("cannot tell whether its server could be started again: {why}");
-                let finding = Finding::error(what, "run the command again").on(&server.view.node.name);
-                verdict.refuse(exit::PARTIAL, [Finding { severity: Severity::Unreachable, ..finding }]);
-            }
-            Err(_) => {}
+            Err(why) => server.report_unknown(&mut verdict, why),
         }
     }
     for server in servers.iter().filter(|server| !server.is_redeployed()) {
-        if let Some(finding) = callbacks::unreachable(job, server.view, views).await {
-            server.report(&mut verdict, finding);
+        match callbacks::unreachable(job, server.view, views).await {
+            Ok(None) => {}
+            Ok(Some(finding)) => server.report(&mut verdict, finding),
+            Err(why) => server.report_unknown(&mut verdict, &why),
         }
     }
     let restarted: Vec<Node> = servers.iter().filter_map(Stopped::as_deployed).collect();
-    verdict.refuse(exit::PREFLIGHT, named_files::look(&job.fleet, &job.ensemble, &restarted).await);
+    for finding in named_files::look(&job.fleet, &job.ensemble, &restarted).await {
+        verdict.weigh(finding, true);
+    }
     verdict.append(bystanders::check(job, plan, views).await);
     verdict.append(check_engine_change(job, plan, views).await);
     verdict

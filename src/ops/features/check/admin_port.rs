@@ -28,8 +28,17 @@ pub(super) async fn warnings(job: &Job<'_>, views: &[NodeView]) -> Vec<Finding> 
             let stays_on_jvm =
                 view.node.engine.profile().runs_on_jvm && view.runs(|profile| profile.runs_on_jvm);
             let open =
-                if stays_on_jvm { surface::ports(&fleet, &ensemble, &view).await } else { Ports::new() };
-            (place, warning(&view, &open))
+                if stays_on_jvm { surface::ports(&fleet, &ensemble, &view).await } else { Ok(Ports::new()) };
+            let found = match open {
+                Ok(open) => warning(&view, &open),
+                Err(why) => warning(&view, &Ports::new()).or_else(|| {
+                    Some(
+                        Finding::unchecked("whether its admin port listens beyond loopback", &why)
+                            .on(&view.node.name),
+                    )
+                }),
+            };
+            (place, found)
         });
     }
     in_order(tasks).await.into_iter().flatten().collect()

@@ -9,7 +9,7 @@ use std::slice;
 use std::sync::Arc;
 
 use super::run::ask_all;
-use super::{Blocks, CheckedHost, Findings, of_hosts};
+use super::{Blocks, CheckedHost, Findings, Trouble, of_hosts};
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Verdict};
 use crate::features::check::other_engine;
@@ -37,16 +37,17 @@ impl Preflight<'_> {
         let Preflight { job, goal, .. } = *self;
         let new_users = service_user::to_create(views);
         let views = &service_user::as_if_created(views);
-        let (mut hosts, mut conditions) = self.ask(views).await;
+        let (mut hosts, mut conditions, mut unknown) = self.ask(views).await;
         conditions.new_users.clone_from(&new_users);
         let mut verdict = Verdict::default();
         verdict.warn(obstacles(goal, &prepare(goal, views).views));
 
         let touched = plan.touched();
         let is_touched = |finding: &Finding| finding.nodes.iter().any(|node| touched.contains(node.as_str()));
-        let (fatal, others): (Vec<_>, Vec<_>) = self.of_files(views).await.into_iter().partition(is_touched);
-        verdict.refuse(exit::PREFLIGHT, fatal);
-        verdict.warn(others);
+        for finding in self.of_files(views).await {
+            let is_needed = is_touched(&finding);
+            verdict.weigh(finding, is_needed);
+        }
 
         let needs = Needs::of(&job.ensemble, views, plan);
         let sort = |hosts: &[CheckedHost], conditions: &_| {
@@ -55,16 +56,20 @@ impl Preflight<'_> {
             needs.sort(out)
         };
         let (mut fatal, mut others) = sort(&hosts, &conditions);
-        if !fatal.is_empty() && !self.is_check {
+        if !(fatal.is_empty() && unknown.is_empty()) && !self.is_check {
             // On a busy host a lookup or a connection can time out once.
             let earlier = fatal;
-            (hosts, conditions) = self.ask(views).await;
+            (hosts, conditions, unknown) = self.ask(views).await;
             conditions.new_users = new_users;
             (fatal, others) = sort(&hosts, &conditions);
             fatal.retain(|finding| earlier.iter().any(|known| known.nodes == finding.nodes));
         }
         verdict.refuse(exit::PREFLIGHT, fatal);
         verdict.warn(others);
+        for finding in unknown {
+            let is_needed = finding.nodes.iter().any(|node| needs.restarts(node, views));
+            verdict.weigh(finding, is_needed);
+        }
         verdict
     }
 
@@ -77,19 +82,29 @@ impl Preflight<'_> {
         found
     }
 
-    /// Runs the scripts of the checks. A deploy concludes nothing about a host that does not answer; its plan names that host.
-    async fn ask(&self, views: &[NodeView]) -> (Vec<CheckedHost>, super::Conditions) {
+    /// Runs the scripts of the checks. For a deploy, a host that has given its facts and fails to run them gets a finding in place
+    /// of a report. The plan names the hosts without facts.
+    async fn ask(&self, views: &[NodeView]) -> (Vec<CheckedHost>, super::Conditions, Vec<Finding>) {
         let Job { fleet, ensemble, .. } = self.job;
         if self.is_check {
-            return ask_all(fleet, &Arc::new(with_users(ensemble, views)), true).await;
+            let (hosts, conditions) = ask_all(fleet, &Arc::new(with_users(ensemble, views)), true).await;
+            return (hosts, conditions, Vec::new());
         }
         // The scripts are for Linux.
         if !cfg!(target_os = "linux") && ensemble.connection == Connection::Local {
             return Default::default();
         }
         let (mut hosts, conditions) = ask_all(fleet, &Arc::new(reachable(ensemble, views)), false).await;
+        let unknown = |host: &CheckedHost| {
+            let (Trouble::Unreachable(why) | Trouble::Slow(why) | Trouble::NoCommands(why)) =
+                host.report.as_ref().err()?;
+            let finding =
+                Finding::unknown("whether its disks, ports and addresses let its server start", why);
+            Some(Finding { nodes: host.names(), ..finding })
+        };
+        let unknown = hosts.iter().filter_map(unknown).collect();
         hosts.retain(|host| host.report.is_ok());
-        (hosts, conditions)
+        (hosts, conditions, unknown)
     }
 }
 
@@ -165,6 +180,12 @@ impl<'a> Needs<'a> {
             started: started.into_iter().filter_map(|name| ensemble.node(name)).collect(),
             leaders,
         }
+    }
+
+    /// Whether the plan stops this node's server, and counts on starting it again.
+    fn restarts(&self, name: &str, views: &[NodeView]) -> bool {
+        self.started.iter().any(|node| node.name == name)
+            && views.iter().any(|view| view.node.name == name && view.is_running())
     }
 
     /// Splits the findings into those that make the plan fail, and the others.

@@ -16,7 +16,7 @@ use crate::base::support::keyed_lines;
 use crate::base::{durable, git};
 use crate::hosts::facts::NodeView;
 use crate::hosts::facts::named_files::named;
-use crate::hosts::transport::{Command, by_host};
+use crate::hosts::transport::{Command, Output, by_host};
 use crate::inventory::kerberos::{JAAS, KEYTAB};
 use crate::inventory::tls::{Certificates, for_node};
 use crate::inventory::{Ensemble, secret_file};
@@ -36,7 +36,7 @@ struct HostFile {
     is_jaas: bool,
 }
 
-/// The warnings about the files of the inventory's nodes. A host that does not respond has none.
+/// The warnings about the files of the inventory's nodes.
 pub(super) async fn on_hosts(job: &Job<'_>, renderer: &Renderer, views: &[NodeView]) -> Vec<Finding> {
     let mut tasks = JoinSet::new();
     for (place, (_, here)) in by_host(&job.ensemble, &job.ensemble.nodes).into_iter().enumerate() {
@@ -49,7 +49,13 @@ pub(super) async fn on_hosts(job: &Job<'_>, renderer: &Renderer, views: &[NodeVi
         let (fleet, ensemble, node) = (Arc::clone(&job.fleet), Arc::clone(&job.ensemble), here[0].clone());
         tasks.spawn(async move {
             let said = fleet.run(&ensemble, &node, command(&files)).await;
-            (place, warnings(&files, &said.map(|output| output.stdout).unwrap_or_default()))
+            let found = match said.and_then(Output::into_text) {
+                Ok(said) => warnings(&files, said.as_bytes()),
+                Err(why) => vec![
+                    Finding::unchecked("whether other users can read its secrets", &why).on(&files[0].node),
+                ],
+            };
+            (place, found)
         });
     }
     in_order(tasks).await.concat()

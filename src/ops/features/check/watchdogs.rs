@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 
 use crate::base::finding::Finding;
 use crate::hosts::facts::NodeView;
-use crate::hosts::facts::launcher::{Query, ask};
+use crate::hosts::facts::launcher::{Launcher, Query, ask};
 use crate::hosts::transport::Target;
 use crate::runner::job::{Job, in_order};
 
@@ -30,7 +30,7 @@ pub(super) async fn warnings(job: &Job<'_>, views: &[NodeView]) -> Vec<Finding> 
         };
         let prefix = if node.is_foreign() { "before `zkctl migrate --to zkctl`: " } else { "" };
         tasks.spawn(async move {
-            let found = ask(&fleet, &target, query).await.unwrap_or_default();
+            let found = ask(&fleet, &target, query).await.unwrap_or_else(Launcher::unknown);
             let warning = |finding: Finding| finding.prefixed(prefix).on(&name);
             (place, Vec::from_iter(found.job_warnings().map(warning)))
         });

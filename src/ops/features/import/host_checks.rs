@@ -74,7 +74,8 @@ pub(super) async fn check(
         let mut jobs = Vec::new();
         if server.process.is_apache() {
             let query = Query { pid: Some(server.process.pid), jobs: true, ..Query::default() };
-            let launcher = launcher::ask(fleet, &target(&found.host), query).await.unwrap_or_default();
+            let launcher =
+                launcher::ask(fleet, &target(&found.host), query).await.unwrap_or_else(Launcher::unknown);
             jobs.extend(launcher.job_warnings());
             if server.process.unit.is_none() {
                 if let Some(finding) = of_launcher(server, &launcher) {

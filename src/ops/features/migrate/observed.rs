@@ -33,7 +33,9 @@ pub(crate) async fn settings(
         // Without an answer nothing is carried, and the plan says what that changes.
         let Ok(seen) = surface::ask(&job.fleet, &job.ensemble, view).await else { continue };
         let mut found = of_monitoring(node, view, &seen);
-        found.extend(of_release(node, view, release::of_apache(job, view, &[]).await.release));
+        // The checks of the plan ask again, and refuse it without an answer.
+        let release = release::of_apache(job, view, &[]).await.map_or(None, |installed| installed.release);
+        found.extend(of_release(node, view, release));
         if let Some(directory) = &seen.directory {
             found.extend(of_paths(node, directory));
             found.extend(of_jaas(job, node, directory).await);

@@ -19,6 +19,7 @@ mod recoveries;
 mod retired_keys;
 mod rollbacks;
 mod rolling_exec;
+mod unknown;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};

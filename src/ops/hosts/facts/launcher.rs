@@ -59,17 +59,26 @@ pub(crate) struct Launcher {
     pub(crate) others: Vec<String>,
     /// Jobs of cron, monit and the like that start Apache ZooKeeper, or look for its process by name.
     pub(crate) jobs: Vec<String>,
+    /// Why `jobs` may be incomplete.
+    jobs_unknown: Option<String>,
 }
 
 impl Launcher {
+    /// Stands for the answer of a host that could not be asked, where only `job_warnings` depend on it.
+    pub(crate) fn unknown(why: String) -> Launcher {
+        Launcher { jobs_unknown: Some(why), ..Launcher::default() }
+    }
+
     /// The warnings about `jobs`. Such a job takes zkctl's server for a dead Apache ZooKeeper.
     pub(crate) fn job_warnings(&self) -> impl Iterator<Item = Finding> {
-        self.jobs.iter().map(|job| {
+        let found = self.jobs.iter().map(|job| {
             Finding::warning(
                 format!("{job} may start Apache ZooKeeper in place of zkctl's server, or checks it by its process name"),
                 "disable the job, or make it check the client port and start zkctl's server, whose process is not called QuorumPeerMain",
             )
-        })
+        });
+        let question = "whether a job of cron, monit or systemd starts Apache ZooKeeper, or checks it by its process name";
+        found.chain(self.jobs_unknown.iter().map(move |why| Finding::unchecked(question, why)))
     }
 }
 
@@ -111,6 +120,7 @@ pub(crate) async fn ask(fleet: &Fleet, target: &Target, query: Query) -> Result<
             "disable" => out.commands.disable = Some(value),
             "enable" => out.commands.enable = Some(value),
             "job" => out.jobs.push(value),
+            "jobs_unknown" => out.jobs_unknown = Some(value),
             "other" => out.others.push(value),
             _ => {}
         }

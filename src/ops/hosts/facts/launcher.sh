@@ -6,6 +6,8 @@
 export LC_ALL=C
 use_manager "$4"
 [ -z "$1" ] || ownership "$1" "$2"
+# If systemd does not answer, a unit would seem to have no dependants.
+[ -z "$3" ] || [ -n "$4" ] || [ ! -d /run/systemd/system ] || systemctl show -p Id -- "${3%% *}" >/dev/null || exit
 for unit in $3; do dependants "$unit" | sed 's/^/dependant /'; done
 sort -u "/run/${4:+user/$(id -u)/}$7.starting" 2>/dev/null | while read -r unit; do
   case $(property "$unit" ActiveState,SubState) in *failed* | *auto-restart*) echo "failed $unit" ;; esac

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 use crate::base::finding::Finding;
-use crate::hosts::transport::{Command, Fleet, by_host};
+use crate::hosts::transport::{Command, Fleet, Output, by_host};
 use crate::inventory::kerberos::{JAAS, KRB5_CONF};
 use crate::inventory::{Ensemble, Node};
 use zkctl_proto::config::Jaas;
@@ -46,7 +46,7 @@ pub(crate) fn named(node: &Node) -> Vec<(&str, &str)> {
     paths.filter(|(_, path)| path.starts_with('/') && !brought.iter().any(|own| own == path)).collect()
 }
 
-/// The problems with these nodes' files. A host that does not respond has none.
+/// The problems with these nodes' files.
 pub(crate) async fn look(fleet: &Arc<Fleet>, ensemble: &Arc<Ensemble>, nodes: &[Node]) -> Vec<Finding> {
     let nodes: Vec<Node> = nodes.iter().filter(|node| !named(node).is_empty()).cloned().collect();
     let mut tasks = JoinSet::new();
@@ -59,7 +59,16 @@ pub(crate) async fn look(fleet: &Arc<Fleet>, ensemble: &Arc<Ensemble>, nodes: &[
                 .iter()
                 .flat_map(|node| named(node).into_iter().map(|(_, path)| [user(node), path.to_owned()]));
             let said = fleet.run(&ensemble, &nodes[0], command(values.flatten())).await;
-            problems(&nodes, &said.map(|output| output.stdout).unwrap_or_default())
+            match said.and_then(Output::into_text) {
+                Ok(said) => problems(&nodes, said.as_bytes()),
+                Err(why) => {
+                    let unknown = Finding::unknown(
+                        "whether its server can read the files that its settings name",
+                        &why,
+                    );
+                    nodes.iter().map(|node| unknown.clone().on(&node.name)).collect()
+                }
+            }
         });
     }
     let mut found = tasks.join_all().await.concat();

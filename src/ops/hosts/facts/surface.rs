@@ -67,12 +67,11 @@ fn port_in_effect(view: &NodeView, key: &str) -> Option<u16> {
     in_effect(view, key)?.parse().ok()
 }
 
-/// The ports of the node's running server, without connecting to any. Empty if they cannot be seen.
-pub(crate) async fn ports(fleet: &Fleet, ensemble: &Ensemble, view: &NodeView) -> Ports {
-    let Some(process) = view.process() else { return Ports::new() };
+/// The ports of the node's running server, without connecting to any. Empty if the ssh user cannot see them.
+pub(crate) async fn ports(fleet: &Fleet, ensemble: &Ensemble, view: &NodeView) -> Result<Ports, String> {
+    let Some(process) = view.process() else { return Ok(Ports::new()) };
     let command = Command::host_script(include_str!("surface.sh"), [process.pid.to_string()]);
-    let said = fleet.run(ensemble, &view.node, command).await.and_then(|output| output.into_text());
-    Surface::read(&said.unwrap_or_default()).ports
+    Ok(Surface::read(&fleet.run(ensemble, &view.node, command).await?.into_text()?).ports)
 }
 
 /// Asks the node's running server.

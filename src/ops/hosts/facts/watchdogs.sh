@@ -157,8 +157,9 @@ looping_jobs() {
   done | sort -u
 }
 
-# Prints a line for each job. The arguments are those of `trust_server`.
+# Prints a line for each job, and for each tool that the search lacks. The arguments are those of `trust_server`.
 watchdogs() (
+  for tool in awk xargs; do has "$tool" || echo "jobs_unknown the host has no $tool"; done
   trust_server "$1" "$2" "$3"
   cron_jobs
   monit_jobs

@@ -4,9 +4,12 @@ use super::release::{Contents, Release};
 use super::settings::{Settings, in_effect};
 use crate::base::finding::Finding;
 use crate::hosts::facts::NodeView;
+use crate::inventory::StartMethod;
 use crate::runner::job::Job;
 
 const METRICS: &str = "metricsProvider.className";
+/// The key of the inventory that says how Apache ZooKeeper is started.
+const SERVICE: &str = "service";
 const PROMETHEUS: &str = "PrometheusMetricsProvider";
 
 /// Features by the first release that has them. Settings that only tune a server are left out.
@@ -99,7 +102,7 @@ pub(super) fn demanding_settings<'v>(job: &Job<'_>, view: &'v NodeView) -> Vec<(
 pub(super) fn findings(
     view: &NodeView,
     settings: &[(&str, &str)],
-    Contents { release, lacking }: &Contents,
+    Contents { release, lacking, .. }: &Contents,
 ) -> Vec<Finding> {
     let (all, is_migration) = (&view.node.config, super::changes_engine(view));
     let finding = |&(key, value): &(&str, &str)| {
@@ -120,6 +123,36 @@ pub(super) fn findings(
         Some(Finding::error(format!("{key}: {why}"), fix))
     };
     settings.iter().filter_map(finding).collect()
+}
+
+/// The finding if the node is to run an Apache ZooKeeper whose jars were not found, and does not run it yet or gets `settings`.
+pub(super) fn unseen_jars(job: &Job<'_>, view: &NodeView, settings: &[(&str, &str)]) -> Option<Finding> {
+    let node = &view.node;
+    if !node.engine.profile().runs_on_jvm {
+        return None;
+    }
+    let (launcher, can_be_followed) = match node.service.apache.as_ref()? {
+        StartMethod::Unit(name) | StartMethod::Script(name) => (name.as_str(), true),
+        // A command such as `supervisorctl start zookeeper` has no path that leads to the jars.
+        StartMethod::Commands(_) => ("service.start", false),
+    };
+    let why = format!("zkctl has found no jar with the server from the paths in {launcher}");
+    if !super::changes_engine(view) {
+        let key = settings.iter().find(|(key, value)| !entries(key, value, &node.config).is_empty())?.0;
+        return Some(Finding::unchecked(
+            &format!("whether Apache ZooKeeper has the classes for {key}"),
+            &why,
+        ));
+    }
+    let finding = Finding::unchecked("whether Apache ZooKeeper is still installed", &why);
+    if !can_be_followed || !view.is_running() || job.context.approver.accepts_setting(SERVICE) {
+        return Some(finding);
+    }
+    let fix = format!(
+        "restore that installation, or correct `{SERVICE}` in the inventory; if the jars are there, run `zkctl migrate` with \
+         --accept-setting {SERVICE}"
+    );
+    Some(Finding::error(finding.what, fix))
 }
 
 /// The problem and what to install, if the release is older than the setting.

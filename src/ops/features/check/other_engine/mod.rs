@@ -44,16 +44,27 @@ pub(crate) async fn prove(
         let installed = if changes_engine(view) || !demanding.is_empty() {
             release::of_apache(job, view, &Vec::from_iter(entries)).await
         } else {
-            release::Contents::default()
+            Ok(release::Contents::default())
         };
+        let installed = installed.unwrap_or_else(|why| {
+            found.push(
+                Finding::unknown("which release and which jars its Apache ZooKeeper has", &why).on(name),
+            );
+            release::Contents::default()
+        });
         let mut findings = if changes_engine(view) {
             of_new_engine(job, renderer, view, installed.release, has_files).await
         } else if has_files {
-            unusable_files(job, renderer, view).await.unwrap_or_default()
+            unusable_files(job, renderer, view).await.unwrap_or_else(|why| {
+                vec![Finding::unknown("whether its server can use its key stores and its JAAS file", &why)]
+            })
         } else {
             Vec::new()
         };
         findings.extend(installation::findings(view, &demanding, &installed));
+        if installed.shows_no_server {
+            findings.extend(installation::unseen_jars(job, view, &demanding));
+        }
         let findings = findings.into_iter().chain(quorum_mechanism::finding(job, view).await);
         found.extend(findings.map(|finding| finding.on(name)));
     }
@@ -143,27 +154,28 @@ async fn of_new_engine(
     let mut findings = settings::findings(job, view, &config, release);
     match of_files(job, view, &config, has_files).await {
         Ok(found) => findings.extend(found),
-        Err(why) => findings
-            .push(Finding::error(format!("its files could not be read: {why}"), "run the command again")),
+        Err(why) => {
+            findings.push(Finding::unknown(&format!("whether {title} can use the node's files"), &why))
+        }
     }
     findings.extend(database::finding(job, view, &config, release).await);
     job.context.reporter.report(&Event::Done { node, text: String::new() });
     findings
 }
 
-/// The key stores and the JAAS file with which zkctl's server would not start, on a node that keeps its engine. `None` if
-/// that is not known.
-async fn unusable_files(job: &Job<'_>, renderer: &Renderer, view: &NodeView) -> Option<Vec<Finding>> {
+/// The key stores and the JAAS file with which zkctl's server would not start, on a node that keeps its engine. Fails if
+/// the host does not answer.
+async fn unusable_files(job: &Job<'_>, renderer: &Renderer, view: &NodeView) -> Result<Vec<Finding>, String> {
     let (node, named) = (&view.node, named(&view.node));
     if named.is_empty() || node.engine.profile().runs_on_jvm {
-        return None;
+        return Ok(Vec::new());
     }
-    let config = future_config(job, renderer, view)?;
+    let Some(config) = future_config(job, renderer, view) else { return Ok(Vec::new()) };
     let mut files = HostFiles::new(&job.fleet, Target::of(&job.ensemble, node));
     let is_named = |file: &str| named.iter().any(|(_, path)| *path == file);
     let mut out = Vec::new();
     if config.logins.jaas_file.as_deref().is_some_and(is_named) {
-        out.extend(named_files::of_jaas(&mut files, node.engine, &config, false).await.ok()?);
+        out.extend(named_files::of_jaas(&mut files, node.engine, &config, false).await?);
     }
     for settings in TlsUse::needed(&config).into_iter().map(|purpose| purpose.settings(&config)) {
         if is_named(&settings.key_store.location) {
@@ -176,7 +188,7 @@ async fn unusable_files(job: &Job<'_>, renderer: &Renderer, view: &NodeView) -> 
                 };
                 Secrets::load(&settings, &noting).err().filter(|_| is_known.get())
             };
-            let why = files.with(load).await.ok()?;
+            let why = files.with(load).await?;
             out.extend(
                 why.map(|why| {
                     Finding::error(format!("its server could not use its certificates: {why}"), "")
@@ -185,7 +197,7 @@ async fn unusable_files(job: &Job<'_>, renderer: &Renderer, view: &NodeView) -> 
         }
     }
     out.dedup();
-    Some(out)
+    Ok(out)
 }
 
 /// Whether the node's server is, or last was, of another engine than the inventory names.

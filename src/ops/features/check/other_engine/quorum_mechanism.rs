@@ -12,9 +12,11 @@ use crate::hosts::transport::Target;
 use crate::inventory::kerberos::{JAAS, SERVICE_PRINCIPAL};
 use crate::planner::jaas_file;
 use crate::runner::job::Job;
-use zkctl_proto::config::escaped;
+use zkctl_proto::config::{ServerConfig, escaped};
 
-/// `None` if there is no such change, or that is not known.
+const QUESTION: &str = "whether the mechanism of authentication between servers would change";
+
+/// `None` if there is no such change.
 pub(super) async fn finding(job: &Job<'_>, view: &NodeView) -> Option<Finding> {
     let (node, process) = (&view.node, view.process()?);
     let of_jvm = process.jvm_settings.iter().filter(|(key, _)| key == JAAS);
@@ -28,15 +30,14 @@ pub(super) async fn finding(job: &Job<'_>, view: &NodeView) -> Option<Finding> {
         return None;
     }
     let mut files = HostFiles::new(&job.fleet, Target::of(&job.ensemble, node));
-    let mechanism = |file: &str, bytes: &[u8]| {
-        let is_kerberos =
-            kerberos_logins(file, bytes, &deployed).iter().any(|(of, _)| *of != Section::Clients);
-        if is_kerberos { "Kerberos" } else { "DIGEST-MD5" }
-    };
-    let was = mechanism(old, &files.read(old).await.ok()?.ok()?);
+    let was = mechanism(&mut files, old, &deployed).await;
     let will = match jaas_file::render(node) {
-        Some(_) => "Kerberos",
-        None => mechanism(new, &files.read(new).await.ok()?.ok()?),
+        Some(_) => Ok("Kerberos"),
+        None => mechanism(&mut files, new, &deployed).await,
+    };
+    let (was, will) = match (was, will) {
+        (Ok(was), Ok(will)) => (was, will),
+        (Err(unknown), _) | (_, Err(unknown)) => return Some(*unknown),
     };
     let change = match renamed {
         _ if was != will => format!("from {was} to {will}"),
@@ -52,4 +53,17 @@ pub(super) async fn finding(job: &Job<'_>, view: &NodeView) -> Option<Finding> {
         zkctl!("stop")
     );
     Some(Finding::error(what, fix))
+}
+
+/// The mechanism that a JAAS file gives the servers.
+async fn mechanism(
+    files: &mut HostFiles<'_>,
+    file: &str,
+    config: &ServerConfig,
+) -> Result<&'static str, Box<Finding>> {
+    let content = files.read(file).await.map_err(|why| Finding::unknown(QUESTION, &why))?;
+    // The old file may have been renamed, and only the server's user may be able to read either.
+    let bytes = content.map_err(|why| Finding::unchecked(QUESTION, &why))?;
+    let is_kerberos = kerberos_logins(file, &bytes, config).iter().any(|(of, _)| *of != Section::Clients);
+    Ok(if is_kerberos { "Kerberos" } else { "DIGEST-MD5" })
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::base::support::keyed_lines;
 use crate::engine::{release_in_name, release_numbers};
 use crate::hosts::facts::NodeView;
-use crate::hosts::transport::{Command, Target};
+use crate::hosts::transport::Command;
 use crate::inventory::StartMethod;
 use crate::runner::job::Job;
 
@@ -30,14 +30,21 @@ pub(crate) struct Contents {
     pub(crate) release: Release,
     /// The wanted entries that are in no jar of the installation. Empty if its jars were not found.
     pub(super) lacking: BTreeSet<String>,
+    /// Whether the search has found no jar with the server. The jars are missing, or the launcher names them in an unknown way.
+    pub(super) shows_no_server: bool,
 }
 
-/// Asks the host at most once, and only for what the facts and the inventory do not say.
-pub(crate) async fn of_apache(job: &Job<'_>, view: &NodeView, entries: &[String]) -> Contents {
+/// Asks the host at most once, and only for what the facts and the inventory do not say. Fails if the host does not answer.
+pub(crate) async fn of_apache(
+    job: &Job<'_>,
+    view: &NodeView,
+    entries: &[String],
+) -> Result<Contents, String> {
     let running = view.srvr().filter(|_| view.runs_apache());
-    let said =
-        if running.is_some() && entries.is_empty() { None } else { describe(job, view, entries).await };
-    let said = said.unwrap_or_default();
+    let said = match search(view, entries).filter(|_| running.is_none() || !entries.is_empty()) {
+        Some(script) => job.fleet.run(&job.ensemble, &view.node, script).await?.into_text()?,
+        None => String::new(),
+    };
     let values =
         |kind: &'static str| keyed_lines(&said).filter(move |(key, _)| *key == kind).map(|(_, value)| value);
     let release = if let Some(srvr) = running {
@@ -50,11 +57,12 @@ pub(crate) async fn of_apache(job: &Job<'_>, view: &NodeView, entries: &[String]
             Some(of_kind("jar")).filter(|near| !near.is_empty()).unwrap_or_else(|| of_kind("named"));
         releases.first().copied().filter(|_| releases.len() == 1)
     };
-    Contents { release, lacking: values("lack").map(str::to_owned).collect() }
+    let shows_no_server = said.lines().any(|line| line == "no_server");
+    Ok(Contents { release, lacking: values("lack").map(str::to_owned).collect(), shows_no_server })
 }
 
-/// The output of `release.sh`, for an installation that zkctl did not make.
-async fn describe(job: &Job<'_>, view: &NodeView, entries: &[String]) -> Option<String> {
+/// `release.sh` for an installation that zkctl did not make.
+fn search(view: &NodeView, entries: &[String]) -> Option<Command> {
     let node = &view.node;
     let (unit, command) = match node.service.apache.clone()? {
         StartMethod::Unit(unit) => (unit, String::new()),
@@ -67,6 +75,5 @@ async fn describe(job: &Job<'_>, view: &NodeView, entries: &[String]) -> Option<
     let pid = view.process().filter(|_| view.runs_apache()).map(|process| process.pid.to_string());
     let values = [unit, command, pid.unwrap_or_default(), directory.to_owned()];
     let values = values.into_iter().chain(entries.iter().cloned());
-    let script = Command::host_script(include_str!("release.sh"), values);
-    job.fleet.run_on(&Target::of(&job.ensemble, node), script).await.ok()?.into_text().ok()
+    Some(Command::host_script(include_str!("release.sh"), values))
 }

@@ -1,6 +1,7 @@
 # Describes the installation of Apache ZooKeeper that a start command would run, and runs none of it. `$1` is a systemd unit or empty,
 # `$2` a command line, `$3` the id of its running JVM or empty, and `$4` the directory of zoo.cfg. Names of entries in jars follow.
 # Prints the ZooKeeper jars near the command's paths (`jar`), those that its scripts lead to (`named`), and the entries that `lack`.
+# Prints `no_server` in place of those entries if no jar that it finds has the server.
 export LC_ALL=C
 unit=$1 command=$2 pid=$3 config=$4
 shift 4
@@ -81,7 +82,9 @@ has_entry() {
   done
   [ $? = 3 ]
 }
-if [ $# -gt 0 ] && has_entry org/apache/zookeeper/server/quorum/QuorumPeerMain.class; then
+if has_entry org/apache/zookeeper/server/quorum/QuorumPeerMain.class; then
   for entry; do has_entry "$entry" || echo "lack $entry"; done
+else
+  echo no_server
 fi
 exit 0
