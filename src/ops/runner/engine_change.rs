@@ -102,13 +102,30 @@ pub(super) struct EngineChange {
 }
 
 impl EngineChange {
-    pub(super) async fn begin(executor: &Executor, step: &Step, views: &[NodeView]) -> EngineChange {
+    /// Fails if a server that is to give way to zkctl's does not show whom it admits, as the check of the plan does. The way back to
+    /// Apache ZooKeeper stays open.
+    pub(super) async fn begin(
+        executor: &Executor,
+        step: &Step,
+        views: &[NodeView],
+    ) -> Result<EngineChange, Failure> {
         let mut before = Vec::new();
         for view in views.iter().filter(|view| changes(view, step)) {
             let seen = surface::ask(&executor.fleet, &executor.ensemble, view).await;
+            if let Err(why) = &seen {
+                let question = "whether its server admits unauthenticated clients";
+                if is_predictable(view) {
+                    return Err(Failure::listing(
+                        exit::PARTIAL,
+                        [&Finding::unknown(question, why).on(&view.node.name)],
+                    ));
+                }
+                let warning = Finding::unchecked(question, why).on(&view.node.name);
+                executor.reporter.report(&Event::Warning(warning.to_string()));
+            }
             before.push((view.clone(), seen.unwrap_or_default()));
         }
-        EngineChange { before, serves: step.serves }
+        Ok(EngineChange { before, serves: step.serves })
     }
 
     /// Completes the step, whose own result is `result`.

@@ -194,7 +194,7 @@ impl<'a> Run<'a> {
     ) -> Result<(), Failure> {
         operation.before_step(step, facts)?;
 
-        let engine_change = EngineChange::begin(&self.executor, step, facts.views()).await;
+        let engine_change = EngineChange::begin(&self.executor, step, facts.views()).await?;
         let result = self.executor.execute(step, plan, facts.views(), &self.history).await;
         engine_change.end(&self.executor, result).await?;
 

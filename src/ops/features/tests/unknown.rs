@@ -1,6 +1,7 @@
 //! A check that cannot run on a host says so, and refuses a plan that would stop a server on a guess.
 
 use std::os::unix::fs::symlink;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::*;
 use crate::hosts::transport::run_here;
@@ -103,6 +104,37 @@ fn no_server_is_stopped_for_an_apache_zookeeper_that_could_not_be_examined() {
         exit::PARTIAL,
         "which release and which jars",
     );
+}
+
+/// The plan was checked, but the answer that the new server would be compared with is missing.
+#[test]
+fn no_server_gives_way_to_zkctls_unless_it_has_just_shown_whom_it_admits() {
+    let migrate_with_failing_query = |failing: usize| {
+        let world = World::running_with(
+            &format!("unknown-surface-{failing}"),
+            &format!("engine: apache\n{INSTALLED}"),
+        );
+        let queries = Arc::new(AtomicUsize::new(0));
+        let counted = Arc::clone(&queries);
+        world.hosts.answer_commands(move |host, command| {
+            let is_counted =
+                host == "10.0.0.2" && is_script(command, include_str!("../../hosts/facts/surface.sh"));
+            (is_counted && counted.fetch_add(1, Ordering::Relaxed) == failing)
+                .then(|| Output::example(1, "", "broken"))
+        });
+        let result = world.run(&Invocation::Migrate(Engine::Zkctl));
+        (world, result, queries.load(Ordering::Relaxed))
+    };
+    let (_, result, queries) = migrate_with_failing_query(usize::MAX);
+    result.unwrap();
+    // The last query is that of the new server.
+    let (world, result, _) = migrate_with_failing_query(queries - 2);
+    let failure = result.unwrap_err();
+    assert!(
+        failure.what.contains("zk2: cannot tell whether its server admits unauthenticated clients"),
+        "{failure}"
+    );
+    assert!(world.shown().contains("zk2/3 of Apache"));
 }
 
 /// Accepts the inventory's `service`, as `--accept-setting service` does.
