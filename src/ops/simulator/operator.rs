@@ -333,7 +333,7 @@ fn includes(line: &Line, other: &Line) -> bool {
 
 /// The words of each command that a text quotes. The rows of a status hold their advice only as text.
 fn quoted_commands(text: &str) -> impl Iterator<Item = Vec<String>> {
-    let commands = text.split("`zkctl ").skip(1).filter_map(|rest| Some(rest.split_once('`')?.0));
+    let commands = text.split('`').skip(1).step_by(2).filter_map(|quoted| quoted.strip_prefix("zkctl "));
     commands.map(|command| command.split(' ').map(str::to_owned).collect())
 }
 

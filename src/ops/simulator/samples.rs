@@ -115,7 +115,7 @@ fn no_checkout_creates_or_accepts_another_ensemble_than_the_pinned_one() {
 
     let pinned = world.checkout.clone();
     world.checkout.edit(|inventory| drop(inventory.as_mapping_mut().unwrap().remove("cluster_id")));
-    assert_says(&mut world, "deploy", 0, "add this line to the inventory:\ncluster_id: ");
+    assert_says(&mut world, "deploy", 0, "and never creates a new one:\ncluster_id: ");
     assert!(!world.checkout.files[MAIN].contains("cluster_id"));
 
     world.checkout = pinned;

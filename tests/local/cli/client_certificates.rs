@@ -3,7 +3,6 @@
 use std::fs;
 
 use harness::project::Project;
-use harness::wait::block_on;
 use zkctl::client::{Client, Options, Tls};
 use zkctl::config::{Store, TlsSettings};
 
@@ -25,22 +24,22 @@ fn a_certificate_that_expires_soon_is_named_while_its_client_is_connected() {
     project.expect("tls client carl --days 366", 2);
     assert!(project.expect("audit", 0).contains("tls client anna --days 5"));
 
-    block_on(async {
-        let first = project.servers()[..1].to_vec();
-        let anna = Client::connect(first.clone(), options_with(&project, "anna.pem")).await.unwrap();
-        let bert = Client::connect(first, options_with(&project, "bert.pem")).await.unwrap();
-        let said = project.expect("status", 0) + &project.expect("tls check", 0);
-        assert!(said.contains("the certificate of the connected client CN=anna expires in "), "{said}");
-        assert!(said.contains("127.0.0.1: the certificate of CN=anna expires in "), "{said}");
-        assert!(!said.contains("bert"), "{said}");
-        assert_eq!(project.json("tls check")["expiring"][0]["subject"], "CN=anna");
-        let metrics = project.expect("words mntr zk1", 0);
-        let left = metrics.split_once("client_certificate_left_seconds").unwrap().1;
-        let left: u64 = left.split_whitespace().next().unwrap().parse().unwrap();
-        assert_eq!(left.div_ceil(24 * 60 * 60), 5);
-        anna.close().await.unwrap();
-        bert.close().await.unwrap();
-    });
+    // Its threads keep the sessions alive while the commands run.
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let connect = |file| Client::connect(project.servers()[..1].to_vec(), options_with(&project, file));
+    let clients = ["anna.pem", "bert.pem"].map(|file| runtime.block_on(connect(file)).unwrap());
+    let said = project.expect("status", 0) + &project.expect("tls check", 0);
+    assert!(said.contains("the certificate of the connected client CN=anna expires in "), "{said}");
+    assert!(said.contains("127.0.0.1: the certificate of CN=anna expires in "), "{said}");
+    assert!(!said.contains("bert"), "{said}");
+    assert_eq!(project.json("tls check")["expiring"][0]["subject"], "CN=anna");
+    let metrics = project.expect("words mntr zk1", 0);
+    let left = metrics.split_once("client_certificate_left_seconds").unwrap().1;
+    let left: u64 = left.split_whitespace().next().unwrap().parse().unwrap();
+    assert_eq!(left.div_ceil(24 * 60 * 60), 5);
+    for client in clients {
+        runtime.block_on(client.close()).unwrap();
+    }
     assert!(!project.expect("status", 0).contains("anna"));
     project.expect("ls /", 0);
     let metrics = project.expect("words mntr", 0);

@@ -70,7 +70,7 @@ fn a_txn_log_is_streamed() {
     fs::copy(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/golden/log.100000001"), &log).unwrap();
     File::options().write(true).open(&log).unwrap().set_len((MEGABYTES as u64) << 20).unwrap();
     let output = capped(&project, "txnlog verify log.100000001");
-    assert!(String::from_utf8_lossy(&output.stdout).contains("whole; 53 txns"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("valid; 53 txns"), "{output:?}");
 }
 
 #[test]

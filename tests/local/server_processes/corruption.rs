@@ -93,7 +93,7 @@ fn a_damaged_log_is_cut_and_the_loss_accepted() {
     assert_eq!(fs::read(server.database().join(format!("zkctl.damaged.{name}"))).unwrap(), before);
     assert!(repair().1.contains("is intact: there is nothing to repair"));
     let ended = server.start_and_fail();
-    assert!(ended.refusal().contains("`zkctl txnlog repair` has cut it there"), "{}", ended.said);
+    assert!(ended.refusal().contains("`zkctl txnlog repair` has truncated it there"), "{}", ended.said);
     fs::remove_file(server.database().join("zkctl.untrusted")).unwrap();
     server.start();
     server.wait_serving();

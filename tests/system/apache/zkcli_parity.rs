@@ -96,6 +96,9 @@ fn split_off_events(text: &str) -> (String, Vec<String>) {
         events.push(format!("WatchedEvent{event}"));
         answers += rest;
     }
+    // After `connect`, Apache's shell prints the end of the old session and the start of the new one from two threads.
+    let is_of_session = |event: &String| event.contains("type:None");
+    events.chunk_by_mut(|one, next| is_of_session(one) && is_of_session(next)).for_each(<[String]>::sort);
     (answers, events)
 }
 
