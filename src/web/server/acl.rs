@@ -8,6 +8,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use serde::Deserialize;
 use serde_json::json;
 
+use super::auth_scheme::keep_to_the_user;
 use super::errors::explain;
 use super::lockout::acl_warning;
 use super::tree::writer_of;
@@ -76,7 +77,10 @@ pub(super) async fn set_acl(State(site): Shared, Json(edit): Json<AclEdit>) -> R
         }
     }
     match client.set_acl(path, &new, edit.aversion).await {
-        Ok(stat) => Ok(Json(json!({ "aversion": stat.aversion }))),
+        Ok(stat) => {
+            let later = keep_to_the_user(&client, path, &new).await.map_err(|error| explain(&error, path))?;
+            Ok(Json(json!({ "aversion": later.unwrap_or(stat).aversion })))
+        }
         Err(ClientError::Server(ErrorCode::INVALIDACL)) => {
             let why = "The server refuses this ACL: it does not know a scheme, an id is not valid for its scheme, or `auth` is \
                        used without authentication.";

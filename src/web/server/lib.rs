@@ -3,6 +3,7 @@
 //! Deliberately absent: any way to change the servers themselves. Commands do that, and show a plan first.
 
 mod acl;
+mod auth_scheme;
 mod cache;
 mod changes;
 mod ensemble;

@@ -14,6 +14,7 @@ use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::auth_scheme::keep_to_the_user;
 use super::errors::{explain, explain_write, if_readable};
 use super::lockout::{UNCHECKED_PASSWORD, proves_password};
 use super::{HttpError, Reply, Shared, Site};
@@ -185,6 +186,7 @@ pub(super) async fn create(State(site): Shared, Json(new): Json<Creation>) -> Re
         }
         _ => explain_write(&e, &new.path, &new.data),
     })?;
+    keep_to_the_user(&client, &path, acl.unwrap_or_default()).await.map_err(|e| explain(&e, &path))?;
     Ok(Json(json!({ "path": path })))
 }
 

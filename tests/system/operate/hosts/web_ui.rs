@@ -84,6 +84,15 @@ fn a_user_edits_and_signs_out_in_chromium(world: &SshHosts) {
     browser.sees("/vault has version 1 now");
     world.zkctl("shell --auth digest:bob:secret get /vault").expect(0).says(typed);
 
+    // This is what "Only me may read and change it" sends. The certificate must not be admitted too.
+    let new = r#"{"path": "/mine", "data": "", "sequential": false, "own": true, "force": true}"#;
+    let headers = "{ 'Content-Type': 'application/json' }";
+    browser.run(&format!("fetch('/api/create', {{ method: 'POST', headers: {headers}, body: '{new}' }})"));
+    until("the new znode admits only bob", || {
+        let acl = world.zkctl("shell --auth digest:bob:secret getAcl /mine").both();
+        acl.contains("'digest,'bob:") && !acl.contains("x509")
+    });
+
     browser.click("Edit");
     browser.click("bob – sign out");
     users::is_refused_without(&browser, "only-bob");
