@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::data::session;
 use super::prelude::*;
 use crate::cli::invocation::time;
-use zkctl_ops::hosts::agent::protocol::LogSearch;
+use zkctl_ops::hosts::agent::protocol::{LogLevel, LogSearch};
 
 /// Show the logs of all nodes, merged by time
 #[derive(Parser)]
@@ -44,7 +44,7 @@ pub(super) struct Logs {
     lines: Option<usize>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+#[derive(Clone, Copy, Debug, ValueEnum)]
 enum Level {
     Error,
     #[value(alias = "warning")]
@@ -54,39 +54,15 @@ enum Level {
     Trace,
 }
 
-/// The level stands among the first words of a line: after the time, and in Apache's format after `[myid:1]`.
-const WORDS_UP_TO_LEVEL: usize = 4;
-
-impl Level {
-    fn of(line: &str) -> Option<Level> {
-        let words = line.split(|c: char| !c.is_ascii_alphabetic()).filter(|word| !word.is_empty());
-        words.take(WORDS_UP_TO_LEVEL).find_map(|word| match word {
-            "FATAL" | "ERROR" => Some(Level::Error),
-            "WARN" => Some(Level::Warn),
-            "INFO" => Some(Level::Info),
-            "DEBUG" => Some(Level::Debug),
-            "TRACE" => Some(Level::Trace),
-            _ => None,
-        })
-    }
-}
-
-/// Selects lines by `--level` and `--session`.
-struct Filter {
-    level: Option<Level>,
-    session: Option<String>,
-    /// The level of each node's last line. A line without a level, such as one of a stack trace, continues that line.
-    last: BTreeMap<String, Level>,
-}
-
-impl Filter {
-    fn passes(&mut self, node: &str, line: &str) -> bool {
-        if let Some(level) = Level::of(line) {
-            self.last.insert(node.to_owned(), level);
+impl From<Level> for LogLevel {
+    fn from(level: Level) -> LogLevel {
+        match level {
+            Level::Error => LogLevel::Error,
+            Level::Warn => LogLevel::Warn,
+            Level::Info => LogLevel::Info,
+            Level::Debug => LogLevel::Debug,
+            Level::Trace => LogLevel::Trace,
         }
-        let mut words = line.split(|c: char| !c.is_ascii_alphanumeric());
-        self.level.zip(self.last.get(node)).is_none_or(|(lowest, level)| *level <= lowest)
-            && self.session.as_ref().is_none_or(|id| words.any(|word| word == id))
     }
 }
 
@@ -103,10 +79,12 @@ impl Run for Logs {
                 LINES
             });
             let (session, mut is_found) = (self.session.map(|id| format!("{id:#x}")), false);
-            let search = LogSearch { since, text: session.clone() };
+            let search = LogSearch { since, word: session.clone(), level: self.level.map(LogLevel::from) };
             let how = (lines, &search, self.follow);
-            let mut filter = Filter { level: self.level, session: session.clone(), last: BTreeMap::new() };
-            let mut passes = |node: &str, line: &str| filter.passes(node, line);
+            let mut last_levels = BTreeMap::<String, Option<LogLevel>>::new();
+            let mut passes = |node: &str, line: &str| {
+                search.selects(line, last_levels.entry(node.to_owned()).or_default())
+            };
             let is_filtered = self.level.is_some() || session.is_some();
             let passes = is_filtered.then_some::<features::LogFilter<'_>>(&mut passes);
             let line = |line: &features::LogLine| {
@@ -143,22 +121,6 @@ fn since(text: &str) -> Result<String, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn levels_are_read_in_every_format_and_a_stack_trace_stays_with_its_line() {
-        let mut filter = Filter { level: Some(Level::Warn), session: None, last: BTreeMap::new() };
-        for (node, line, passes) in [
-            ("a", "2026-12-17T10:00:00.123Z [myid:1] - WARN  [main:Learner@1] - INFO is lost", true),
-            ("b", "2026-12-17T10:00:00.123456Z  INFO ERROR is a znode's name", false),
-            ("a", "java.io.EOFException: null", true),
-            ("b", "  and more", false),
-            ("b", r#"{"level":"ERROR","message":"the disk is full"}"#, true),
-            ("a", "2026-12-17T10:00:01.123Z [myid:] - INFO  [main:Learner@2] - synced", false),
-            ("c", "Error: Could not create the Java Virtual Machine.", true),
-        ] {
-            assert_eq!(filter.passes(node, line), passes, "{line}");
-        }
-    }
 
     #[test]
     fn the_lines_of_the_given_second_are_shown() {

@@ -271,7 +271,7 @@ pub type LogFilter<'a> = &'a mut (dyn FnMut(&str, &str) -> bool + Send);
 /// Shows the nodes' logs merged by time: the last `lines` of each. With `follow` it continues until interrupted.
 ///
 /// The hosts apply `search` to all files of a log, unless it is empty. The agents of earlier releases ignore it, so the `filter` must
-/// also select by its text. With a `filter`, `lines` counts only the lines that pass it.
+/// also select by its word and level. With a `filter`, `lines` counts only the lines that pass it.
 pub async fn logs(
     context: &Context,
     names: &[String],

@@ -1,6 +1,7 @@
 //! Reads a node's log for `zkctl logs`: its last lines, then what is appended.
 
 mod search;
+pub(super) mod selection;
 
 use std::fs;
 use std::io::{Read as _, Seek as _, SeekFrom};

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+pub use super::logs::selection::{LogLevel, LogSearch};
 use super::secret::{SecretFacts, SecretValues};
 use super::{Charset, FullTree, Java, OldUnit, Sibling, Storage, UnreadableFiles, UntrustedUser};
 use crate::base::finding::Finding;
@@ -566,15 +567,6 @@ pub struct LogPart {
     /// The rotated files that a search could not read, each with the reason. Absent if the agent has not searched.
     #[serde(default)]
     pub skipped_files: Option<Vec<String>>,
-}
-
-/// Selects lines among all files of a log.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LogSearch {
-    /// The earliest time, in a form that sorts among the times in logs.
-    pub since: Option<String>,
-    /// A text that each line must contain.
-    pub text: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -47,11 +47,11 @@ impl Matches {
 
     fn add(&mut self, wanted: &LogSearch, content: impl Read) -> io::Result<()> {
         // A line without a time goes with the line before it.
-        let mut is_too_old = false;
+        let (mut is_too_old, mut level) = (false, None);
         for line in BufReader::new(content).split(b'\n') {
             let line = line?;
             let line = String::from_utf8_lossy(&line);
-            if wanted.text.as_ref().is_some_and(|text| !line.contains(text)) {
+            if !wanted.selects(&line, &mut level) {
                 continue;
             }
             let line = in_utc(line.trim_end_matches('\r'));
@@ -118,7 +118,7 @@ mod tests {
 
     use super::*;
     use crate::hosts::agent::logs::read;
-    use crate::hosts::agent::protocol::{LogPart, NodeSpec};
+    use crate::hosts::agent::protocol::{LogLevel, LogPart, NodeSpec};
 
     fn line(hour: u8, text: &str) -> String {
         format!("2026-12-17T{hour}:00:00.000000Z  INFO {text}")
@@ -133,7 +133,8 @@ mod tests {
 
     fn search(logs: &Path, since: Option<&str>, text: Option<&str>) -> LogPart {
         let node = NodeSpec { logs: logs.display().to_string(), ..NodeSpec::default() };
-        let wanted = LogSearch { since: since.map(str::to_owned), text: text.map(str::to_owned) };
+        let wanted =
+            LogSearch { since: since.map(str::to_owned), word: text.map(str::to_owned), level: None };
         read(&node, None, usize::MAX, Some(&wanted)).unwrap()
     }
 
@@ -156,7 +157,7 @@ mod tests {
         assert_eq!(found.lines, [line(11, "0x7 opens"), line(12, "0x7 moves"), line(13, "0x7 ends")]);
         let skipped = format!("{}/zkctl.log.3.xz: only gzip can be decompressed", logs.display());
         assert_eq!((found.cut, found.skipped_files), (false, Some(vec![skipped])));
-        assert!(search(&logs, None, Some("xxx")).cut);
+        assert!(search(&logs, None, Some(&"x".repeat(1000))).cut);
     }
 
     #[test]
@@ -170,5 +171,16 @@ mod tests {
         let found = search(&logs, Some("2026-12-17T12:00:00.000"), None);
         assert_eq!(found.lines, [line(12, "new"), "  new trace".into(), line(13, "newest")]);
         assert_eq!(found.skipped_files, Some(Vec::new()));
+    }
+
+    #[test]
+    fn a_warning_is_found_behind_more_lines_than_are_sent() {
+        let warning = line(10, "the disk is low").replace("INFO", "WARN");
+        let log = format!("{warning}\n{}", format!("{}\n", line(11, &"x".repeat(1000))).repeat(5000));
+        assert!(log.len() as u64 > BYTES_MAX);
+        let wanted = LogSearch { level: Some(LogLevel::Warn), ..LogSearch::default() };
+        let mut matches = Matches::default();
+        matches.add(&wanted, log.as_bytes()).unwrap();
+        assert_eq!((Vec::from(matches.lines), matches.is_cut), (vec![warning], false));
     }
 }
