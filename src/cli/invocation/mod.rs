@@ -18,6 +18,7 @@ use std::sync::atomic::Ordering;
 
 use clap::{ArgMatches, FromArgMatches as _};
 use serde_json::json;
+use signal_hook::consts::SIGHUP;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::cli::output::progress::{Progress, shows_plans};
@@ -34,6 +35,7 @@ use zkctl_ops::hosts::transport::SshClient;
 use zkctl_ops::inventory::locate;
 use zkctl_ops::planner::status::Status;
 use zkctl_ops::runner::event::Question;
+use zkctl_runtime::is_ignored;
 
 const OR_SERVER: &str = "without an inventory, name the servers with --server HOST:PORT or ZKCTL_SERVER";
 
@@ -348,19 +350,24 @@ impl Invocation {
     }
 }
 
-/// Completes when Ctrl-C or SIGTERM is to end the command. Once changes have begun, the first signal only asks the operation to
-/// stop after its current step.
+/// Completes when Ctrl-C, SIGTERM or SIGHUP is to end the command. Once changes have begun, the first signal only asks the operation
+/// to stop after its current step, and so does every SIGHUP, which a lost terminal may send twice. Under `nohup`, SIGHUP stays ignored.
 async fn interrupt(context: &Context) {
     let (Ok(mut int), Ok(mut term)) = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()))
     else {
         return std::future::pending().await;
     };
+    let mut hangup = (!is_ignored(SIGHUP)).then(|| signal(SignalKind::hangup()).ok()).flatten();
     loop {
-        tokio::select! {
-            _ = int.recv() => {}
-            _ = term.recv() => {}
+        let has_hung_up = tokio::select! {
+            _ = int.recv() => false,
+            _ = term.recv() => false,
+            Some(()) = async { hangup.as_mut()?.recv().await } => true,
+        };
+        if !context.changes.load(Ordering::Relaxed) {
+            return;
         }
-        if !context.changes.load(Ordering::Relaxed) || context.interrupted.swap(true, Ordering::Relaxed) {
+        if context.interrupted.swap(true, Ordering::Relaxed) && !has_hung_up {
             return;
         }
         err("\nfinishing the current step; press Ctrl-C again to quit now\n");

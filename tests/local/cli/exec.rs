@@ -1,10 +1,14 @@
 //! How commands are started on a host, here on this machine.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::PermissionsExt as _;
+use std::process::Stdio;
 
 use harness::command::Finished;
 use harness::project::Project;
+use harness::run_dir::signal;
+use rustix::process::Signal;
 
 fn script(project: &Project, name: &str, text: &str) {
     project.write(name, &format!("#!/bin/sh\n{text}\n"));
@@ -58,4 +62,14 @@ fn a_rolling_command_is_refused_on_a_host_that_has_the_quorum() {
         Finished::of(&mut project.command("exec --rolling --yes zk1 -- touch ran"), "exec").expect(5);
     refused.says("writes stop without zk1, zk2, zk3").says("To accept an outage");
     assert!(!project.path.join("ran").exists());
+
+    // A lost terminal ends any change as Ctrl-C does, so that no server stays stopped.
+    let mut restart = project.command("restart --yes").stderr(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(restart.stderr.take().unwrap()).lines().map(Result::unwrap);
+    assert!(lines.any(|line| line.starts_with("[1/")));
+    signal(restart.id(), Signal::HUP);
+    drop(lines);
+    // The restart may have ended before the signal.
+    assert!(matches!(restart.wait().unwrap().code(), Some(130 | 0)));
+    project.wait_until_healthy();
 }

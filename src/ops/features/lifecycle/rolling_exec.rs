@@ -193,7 +193,8 @@ impl Rolling<'_> {
             (false, true) => advice!("the command has run on all hosts; run `{}` when the host is up", start),
             (false, false) => {
                 advice!(
-                    "run `{}` when the host is up; then `{}` runs the command on the remaining hosts",
+                    "the command may still be running on the host, so wait until it has exited and the host is up. Then run `{}`; \
+                     `{}` runs the command on the remaining hosts",
                     start,
                     rest
                 )

@@ -254,7 +254,7 @@ fn a_signal_is_a_failure_unless_a_shutdown_has_sent_it() {
         let invocation = exec("zk1 --reboot -- apt-get upgrade");
         if succeeds {
             world.run(&invocation).unwrap();
-            assert!(world.told().contains("cannot tell whether the command had finished: exit code 143"));
+            assert_eq!(world.hosts.reboots(), [1, 0, 0]);
         } else {
             world.refuses(&invocation, &format!("the command has failed: exit code {code}"));
         }

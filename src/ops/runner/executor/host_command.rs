@@ -40,14 +40,12 @@ impl Executor {
         let before = Boot::of(&self.fleet, &Target::of(&self.ensemble, node)).await;
         let before = before.map_err(|why| self.failure_on(node, "its host's boot id cannot be read", why))?;
         // A shutdown drops the connection, or terminates the command with a signal.
-        let cut_short = match self.run_and_show(command, &nodes).await {
-            Ok(output) if output.is_ok() => None,
-            Ok(output) if self.was_ended_by_shutdown(node, &output, &before).await => {
-                Some(output.with_code(b""))
-            }
-            Ok(output) => return Err(self.command_failure(node, &output)),
-            Err(why) => Some(why),
-        };
+        if let Ok(output) = self.run_and_show(command, &nodes).await
+            && !output.is_ok()
+            && !self.was_ended_by_shutdown(node, &output, &before).await
+        {
+            return Err(self.command_failure(node, &output));
+        }
         self.tell(node, "waiting until its host has rebooted");
         let begun = Instant::now();
         let result = self.await_reboot(node, &before).await;
@@ -57,13 +55,6 @@ impl Executor {
         };
         self.reporter.report(&Event::Done { node: node.name.clone(), text });
         result?;
-        if let Some(why) = cut_short {
-            let text = format!(
-                "{}: its host has rebooted, but zkctl cannot tell whether the command had finished: {why}",
-                node.name
-            );
-            self.reporter.report(&Event::Note(text));
-        }
         self.lock_again(&nodes).await
     }
 
