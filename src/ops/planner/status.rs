@@ -12,7 +12,7 @@ use crate::hosts::facts::{NodeView, Service, Standing, live_members};
 use crate::identity::ensembles::serving_without_its_voters;
 use crate::identity::survivors::survivors;
 use crate::identity::{MemberHistory, databases};
-use crate::inventory::{Ensemble, Node};
+use crate::inventory::{Connection, Ensemble, Node};
 use zkctl_proto::config::{MemberList, Role};
 use zkctl_proto::ids::Sid;
 pub(crate) use zkctl_reports::ensemble::TlsState;
@@ -74,6 +74,12 @@ fn status_with(ensemble: &Ensemble, views: &[NodeView], is_useful: impl Fn(&Advi
     {
         summary = advice!("unknown: {what}; {}", fix);
     }
+    if let Some(what) = other_ensemble(ensemble, views) {
+        // The inventory's own ensemble may well serve elsewhere.
+        health = if health == Health::NoQuorum { Health::Unknown } else { health };
+        let word = if health == Health::Unknown { "unknown" } else { "degraded" };
+        summary = advice!("{word}: {what}; `{}` says how to go on", zkctl!("check"));
+    }
     if let Some(next) = way_on(views, &list)
         .filter(|next| matches!(health, Health::NoQuorum | Health::Unknown) && is_useful(next))
     {
@@ -101,6 +107,28 @@ fn status_with(ensemble: &Ensemble, views: &[NodeView], is_useful: impl Fn(&Advi
     }
     let cluster = ensemble.name.clone();
     Status { schema: 1, cluster, health, summary: summary.to_string(), tls: tls_states(views), nodes }
+}
+
+/// What the hosts have in the place of the inventory's nodes, if they have none of those.
+fn other_ensemble(ensemble: &Ensemble, views: &[NodeView]) -> Option<String> {
+    let mut deployed = views.iter().filter(|view| view.is_deployed()).peekable();
+    if deployed.peek().is_some() {
+        let is_other = |view: &NodeView| view.judgement.standing == Standing::OtherCluster;
+        return deployed
+            .all(is_other)
+            .then(|| "these nodes belong to another ensemble than the inventory's".into());
+    }
+    if ensemble.connection == Connection::Local
+        || views.iter().any(|view| !view.whereabouts.claims.is_empty())
+    {
+        return None;
+    }
+    let mut neighbours = views.iter().flat_map(|view| &view.whereabouts.neighbours);
+    let other = neighbours.find(|other| other.cluster == ensemble.name)?;
+    Some(format!(
+        "none of the inventory's nodes is deployed, but {} has the node {} of a cluster `{}`, so the inventory may be out of date",
+        other.host, other.spec.name, other.cluster
+    ))
 }
 
 /// The remark for a node that some commands may not act on.

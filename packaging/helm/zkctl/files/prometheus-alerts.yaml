@@ -34,7 +34,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} runs and serves no clients: it has no leader. `zkctl check -i @INVENTORY@` says whether the others can be reached, `zkctl logs -i @INVENTORY@` what it lacks."
+          summary: "{{ $labels.instance }} runs and serves no clients: it has no leader. `zkctl status -i @INVENTORY@` may name the cause. `zkctl check -i @INVENTORY@` says whether the others can be reached, `zkctl logs -i @INVENTORY@` what it lacks."
       - alert: ZooKeeperVoterMissing
         expr: synced_followers{job="zookeeper-@CLUSTER@"} < quorum_size{job="zookeeper-@CLUSTER@"} - 1
         for: 5m

@@ -78,3 +78,20 @@ fn a_change_of_the_members_says_to_render_the_targets_again() {
         assert_eq!(told.contains(NOTE), is_told, "{told}");
     }
 }
+
+#[test]
+fn status_advises_no_deploy_of_nodes_that_others_have_replaced_on_their_hosts() {
+    let world = World::running("advice-replaced", "zk1 zk2 zk3");
+    for old in 1..=3 {
+        let (name, host) = (format!("zk{}", old + 3), format!("10.0.0.{old}"));
+        let new = NewMember { name, host, ports: [3181, 3182, 3183].map(Some), ..NewMember::default() };
+        world.run(&Invocation::Members(MemberChange::Add { new, role: Role::Participant })).unwrap();
+        world
+            .run(&Invocation::Members(MemberChange::Remove { name: format!("zk{old}"), gone: false }))
+            .unwrap();
+    }
+    world.write(&inventory("zk1 zk2 zk3", ""));
+    let summary = world.block_on(examine(&world.context(), &[])).unwrap().status.summary;
+    assert!(summary.starts_with("unknown: none of the inventory's nodes is deployed, but "), "{summary}");
+    assert!(!summary.contains("`zkctl deploy`"), "{summary}");
+}

@@ -95,22 +95,24 @@ impl Executor {
     /// Asks the leader to transfer its leadership to a node. A leader with a slow disk reports a failure if it is late to follow its
     /// successor, so the facts decide.
     async fn lead(&self, node: &Node, leader: Option<&Node>) -> Result<String, Failure> {
-        let failed = "leadership was not transferred";
+        let failed = "leadership was not transferred to this node";
         let Some(leader) = leader else {
             return Err(self.failure_on(node, failed, "no server leads now".into()));
         };
         let order = Order::Lead(Some(node.sid)).to_string();
-        match self.order(leader, order, failed).await {
-            Err(failure) if self.await_leader().await != Some(node.sid) => Err(failure),
-            _ => Ok("leads".into()),
+        let Err(failure) = self.order(leader, order, failed).await else { return Ok("leads".into()) };
+        match self.await_leader().await {
+            Some(name) if name == node.name => Ok("leads".into()),
+            Some(name) => Err(failure.state(format!("{name} leads"))),
+            None => Err(failure.state("no server leads")),
         }
     }
 
-    /// The server that leads, as soon as one does. `None` if none does within `ELECTION_TIMEOUT`.
-    async fn await_leader(&self) -> Option<Sid> {
+    /// The name of the node that leads, as soon as one does. `None` if none does within `ELECTION_TIMEOUT`.
+    async fn await_leader(&self) -> Option<String> {
         let begun = Instant::now();
         loop {
-            let found = leader(&self.glance(false).await).map(|node| node.sid);
+            let found = leader(&self.glance(false).await).map(|node| node.name.clone());
             if found.is_some() || begun.elapsed() > ELECTION_TIMEOUT {
                 return found;
             }
