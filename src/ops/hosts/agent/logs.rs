@@ -1,7 +1,6 @@
 //! Reads a node's log for `zkctl logs`: its last lines, then what is appended.
 
 mod search;
-pub(super) mod selection;
 
 use std::fs;
 use std::io::{Read as _, Seek as _, SeekFrom};

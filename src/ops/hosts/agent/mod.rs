@@ -20,6 +20,7 @@ mod full_tree;
 mod init_script;
 mod java;
 mod launcher;
+mod log_selection;
 mod log_tail;
 mod logs;
 mod marks;

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-pub use super::logs::selection::{LogLevel, LogSearch};
+pub use super::log_selection::{LogLevel, LogSearch};
 use super::secret::{SecretFacts, SecretValues};
 use super::{Charset, FullTree, Java, OldUnit, Sibling, Storage, UnreadableFiles, UntrustedUser};
 use crate::base::finding::Finding;

@@ -30,6 +30,7 @@ fn snapshots(world: &SshHosts) -> usize {
 }
 
 #[test]
+#[ignore = "takes a minute or more: make gate-slow"]
 fn a_nearly_full_disk_is_a_note_and_explains_the_election() {
     let world = deployed();
     for round in 0..4 {
