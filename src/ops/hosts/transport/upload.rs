@@ -250,7 +250,7 @@ fn content_of(path: &Path) -> io::Result<Vec<u8>> {
 /// The version of a binary that cannot run here, if it is an earlier release. Each contains the version that `srvr` reports.
 fn embedded_version(binary: &[u8]) -> Option<String> {
     // Strings in a binary have no delimiter, so only known versions can be recognized.
-    let known = [env!("CARGO_PKG_VERSION"), "0.5.0", "0.4.0", "0.3.0", "0.2.0", "0.1.0"];
+    let known = [env!("CARGO_PKG_VERSION"), "0.6.0", "0.5.0", "0.4.0", "0.3.0", "0.2.0", "0.1.0"];
     let is_embedded = |version: &&str| memmem::find(binary, format!("-zkctl.{version}").as_bytes()).is_some();
     known.into_iter().find(is_embedded).map(str::to_owned)
 }
