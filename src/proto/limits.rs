@@ -111,7 +111,7 @@ pub const LISTEN_BACKLOG: i32 = 4096;
 /// How long a starting server leaves its disk to the election and the synchronization, before it preallocates a log file.
 pub const PREALLOCATE_AFTER_MS: u64 = 1000;
 /// Default of `zookeeper.preAllocSize`: the size of a new log file, in bytes.
-pub(crate) const LOG_PREALLOC_BYTES: u64 = 64 << 20;
+pub const LOG_PREALLOC_BYTES: u64 = 64 << 20;
 /// Average size of log writes, in bytes, from which on new log files are reserved instead of filled with zeros.
 pub const LOG_WRITE_LARGE: u64 = 64 << 10;
 /// The fewest bytes of log between two snapshots: each begins a new log file, which must be zero-filled first.

@@ -11,10 +11,10 @@ use crate::inventory::{Engine, Ensemble};
 use crate::planner::causes::{self, ExaminedServer};
 use crate::planner::divergence::{Census, Round};
 use crate::planner::status::{Health, Status};
-use zkctl_proto::limits::{DISK_SPACE_HARD_BYTES, JUTE_MAX_BUFFER};
+use zkctl_proto::limits::{DISK_SPACE_HARD_BYTES, JUTE_MAX_BUFFER, LOG_PREALLOC_BYTES};
 
 /// A server that has no thresholds of its own is nearly out of space below this: two log files of the default size, and the reserve.
-const LOW_SPACE_BYTES: u64 = 2 * (64 << 20) + DISK_SPACE_HARD_BYTES;
+const LOW_SPACE_BYTES: u64 = 2 * LOG_PREALLOC_BYTES + DISK_SPACE_HARD_BYTES;
 
 /// Adds the faults to the status, and returns the notes. The commands for disks name the `inventory`, if the operator has named it.
 pub(super) async fn explain(
@@ -73,12 +73,14 @@ fn examined(view: &NodeView, inventory: Option<&Path>) -> ExaminedServer {
     ExaminedServer { name, srvr: view.srvr().cloned(), vitals, charset, purge: purge(view, inventory), lead }
 }
 
-/// `purge` works on the files of its own machine, so the node's binary runs it there.
+/// `purge` works on the files of its own machine, so the node's binary runs it there. It keeps as many snapshots as the server
+/// would, since `recover` reaches back only as far as those.
 fn purge(view: &NodeView, inventory: Option<&Path>) -> Option<Advice> {
     let has_binary = view.facts.as_ref().ok()?.release.is_some() && view.node_file()?.engine == Engine::Zkctl;
     let (name, paths) = (&view.node.name, &view.node.paths);
     let (binary, zoo_cfg) = (format!("{}/zkctl", paths.bin()), paths.zoo_cfg());
-    let words = ["exec", name, "--", &binary, "purge", "--config", &zoo_cfg, "--count", "3"];
+    let count = view.static_settings()?.autopurge.retain.to_string();
+    let words = ["exec", name, "--", &binary, "purge", "--config", &zoo_cfg, "--count", &count];
     (view.in_inventory && has_binary).then(|| Advice::pasteable(&words, inventory))
 }
 

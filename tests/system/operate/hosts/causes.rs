@@ -3,13 +3,16 @@
 use harness::strace::Strace;
 use harness::wait::until;
 
-use super::prod;
+use super::{prod, shipped};
 use crate::rigs::ballast::fill;
 use crate::rigs::ssh_hosts::SshHosts;
 
-/// Three voters, of which zk1 leads.
+/// Three voters, of which zk1 leads. Each keeps one snapshot more than the default.
 fn deployed() -> SshHosts {
     let world = prod();
+    let inventory =
+        shipped("prod.yaml").replace("  syncLimit: 5\n", "  syncLimit: 5\n  autopurge.snapRetainCount: 4\n");
+    world.write("inventories/prod.yaml", &inventory);
     world.zkctl("deploy --yes").expect(0);
     world.zkctl("lead zk1").expect(0);
     world
@@ -33,11 +36,11 @@ fn snapshots(world: &SshHosts) -> usize {
 #[ignore = "takes a minute or more: make gate-slow"]
 fn a_nearly_full_disk_is_a_note_and_explains_the_election() {
     let world = deployed();
-    for round in 0..4 {
+    for round in 0..5 {
         world.zkctl(&format!("create /round{round}")).expect(0);
         world.zkctl("snapshot take zk1").expect(0);
     }
-    assert!(snapshots(&world) > 3);
+    assert!(snapshots(&world) > 4);
     fill(&world.root_of("zk1").join("data"), 80 << 20);
 
     status_with(&world, "zk1: its disk is nearly full");
@@ -49,7 +52,7 @@ fn a_nearly_full_disk_is_a_note_and_explains_the_election() {
     assert_eq!(said.matches("nearly full").count(), 1, "{said}");
     assert!(purge.starts_with("exec zk1 -i inventories/prod.yaml -- "), "{purge}");
     world.zkctl(&purge).expect(0);
-    assert_eq!(snapshots(&world), 3);
+    assert_eq!(snapshots(&world), 4);
 }
 
 #[test]
