@@ -204,12 +204,10 @@ impl Rolling<'_> {
 
     /// A command for these nodes of the inventory that this run was given.
     fn command_line(&self, head: &[&str], nodes: &BTreeSet<String>, tail: &[&str]) -> Advice {
-        let inventory = self.job.context.argument.as_ref().map(|file| file.to_string_lossy());
         let mut words = head.to_vec();
-        words.extend(inventory.iter().flat_map(|file| ["-i", file]));
         words.extend(nodes.iter().map(String::as_str));
         words.extend(tail);
-        Advice::pasteable(&words, None)
+        Advice::pasteable(&words, self.job.context.argument.as_deref())
     }
 }
 

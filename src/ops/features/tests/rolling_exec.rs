@@ -220,7 +220,7 @@ fn the_advice_quotes_the_command_names_the_inventory_and_repeats_no_secret() {
     for (has_secret, shown) in [(false, "apt-get install 'lib*'`"), (true, "COMMAND`")] {
         let options = RollingExecOptions { has_secret, ..options("zk2 -- apt-get install lib*") };
         let next = world.run_in(&context, &Invocation::Exec(options)).unwrap_err().next.clone().unwrap();
-        let expected = format!("`zkctl exec --rolling -i inventories/prod.yaml zk2 -- {shown}");
+        let expected = format!("`zkctl exec --rolling zk2 -i inventories/prod.yaml -- {shown}");
         assert!(next.starts_with(&expected), "{next}");
     }
 }
