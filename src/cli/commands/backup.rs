@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, IsTerminal as _, Write as _};
 
 use super::prelude::*;
+use zkctl_data::counted;
 use zkctl_kubernetes::Release;
 use zkctl_ops::base::{git_ignore, planted};
 use zkctl_ops::features::backup::manifest::Manifest;
@@ -167,6 +168,7 @@ fn copy_out(archive: &Path) -> Result<(), Failure> {
 fn summary(manifest: &Manifest, oldest_snapshot: Option<Zxid>) -> String {
     let Contents { first_zxid, last_zxid, last_time, znodes, bytes, ephemerals, sessions, digest } =
         &manifest.contents;
+    let sessions = counted(*sessions, "session");
     let time = last_time.as_deref().map(|time| format!(" of {time}")).unwrap_or_default();
     let note = match digest {
         Digest::Differs => "\nwarning: the znodes in this backup differ from the leader's",
@@ -177,7 +179,7 @@ fn summary(manifest: &Manifest, oldest_snapshot: Option<Zxid>) -> String {
         .map(|oldest| format!("\nits older snapshots and logs reach back to zxid {oldest}"))
         .unwrap_or_default();
     format!(
-        "cluster {}, from {} at {}\n{znodes} znodes with {bytes} bytes, {ephemerals} of them ephemeral; {sessions} sessions\n\
+        "cluster {}, from {} at {}\n{znodes} znodes with {bytes} bytes, {ephemerals} of them ephemeral; {sessions}\n\
          up to zxid {last_zxid}{time}; can be restored to any zxid since {first_zxid}{older}{note}\n",
         manifest.cluster, manifest.node, manifest.taken
     )

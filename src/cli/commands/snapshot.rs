@@ -11,6 +11,7 @@ use super::prelude::*;
 use crate::cli::output::Lines;
 use zkctl_client::shell::data_json;
 use zkctl_client::subtree::{Detail, Sizes, Usage};
+use zkctl_data::counted;
 use zkctl_ops::features::backup::history::{History, Moment, Rebuilt};
 use zkctl_ops::features::files::kind::{expanded, is_backup};
 use zkctl_ops::features::files::snapshot_file::Difference;
@@ -228,7 +229,8 @@ fn summary(file: &Path, path: &str, depth: usize, json: bool) -> Result<u8, u8> 
         return Ok(0);
     }
     let zxid = zxid.map(|zxid| format!(" at zxid {zxid}")).unwrap_or_default();
-    out(&format!("{znodes} znodes and {sessions} sessions{zxid}\n{}", usage.table()));
+    let (znodes, sessions) = (counted(znodes, "znode"), counted(sessions as u64, "session"));
+    out(&format!("{znodes} and {sessions}{zxid}\n{}", usage.table()));
     Ok(0)
 }
 
