@@ -81,10 +81,7 @@ impl Run for Logs {
             let (session, mut is_found) = (self.session.map(|id| format!("{id:#x}")), false);
             let search = LogSearch { since, word: session.clone(), level: self.level.map(LogLevel::from) };
             let how = (lines, &search, self.follow);
-            let mut last_levels = BTreeMap::<String, Option<LogLevel>>::new();
-            let mut passes = |node: &str, line: &str| {
-                search.selects(line, last_levels.entry(node.to_owned()).or_default())
-            };
+            let mut passes = filter(&search);
             let is_filtered = self.level.is_some() || session.is_some();
             let passes = is_filtered.then_some::<features::LogFilter<'_>>(&mut passes);
             let line = |line: &features::LogLine| {
@@ -107,6 +104,12 @@ impl Run for Logs {
     }
 }
 
+/// Whether the search selects a node's line. The lines of several nodes may come in turn, and each continues only its own node's.
+fn filter(search: &LogSearch) -> impl FnMut(&str, &str) -> bool {
+    let mut last_levels = BTreeMap::<String, Option<LogLevel>>::new();
+    move |node, line| search.selects(line, last_levels.entry(node.to_owned()).or_default())
+}
+
 /// The time that `--since` means, in a form that sorts among the times in logs.
 fn since(text: &str) -> Result<String, Failure> {
     let instant = time::instant(text);
@@ -121,6 +124,14 @@ fn since(text: &str) -> Result<String, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_stack_trace_has_the_level_of_its_own_node() {
+        let search = LogSearch { level: Some(LogLevel::Warn), ..LogSearch::default() };
+        let mut passes = filter(&search);
+        let lines = [("zk1", "WARN lost"), ("zk2", "INFO closed"), ("zk1", "\tat a.B"), ("zk2", "\tat a.B")];
+        assert_eq!(lines.map(|(node, line)| passes(node, line)), [true, false, true, false]);
+    }
 
     #[test]
     fn the_lines_of_the_given_second_are_shown() {

@@ -78,7 +78,9 @@ fn each_command_that_a_text_quotes_exists_with_its_flags() {
 fn each_command_of_an_alert_is_complete_and_names_its_inventory() {
     let rules = include_str!("../../../templates/prometheus-alerts.yaml");
     let summaries = rules.lines().filter(|line| line.trim_start().starts_with("summary:"));
-    for rest in summaries.flat_map(|summary| summary.split("`zkctl ").skip(1)) {
+    let commands: Vec<&str> = summaries.flat_map(|summary| summary.split("`zkctl ").skip(1)).collect();
+    assert!(!commands.is_empty());
+    for rest in commands {
         let command = format!("zkctl {}", rest.split('`').next().unwrap());
         assert!(command.ends_with(" -i @INVENTORY@"), "{command}");
         definition()

@@ -62,8 +62,12 @@ fn a_rolling_command_is_refused_on_a_host_that_has_the_quorum() {
         Finished::of(&mut project.command("exec --rolling --yes zk1 -- touch ran"), "exec").expect(5);
     refused.says("writes stop without zk1, zk2, zk3").says("To accept an outage");
     assert!(!project.path.join("ran").exists());
+}
 
-    // A lost terminal ends any change as Ctrl-C does, so that no server stays stopped.
+#[test]
+fn a_change_that_loses_its_terminal_leaves_no_server_stopped() {
+    let project = Project::new("exec-hangup");
+    project.expect("deploy --yes", 0);
     let mut restart = project.command("restart --yes").stderr(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(restart.stderr.take().unwrap()).lines().map(Result::unwrap);
     assert!(lines.any(|line| line.starts_with("[1/")));
