@@ -1,7 +1,7 @@
 //! This build operates ensembles whose servers and agents are an earlier release, and the last release operates those of this build.
 //!
-//! `make gate-releases` runs the ignored tests for each release, whose binary `ZKCTL_BEFORE` names, and
-//! `make gate-releases-COMMIT` for one release. The last three tests need no earlier binary.
+//! `make soak-releases` runs the ignored tests for each release, whose binary `ZKCTL_BEFORE` names, and
+//! `make gate-releases` for the last release. The last three tests need no earlier binary.
 
 use std::fs;
 use std::net::TcpStream;

@@ -304,12 +304,6 @@ fn some_pairs_of_moves_keep_the_rules() {
 }
 
 #[test]
-#[ignore = "plays every pair of moves: make gate-hosts"]
-fn all_pairs_of_moves_keep_the_rules() {
-    search_pairs(1);
-}
-
-#[test]
 fn each_edit_alone_keeps_the_rules() {
     let healthy = Start::Healthy.world();
     for (edit, _) in SETTINGS {

@@ -179,7 +179,7 @@ fn give_names(world: &World) {
 }
 
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn the_shared_stories_end_as_written() {
     let red = in_world(|world| {
         give_names(world);

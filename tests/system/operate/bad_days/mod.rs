@@ -80,7 +80,7 @@ fn a_few_bad_days_harm_no_data() {
 }
 
 #[test]
-#[ignore = "takes as long as it may: make soak-bad-days"]
+#[ignore = "takes as long as it may: make soak-bad-days-seeds"]
 fn many_bad_days_harm_no_data() {
     let (first, count) = (setting("BAD_DAYS_FROM", 1000), setting("BAD_DAYS_SEEDS", 500));
     let limit = Duration::from_secs(60 * setting("BAD_DAYS_MINUTES", 40));

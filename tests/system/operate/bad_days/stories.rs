@@ -53,13 +53,13 @@ fn remove_marks(day: &Day<'_>) {
 }
 
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn no_command_takes_what_is_anothers() {
     tell(&[copies_of_the_inventory, hosts_with_other_data]);
 }
 
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn unmarked_and_copied_disks_have_owners_too() {
     tell(&[
         directories_of_an_earlier_release,
@@ -75,7 +75,7 @@ fn unmarked_and_copied_disks_have_owners_too() {
 }
 
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn recovery_keeps_the_newest_data() {
     tell(&[
         disks_that_are_not_mounted,
@@ -87,7 +87,7 @@ fn recovery_keeps_the_newest_data() {
 }
 
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn advice_leads_on_when_disks_fail_around_a_command() {
     tell(&[
         disks_are_lost_in_an_unfinished_replace,
@@ -98,7 +98,7 @@ fn advice_leads_on_when_disks_fail_around_a_command() {
 }
 
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn interrupted_commands_lose_nothing() {
     tell(&[
         old_inventory_in_an_unfinished_replace,
@@ -505,7 +505,7 @@ const MOVE: &str = "move inventories/moved.yaml --from inventories/prod.yaml";
 
 /// Seed 139474322. The `move --gone` that the error advised was refused, because the survivor was not in the new inventory.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_survivor_outside_the_inventory_recovers_before_the_move() {
     tell(&[
         |day| {
@@ -531,7 +531,7 @@ fn a_survivor_outside_the_inventory_recovers_before_the_move() {
 
 /// The old survivor was restarted as the only voter, but kept its old member list.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_survivor_outside_the_inventory_leaves_the_vote_to_a_new_node() {
     tell(&[|day| {
         day.begin_move();
@@ -543,7 +543,7 @@ fn a_survivor_outside_the_inventory_leaves_the_vote_to_a_new_node() {
 }
 
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_survivor_outside_the_inventory_can_be_chosen_in_an_unfinished_move() {
     tell(&[|day| {
         day.begin_move();
@@ -558,7 +558,7 @@ fn a_survivor_outside_the_inventory_can_be_chosen_in_an_unfinished_move() {
 
 /// `deploy --gone` went on with the old survivor, although the new servers had later writes.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_recovery_compares_the_new_servers_of_an_unfinished_move() {
     const DEPLOY: &str = "deploy --gone 1 --gone 2";
     fn leave_the_survivor_behind(day: &mut Day<'_>) {
@@ -597,7 +597,7 @@ fn a_recovery_compares_the_new_servers_of_an_unfinished_move() {
 
 /// Only the directory in which a move had begun knew of its new servers, and none knew of those of an `add`.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_recovery_from_another_directory_finds_the_new_servers() {
     const DEPLOY: &str = "deploy --gone 1 --gone 2";
     tell(&[
@@ -636,7 +636,7 @@ fn a_recovery_from_another_directory_finds_the_new_servers() {
 
 /// `--gone` for a server also gave up its replacement.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_recovery_gives_up_only_the_new_servers_that_it_names() {
     const DEPLOY: &str = "deploy --gone 1 --gone 2";
     tell(&[
@@ -665,7 +665,7 @@ fn a_recovery_gives_up_only_the_new_servers_that_it_names() {
 
 /// After a reconfig, the list of the survivor that leaves has a later version than that of the recovery.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_survivor_outside_the_inventory_does_not_bring_back_the_lost_voters() {
     tell(&[|day| {
         day.expect(&format!("add-observer zk4 --host {}", address(5)), 0);
@@ -680,7 +680,7 @@ fn a_survivor_outside_the_inventory_does_not_bring_back_the_lost_voters() {
 
 /// Seed 438568038. Apache ZooKeeper refused to start as the only voter beside observers.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_recovery_completes_an_interrupted_migration_to_apache() {
     tell(&[|day| {
         day.tell(&[Interrupts(Verb::Migrate(0), 1), Happens(Lose(&[2, 3], Log)), Runs(Main, Verb::Deploy)]);
@@ -691,7 +691,7 @@ fn a_recovery_completes_an_interrupted_migration_to_apache() {
 
 /// The only voter was restarted with a list that Apache ZooKeeper refuses.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_single_apache_server_grows_to_an_ensemble() {
     tell(&[|day| {
         day.expect("remove zk3", 0);
@@ -710,7 +710,7 @@ fn a_single_apache_server_grows_to_an_ensemble() {
 
 /// Seed 438568193. The recovery failed halfway, and blamed the servers' release.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_recovery_in_a_move_does_not_keep_the_old_servers() {
     tell(&[|day| {
         day.begin_change(Verb::Move { keep_old: true }, &[3, 4, 5], PORTS[1]);
@@ -727,7 +727,7 @@ fn a_recovery_in_a_move_does_not_keep_the_old_servers() {
 
 /// Seed 139474277. The command waited a minute for a write through a learner, which does not know why the leader refuses it.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn no_restart_of_a_learner_waits_for_full_disks() {
     tell(&[|day| {
         day.expect(&format!("add-observer zk4 --host {}", address(5)), 0);
@@ -741,7 +741,7 @@ fn no_restart_of_a_learner_waits_for_full_disks() {
 
 /// Apache's server restarted its election without end, because the others' member list had a later version.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn the_way_back_to_apache_is_open_after_a_membership_change() {
     tell(&[|day| {
         day.tell(&[Runs(Main, Verb::Add(5)), Interrupts(Verb::Migrate(0), 9)]);
@@ -752,7 +752,7 @@ fn the_way_back_to_apache_is_open_after_a_membership_change() {
 
 /// Seed 738473206. The error said that no node had data, although two could not be asked.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn hosts_that_are_away_may_have_the_last_database() {
     tell(&[|day| {
         day.tell(&[Happens(Lose(&[1, 2, 3], Both)), Happens(Away(&[2, 3]))]);
@@ -764,7 +764,7 @@ fn hosts_that_are_away_may_have_the_last_database() {
 
 /// Seed 738473295. The command waited three times for the server with the full disk, and left the releases mixed.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn no_upgrade_begins_that_a_full_disk_would_stop() {
     tell(&[|day| {
         let upgrade = format!("upgrade --binary {}/next-release", day.world.hosts.dir.display());

@@ -28,7 +28,7 @@ fn recover(day: &mut Day<'_>) {
 }
 
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_second_ensemble_refuses_the_clients_of_the_recovered_one() {
     tell(&[|day| {
         day.expect(&format!("add-observer zk4 --host {}", address(5)), 0);
@@ -50,7 +50,7 @@ fn a_second_ensemble_refuses_the_clients_of_the_recovered_one() {
 }
 
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn apaches_servers_go_on_in_the_raised_epoch() {
     tell(&[|day| {
         expect(day, "destroy --data --confirm prod", 0);

@@ -11,7 +11,7 @@ use crate::operate::bad_days::world::{BLOCK_SSH, PORTS, address, inventory, morn
 
 /// With `--survivor`, an old node that had missed the end of a move became a second ensemble.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_recovery_is_refused_once_the_new_servers_have_a_quorum() {
     tell(&[|day| {
         day.expect("lead zk2", 0);
@@ -29,7 +29,7 @@ fn a_recovery_is_refused_once_the_new_servers_have_a_quorum() {
 
 /// With `--survivor`, a new server that no host could probe counted as stopped.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_recovery_is_refused_if_no_host_can_probe_a_new_server() {
     tell(&[|day| {
         day.expect("lead zk3", 0);
@@ -48,7 +48,7 @@ fn a_recovery_is_refused_if_no_host_can_probe_a_new_server() {
 
 /// `status` looked only for former members, and called the recovered ensemble healthy.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn new_servers_that_return_with_a_quorum_are_reported() {
     tell(&[|day| {
         day.expect("lead zk2", 0);
@@ -75,7 +75,7 @@ fn new_servers_that_return_with_a_quorum_are_reported() {
 
 /// A node that had left the inventory was probed under its ssh name, so a broken management network let a recovery split the ensemble.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_recovery_probes_the_addresses_of_the_member_list() {
     tell(&[|day| {
         day.expect("stop zk1", 0);
@@ -90,7 +90,7 @@ fn a_recovery_probes_the_addresses_of_the_member_list() {
 
 /// A new firewall rule turns the probes away, but leaves the servers' connections open.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_recovery_is_refused_while_writes_are_acknowledged() {
     tell(&[|day| {
         day.expect("lead zk3", 0);
@@ -106,7 +106,7 @@ fn a_recovery_is_refused_while_writes_are_acknowledged() {
 
 /// The survivor's host is cut off from the majority, so its probes find nothing.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_recovery_is_refused_beside_a_leader_that_only_the_operator_reaches() {
     tell(&[|day| {
         day.expect("lead zk3", 0);
@@ -128,7 +128,7 @@ fn give_up_all_but_zk1(day: &Day<'_>) -> (i32, String) {
 
 /// The record outlived `remove`, and made a later recovery wait for the removed node's host.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn the_server_of_an_interrupted_add_is_named_until_it_is_removed() {
     tell(&[|day| {
         day.begin_change(Verb::Add(5), &[5], PORTS[0]);
@@ -153,7 +153,7 @@ fn recover_and_let_the_majority_return(day: &mut Day<'_>) {
 
 /// `backup` copied a follower of the second ensemble, and `--keep` then deleted the good backups.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn an_old_inventory_does_not_lead_to_the_data_of_a_second_ensemble() {
     const BACKUP: &str = "backup --to . --keep 1 -i old.yaml";
     const EXPORT: &str = "data export /deleted --before-delete -i old.yaml";
@@ -218,7 +218,7 @@ fn an_old_inventory_does_not_lead_to_the_data_of_a_second_ensemble() {
 
 /// The planner trusted the member lists of the returned nodes, and gave them back to the survivor.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_node_that_was_given_up_joins_only_as_a_new_server() {
     tell(&[
         |day| {
@@ -253,7 +253,7 @@ fn a_node_that_was_given_up_joins_only_as_a_new_server() {
 
 /// `start` made a second ensemble of the lost nodes.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn nodes_that_stay_in_the_inventory_are_given_up_too() {
     tell(&[|day| {
         day.expect("stop zk2 zk3 --force", 0);
@@ -277,7 +277,7 @@ fn nodes_that_stay_in_the_inventory_are_given_up_too() {
 }
 
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_recovery_without_a_record_is_inferred_from_the_member_lists() {
     tell(&[|day| {
         recover_and_let_the_majority_return(day);
@@ -291,7 +291,7 @@ fn a_recovery_without_a_record_is_inferred_from_the_member_lists() {
 
 /// A repeated move started its former servers as a second ensemble.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_move_does_not_start_the_servers_that_were_given_up() {
     tell(&[|day| {
         day.begin_move();
@@ -310,7 +310,7 @@ fn a_move_does_not_start_the_servers_that_were_given_up() {
 }
 
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_new_server_that_is_declared_lost_holds_up_no_recovery() {
     tell(&[|day| {
         day.begin_change(Verb::Add(5), &[5], PORTS[0]);
@@ -322,7 +322,7 @@ fn a_new_server_that_is_declared_lost_holds_up_no_recovery() {
 }
 
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn the_operator_chooses_between_nodes_that_were_recovered_separately() {
     tell(&[|day| {
         day.happen(Away(&[2, 3]));
@@ -343,7 +343,7 @@ fn the_operator_chooses_between_nodes_that_were_recovered_separately() {
 
 /// A colleague's project has no record, and the inventory's only survivor has left the recovered ensemble.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_removed_survivor_keeps_the_lost_nodes_from_starting() {
     tell(&[|day| {
         day.expect("stop zk2 zk3 --force", 0);
@@ -363,7 +363,7 @@ fn a_removed_survivor_keeps_the_lost_nodes_from_starting() {
 
 /// The survivor of the first recovery was started beside that of the second, which zkctl then advised to stop.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_survivor_is_not_started_beside_the_ensemble_of_a_later_recovery() {
     tell(&[|day| {
         day.happen(Away(&[2, 3]));
@@ -380,7 +380,7 @@ fn a_survivor_is_not_started_beside_the_ensemble_of_a_later_recovery() {
 
 /// Seed 172100154. The plan did not say that the ensemble goes on without the writes of the second one.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn setting_a_second_ensemble_aside_announces_the_loss_of_its_writes() {
     tell(&[|day| {
         const DEPLOY: &str = "deploy --gone 1 --gone 2";

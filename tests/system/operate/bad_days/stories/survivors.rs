@@ -9,7 +9,7 @@ use crate::operate::bad_days::world::{BLOCK_SSH, PORTS, address, inventory};
 
 /// While a learner still served, the survivors were not compared, and the stale voter went on.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_recovery_compares_survivors_that_have_not_noticed_the_loss() {
     tell(&[|day| {
         day.expect(&format!("add-observer zk4 --host {}", address(5)), 0);
@@ -36,7 +36,7 @@ fn a_recovery_compares_survivors_that_have_not_noticed_the_loss() {
 
 /// The observer's outdated cluster file brought the lost nodes back into every command.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn an_observer_that_missed_a_recovery_does_not_bring_back_the_lost_nodes() {
     tell(&[|day| {
         day.expect(&format!("add-observer zk4 --host {}", address(5)), 0);
@@ -56,7 +56,7 @@ fn an_observer_that_missed_a_recovery_does_not_bring_back_the_lost_nodes() {
 }
 
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn an_observer_that_an_interrupted_recovery_has_not_restarted_joins_later() {
     tell(&[|day| {
         day.expect(&format!("add zk4 --host {}", address(5)), 0);
@@ -78,7 +78,7 @@ fn an_observer_that_an_interrupted_recovery_has_not_restarted_joins_later() {
 }
 
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_recovery_that_has_failed_on_an_observer_is_resumed() {
     tell(&[|day| {
         day.expect(&format!("add-observer zk4 --host {}", address(5)), 0);
@@ -99,7 +99,7 @@ fn a_recovery_that_has_failed_on_an_observer_is_resumed() {
 
 /// zk1 had the new list and zk4 the old one, so each was an observer by its own list, and the repeated command planned no step.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_recovery_that_has_failed_on_the_newest_survivor_is_resumed() {
     tell(&[|day| {
         // No reconfig may precede the loss, so the observer is a founding member.
@@ -124,7 +124,7 @@ fn a_recovery_that_has_failed_on_the_newest_survivor_is_resumed() {
 
 /// The repeated command refused `--gone` for the servers that its first run had restarted.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_recovery_from_lost_disks_is_resumed_by_the_same_command() {
     fn resume(day: &mut Day<'_>, disks: Disks, step: usize) {
         let recovery = "deploy --gone 2 --gone 3";
@@ -139,7 +139,7 @@ fn a_recovery_from_lost_disks_is_resumed_by_the_same_command() {
 
 /// The recovery took the two names for two servers, and asked for the inventory that it already had.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_recovery_continues_with_a_new_server_under_another_ssh_name() {
     tell(&[|day| {
         day.expect("lead zk1", 0);
@@ -161,7 +161,7 @@ fn a_recovery_continues_with_a_new_server_under_another_ssh_name() {
 
 /// The plan had no step, because no survivor was a voter.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn an_apache_observer_goes_on_alone() {
     tell(&[|day| {
         expect(day, "destroy --data --confirm prod", 0);
@@ -181,7 +181,7 @@ fn an_apache_observer_goes_on_alone() {
 
 /// The outsider's list had the highest version, so the recovery failed after its first step.
 #[test]
-#[ignore = "restarts servers many times: make gate-bad-days"]
+#[ignore = "restarts servers many times: make soak-bad-days-stories"]
 fn a_recovery_ignores_the_list_of_a_survivor_outside_the_inventory() {
     fn recover_after(day: &mut Day<'_>, command: &str) {
         day.expect(&format!("{command} zk4 --host {}", address(5)), 0);
