@@ -1,7 +1,7 @@
 """An mdBook preprocessor that adds the reference which the binary and the source already contain.
 
-It adds the help of every command, the Helm chart's values, the meanings of the metrics, the reasons why settings have no effect,
-and the planner's rules.
+It adds the help of every command, the inventory's keys, the Helm chart's values, the meanings of the metrics, the reasons why
+settings have no effect, and the planner's rules.
 The environment variable ZKCTL names the binary. The build fails if a source file no longer has the form that is read here.
 """
 
@@ -18,6 +18,7 @@ from typing import Any
 from source_links import DOCS, chapters
 
 Chapter = dict[str, Any]
+Schema = dict[str, Any]
 
 # A code span such as `zkctl data --help`, unless the span is already the text of a link.
 HELP_SPAN = re.compile(r"(?<!\[)`(zkctl(?: [a-z][a-z-]*)*) --help`")
@@ -111,6 +112,52 @@ def link_to_help(chapter: Chapter, pages: dict[str, str]) -> None:
     chapter["content"] = "```".join(parts)
 
 
+def resolved(schema: Schema, root: Schema) -> Schema:
+    """The schema together with what its `$ref` names, and with the keywords of its alternatives."""
+    inherited: Schema = {}
+    if "$ref" in schema:
+        inherited = root
+        for name in schema["$ref"].split("/")[1:]:
+            inherited = inherited[name]
+    for alternative in schema.get("oneOf", []):
+        inherited = inherited | alternative
+    return inherited | schema
+
+
+def allowed_values(key: Schema) -> str:
+    if "maximum" in key:
+        return f"{key['minimum']} to {key['maximum']}"
+    values = [f"`{value}`" for value in key.get("enum", []) if isinstance(value, str)]
+    if "boolean" in key.get("type", []):
+        return "boolean"
+    if "items" in key:
+        return "list"
+    if "anyOf" in key:
+        return "text, or list"
+    return ", ".join(values + ["map"] * (key.get("type") == "object"))
+
+
+def key_rows(section: Schema, root: Schema, prefix: str, described: dict[str, str]) -> Iterator[list[str]]:
+    """The rows of a section and its subsections. `described` maps each shared subsection to the key under which its rows stand."""
+    for name, own in section["properties"].items():
+        path, key = prefix + name, resolved(own, root)
+        default = "required" if name in section.get("required", []) else ""
+        if "default" in key:
+            default = "`" + json.dumps(key["default"]).strip('"') + "`"
+        subsection = key.get("items", key)
+        first = described.setdefault(own.get("$ref", path), path) if "properties" in subsection else path
+        meaning = key.get("description", "") if first == path else f"The same keys as `{first}`."
+        yield [f"`{path}`", allowed_values(key), default, meaning]
+        if "properties" in subsection and first == path:
+            yield from key_rows(subsection, root, f"{path}[]." if "items" in key else f"{path}.", described)
+
+
+def inventory_keys() -> str:
+    root = json.loads(source("templates/inventory.schema.json"))
+    legend = "`[]` stands for each entry of a list. [Inventory](inventory.md) has an example, and says how values are read.\n\n"
+    return legend + table(["key", "values", "default", "meaning"], key_rows(root, root, "", {}))
+
+
 def metric_meanings() -> str:
     lines = (line.split(" ", 1) for line in source("src/proto/wire/metric_help.txt").splitlines())
     return table(["metric", "meaning"], ([f"`{name}`", meaning] for name, meaning in lines))
@@ -166,6 +213,7 @@ def main() -> None:
     for chapter in written.values():
         link_to_help(chapter, help_pages)
     add_page(written["operating/kubernetes.md"], "Values of the chart", f"```yaml\n{source('packaging/helm/zkctl/values.yaml')}```\n")
+    add_page(written["reference/inventory.md"], "Keys of the inventory", inventory_keys())
     add_page(written["reference/configuration.md"], "Settings without effect", settings_without_effect())
     add_page(written["reference/metrics.md"], "Meanings of the metrics", metric_meanings())
     add_page(written["internals/planner.md"], "Rules of identity and recovery", planner_rules())
