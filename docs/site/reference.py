@@ -1,7 +1,7 @@
 """An mdBook preprocessor that adds the reference which the binary and the source already contain.
 
-It adds the help of every command, the inventory's keys, the Helm chart's values, the meanings of the metrics, the reasons why
-settings have no effect, and the planner's rules.
+It adds the help of every command, the inventory's keys, the Helm chart's values, the meanings of the metrics, the alerts, the
+reasons why settings have no effect, and the planner's rules.
 The environment variable ZKCTL names the binary. The build fails if a source file no longer has the form that is read here.
 """
 
@@ -163,6 +163,26 @@ def metric_meanings() -> str:
     return table(["metric", "meaning"], ([f"`{name}`", meaning] for name, meaning in lines))
 
 
+def alerts() -> str:
+    """A section for each rule, without the job's label and the inventory's name, which `render` fills in."""
+    path = "templates/prometheus-alerts.yaml"
+    text = re.sub(r'\{job="[^"]*"\}| -i @INVENTORY@', "", source(path))
+    text = re.sub(r"@([A-Z_]+)@", r"\1", text)
+    text = re.sub(r"\{\{ \$(?:labels\.)?(\w+)[^}]*\}\}", lambda variable: variable[1].upper(), text)
+    sections = []
+    for rule in first_match(r"- alert: (.*)", text, path).split("- alert: "):
+        summary, severity, expression = (
+            first_match(pattern, rule, path) for pattern in (r'summary: "([^\n]*)"', r"severity: (\w+)", r"expr: ([^\n]*)")
+        )
+        duration = re.search(r"(?m)^ *for: (\w+)", rule)
+        condition = f"has held for {duration[1]}" if duration else "holds"
+        sections.append(
+            f"\n### {rule.split()[0]}\n\n{summary}\n\n"
+            f"The alert has the severity `{severity}`, and fires when this condition {condition}:\n\n```text\n{expression}\n```\n"
+        )
+    return "".join(sections)
+
+
 def settings_without_effect() -> str:
     """In the two lists, a comment gives the reason for all keys up to the next comment."""
     path = "src/proto/config/defaults.rs"
@@ -212,6 +232,7 @@ def main() -> None:
     help_pages = add_commands(written["reference/commands.md"])
     for chapter in written.values():
         link_to_help(chapter, help_pages)
+    written["reference/status.md"]["content"] += alerts()
     add_page(written["operating/kubernetes.md"], "Values of the chart", f"```yaml\n{source('packaging/helm/zkctl/values.yaml')}```\n")
     add_page(written["reference/inventory.md"], "Keys of the inventory", inventory_keys())
     add_page(written["reference/configuration.md"], "Settings without effect", settings_without_effect())

@@ -19,7 +19,7 @@ fn rows(page: &str, heading: &str) -> Vec<(Vec<String>, String)> {
             line.split(" | ").next().unwrap().split(", ").map(|name| name.trim_matches('`').to_owned());
         (names.collect(), line.rsplit(" | ").next().unwrap().to_owned())
     });
-    let is_head = |names: &[String]| ["operation", "setting", "word", "alert"].contains(&names[0].as_str());
+    let is_head = |names: &[String]| ["operation", "setting", "word"].contains(&names[0].as_str());
     cells.filter(|(names, _): &(Vec<String>, String)| !is_head(names)).collect()
 }
 
@@ -112,14 +112,6 @@ fn the_documented_defaults_are_the_parsers() {
             "{SETTINGS}: the default of {key} is {value}"
         );
     }
-}
-
-#[test]
-fn every_alert_has_its_line() {
-    let (page, rules) = (read("docs/reference/status.md"), read("templates/prometheus-alerts.yaml"));
-    let defined: Vec<&str> = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).collect();
-    let named: Vec<String> = rows(&page, "Alerts").into_iter().flat_map(|(names, _)| names).collect();
-    assert_eq!(named, defined);
 }
 
 #[test]
