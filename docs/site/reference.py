@@ -127,13 +127,13 @@ def resolved(schema: Schema, root: Schema) -> Schema:
 def allowed_values(key: Schema) -> str:
     if "maximum" in key:
         return f"{key['minimum']} to {key['maximum']}"
-    values = [f"`{value}`" for value in key.get("enum", []) if isinstance(value, str)]
-    if "boolean" in key.get("type", []):
+    if key.get("type") in ("boolean", ["boolean", "string"]):
         return "boolean"
     if "items" in key:
         return "list"
     if "anyOf" in key:
         return "text, or list"
+    values = [f"`{value}`" for value in key.get("enum", []) if isinstance(value, str)]
     return ", ".join(values + ["map"] * (key.get("type") == "object"))
 
 
