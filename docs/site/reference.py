@@ -1,7 +1,7 @@
 """An mdBook preprocessor that adds the reference which the binary and the source already contain.
 
 It adds the help of every command, the inventory's keys, the Helm chart's values, the meanings of the metrics, the alerts, the
-reasons why settings have no effect, and the planner's rules.
+reasons why settings have no effect, the crates, and the planner's rules.
 The environment variable ZKCTL names the binary. The build fails if a source file no longer has the form that is read here.
 """
 
@@ -10,6 +10,7 @@ import os
 import re
 import subprocess
 import sys
+import tomllib
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import takewhile
 from pathlib import Path
@@ -197,6 +198,18 @@ def settings_without_effect() -> str:
     return legend + table(["setting", "why it has no effect"], ([", ".join(keys), why] for why, keys in keys_by_reason.items()))
 
 
+def crates() -> str:
+    """A crate's description is the first paragraph of its lib.rs."""
+    rows = []
+    for manifest in sorted((DOCS.parent / "src").rglob("Cargo.toml")):
+        directory = manifest.parent.relative_to(DOCS.parent)
+        cargo = tomllib.loads(manifest.read_text(encoding="utf-8"))
+        comment = first_match(r"\A((?://! [^\n]*\n)+)", source(f"{directory}/lib.rs"), f"{directory}/lib.rs")
+        used = [f"`{name}`" for name in cargo.get("dependencies", {}) if name.startswith("zkctl-")]
+        rows.append([f"`{cargo['package']['name']}`", f"`{directory}`", " ".join(comment.replace("//!", "").split()), ", ".join(used)])
+    return table(["crate", "directory", "description", "uses"], rows)
+
+
 def planner_rules() -> str:
     path = "src/ops/rules/table.rs"
     text = source(path)
@@ -237,6 +250,7 @@ def main() -> None:
     add_page(written["reference/inventory.md"], "Keys of the inventory", inventory_keys())
     add_page(written["reference/configuration.md"], "Settings without effect", settings_without_effect())
     add_page(written["reference/metrics.md"], "Meanings of the metrics", metric_meanings())
+    add_page(written["internals/architecture.md"], "List of crates", crates())
     add_page(written["internals/planner.md"], "Rules of identity and recovery", planner_rules())
     json.dump(book, sys.stdout)
 
