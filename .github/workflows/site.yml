@@ -3,7 +3,7 @@ name: Site
 on:
   push:
     branches: [main]
-    paths: ["docs/**", "src/**", .github/workflows/site.yml]
+    paths: ["docs/**", "src/**", "templates/**", .github/workflows/site.yml]
   workflow_dispatch:
 
 permissions:
