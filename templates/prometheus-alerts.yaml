@@ -78,7 +78,7 @@ groups:
         expr: highest_sequence_number{job="zookeeper-@CLUSTER@"} > 0.8 * 2147483647
         labels: { severity: warning }
         annotations:
-          summary: "A znode at {{ $labels.instance }} has used over 80 % of its sequence numbers; at the end, sequential creates repeat a number or fail. `zkctl status -i @INVENTORY@` names the znode."
+          summary: "A znode at {{ $labels.instance }} has used over 80 % of its sequence numbers, one for each create of a child; at the end, sequential creates repeat a number or fail. `zkctl status -i @INVENTORY@` names the znode."
       - alert: ZooKeeperMaxBufferDiffers
         expr: jute_maxbuffer_bytes{job="zookeeper-@CLUSTER@"} < scalar(max(jute_maxbuffer_bytes{job="zookeeper-@CLUSTER@"}))
         for: 15m
@@ -118,7 +118,7 @@ groups:
         expr: increase(digest_mismatches_count{job="zookeeper-@CLUSTER@"}[5m]) > 0 or increase(digest_mismatches_count_total{job="zookeeper-@CLUSTER@"}[5m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: "The database of {{ $labels.instance }} differs from its leader's. Stop it, delete its data, and start it: it then gets the leader's."
+          summary: "The database of {{ $labels.instance }} differs from its leader's. Either may be the wrong one, so delete neither. `zkctl status -i @INVENTORY@` compares the servers; the manual's page on disaster recovery has the repair."
       - alert: ZooKeeperFewFilesLeft
         expr: open_file_descriptor_count{job="zookeeper-@CLUSTER@"} / max_file_descriptor_count{job="zookeeper-@CLUSTER@"} > 0.8
         for: 5m
