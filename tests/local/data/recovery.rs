@@ -79,7 +79,12 @@ fn a_deleted_topic_comes_back_while_sessions_go_on() {
         let manual = scope.spawn(|| {
             project.expect(&format!("data export {TOPIC} --to before.zk"), 0);
             let backup = project.json("backup --to backups")["file"].as_str().unwrap().to_owned();
-            (backup, follow_the_manual(&project))
+            let zxid = follow_the_manual(&project);
+            // The deletion is then older than the newest snapshot.
+            project.expect("snapshot take", 0);
+            let said = project.expect(&format!("recover {TOPIC} --yes"), 0);
+            assert!(said.contains(&format!("{TOPIC}: 6 created, 0 changed, 0 deleted")), "{said}");
+            (backup, zxid)
         });
         harness::wait::within(Duration::from_secs(600), || {
             broker.sync();
