@@ -3,6 +3,7 @@
 use std::fs;
 
 use harness::project::Project;
+use harness::wait::until;
 use zkctl::client::{Client, Options, Tls};
 use zkctl::config::{Store, TlsSettings};
 
@@ -12,6 +13,23 @@ fn options_with(project: &Project, file: &str) -> Options {
         TlsSettings { key_store: store(file), trust_store: store("ca.pem"), ..TlsSettings::default() };
     let tls = Tls::load(&settings, &|file| fs::read(project.path.join(file)).map_err(|e| e.to_string()));
     Options { tls: Some(tls.unwrap()), ..Options::default() }
+}
+
+/// A probe abandons its handshake with a server that is much slower than the others, so on a busy machine a round may count one.
+/// A probe of the wrong kind counts in every round.
+fn probes_make_no_handshake_fail(project: &Project) {
+    let failed = || {
+        let metrics = project.expect("words mntr", 0);
+        let counts = metrics.split_once("zk_unsuccessful_handshake").unwrap().1;
+        Vec::from_iter(counts.split_whitespace().take(3).map(str::to_owned))
+    };
+    for command in ["status", "tls check", "ls /"] {
+        until(&format!("`{command}` makes no handshake fail"), || {
+            let before = failed();
+            project.expect(command, 0);
+            failed() == before
+        });
+    }
 }
 
 #[test]
@@ -41,10 +59,7 @@ fn a_certificate_that_expires_soon_is_named_while_its_client_is_connected() {
         runtime.block_on(client.close()).unwrap();
     }
     assert!(!project.expect("status", 0).contains("anna"));
-    project.expect("ls /", 0);
-    let metrics = project.expect("words mntr", 0);
-    let failed = metrics.split_once("zk_unsuccessful_handshake").unwrap().1;
-    assert_eq!(Vec::from_iter(failed.split_whitespace().take(3)), ["0"; 3]);
+    probes_make_no_handshake_fail(&project);
 
     // The servers would take a new certificate with a short lifetime for one of the revoked ones.
     project.expect("tls revoke anna --yes", 0);

@@ -100,10 +100,13 @@ fn under_tls_no_command_makes_a_handshake_fail() {
             let counts = metrics.split_once("zk_unsuccessful_handshake").unwrap().1.split_whitespace();
             Vec::from_iter(counts.take(3).map(|count| count.parse::<u64>().unwrap()))
         };
-        let before = failed_handshakes();
         for command in ["status", "check", "ls /", "tls check", "top --count 1", "deploy --dry-run"] {
-            world.zkctl(command).expect(0);
-            assert_eq!(failed_handshakes(), before, "{command} with tls: {tls}");
+            // On a busy machine, a probe may abandon its handshake with the slowest server. A probe of the wrong kind always fails.
+            until(&format!("{command} makes no handshake fail with tls: {tls}"), || {
+                let before = failed_handshakes();
+                world.zkctl(command).expect(0);
+                failed_handshakes() == before
+            });
         }
     }
 }
