@@ -551,6 +551,47 @@ fn the_only_voter_moves_to_an_outdated_clone_only_after_three_mishaps() {
     is_beyond_the_rules(Start::Recovered, &story, Rule::NoWriteIsLost);
 }
 
+/// Seed 982568028196. The clone knows only the original's first address, at which no host answers any longer.
+#[test]
+fn a_clone_starts_beside_its_original_only_after_three_mishaps() {
+    let story = [
+        Happens(Event::CrashLoop(&[1, 2])),
+        Move::Relocates,
+        Happens(Event::Clone(1)),
+        Deploys(Edit::SpareHosts(&[2])),
+    ];
+    is_beyond_the_rules(Start::Recovered, &story, Rule::NoSecondQuorum);
+}
+
+/// Seed 982568038150. The project has recorded a recovery that was interrupted before it took effect. When the lost voter returns,
+/// `deploy` takes the ensemble for a second one, and refuses. Its message names the record, which the operator can remove.
+#[test]
+fn an_unfinished_recovery_is_called_a_second_ensemble_only_after_three_mishaps() {
+    let story = [Happens(Event::Away(&[2, 3])), Interrupts("give-up", 4), Deploys(Edit::RemoveLast)];
+    is_beyond_the_rules(Start::HalfReplaced, &story, Rule::MessagesAreTrue);
+}
+
+/// Seed 982568029646. The only old host that answers has a stopped server, so `replace` advises a recovery. `deploy` refuses that
+/// recovery and advises `move`, which cannot reach the other old hosts. The new voters serve all the while.
+#[test]
+fn the_advice_during_a_move_leads_in_a_circle_only_after_three_mishaps() {
+    let story =
+        [Happens(Event::Lag(1)), Happens(Event::Readdress(&[2, 3])), Runs("replace zk3 --host 10.0.0.4")];
+    is_beyond_the_rules(Start::HalfMoved, &story, Rule::AdviceLeadsSomewhere);
+}
+
+/// Seed 982568047327. A server that `--keep-old` has left is in no inventory, so no edit tells `deploy` its host's new address.
+/// `deploy` repairs the voters, and then cannot stop that server.
+#[test]
+fn a_kept_server_is_out_of_reach_only_after_three_mishaps() {
+    let story = [
+        Move::DownDuring(&[1], "add-observer zk2", 15),
+        Move::DownDuring(&[3], MOVE_AND_KEEP, 6),
+        Happens(Event::CrashLoop(&[5, 6])),
+    ];
+    is_beyond_the_rules(Start::HalfReplaced, &story, Rule::PlanIsComplete);
+}
+
 #[test]
 fn the_advice_of_status_brings_back_a_host_that_has_missed_new_ports() {
     let ports = set("defaults", "{ quorum_port: 2888, election_port: 3888 }");
