@@ -61,10 +61,10 @@ fn an_interrupted_import_stays_closed_and_is_finished(s: &Setup) {
         "/locked",
         &["a", "a/1", "b", "b/1"].map(|path| format!("znode /locked/{path}\n{closed}\n")).concat(),
     );
-    // At this rate each request is a batch.
+    // At this rate each request is a batch, however long a round trip takes.
     let interrupt = |flags: &str, after| {
         let cut = Cut { after, counted: Counted::Changes, signal: Some(Signal::KILL) };
-        run_through_proxy(s, &format!("import edited.zk -y --rate 200 --to PROXY{flags}"), cut)
+        run_through_proxy(s, &format!("import edited.zk -y --rate 19 --to PROXY{flags}"), cut)
     };
     interrupt("/locked", 4);
     let password = fs::read_to_string(s.project.path.join("zkctl/import-password")).unwrap();
