@@ -168,6 +168,8 @@ fn copy_out(archive: &Path) -> Result<(), Failure> {
 fn summary(manifest: &Manifest, oldest_snapshot: Option<Zxid>) -> String {
     let Contents { first_zxid, last_zxid, last_time, znodes, bytes, ephemerals, sessions, digest } =
         &manifest.contents;
+    let znodes = counted(*znodes, "znode");
+    let bytes = counted(*bytes, "byte");
     let sessions = counted(*sessions, "session");
     let time = last_time.as_deref().map(|time| format!(" of {time}")).unwrap_or_default();
     let note = match digest {
@@ -179,7 +181,7 @@ fn summary(manifest: &Manifest, oldest_snapshot: Option<Zxid>) -> String {
         .map(|oldest| format!("\nits older snapshots and logs reach back to zxid {oldest}"))
         .unwrap_or_default();
     format!(
-        "cluster {}, from {} at {}\n{znodes} znodes with {bytes} bytes, {ephemerals} of them ephemeral; {sessions}\n\
+        "cluster {}, from {} at {}\n{znodes} with {bytes}, {ephemerals} of them ephemeral; {sessions}\n\
          up to zxid {last_zxid}{time}; can be restored to any zxid since {first_zxid}{older}{note}\n",
         manifest.cluster, manifest.node, manifest.taken
     )
