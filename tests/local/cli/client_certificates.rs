@@ -15,8 +15,7 @@ fn options_with(project: &Project, file: &str) -> Options {
     Options { tls: Some(tls.unwrap()), ..Options::default() }
 }
 
-/// A probe abandons its handshake with a server that is much slower than the others, so on a busy machine a round may count one.
-/// A probe of the wrong kind counts in every round.
+/// Each probe has a time limit, so on a busy machine a round may count an abandoned handshake.
 fn probes_make_no_handshake_fail(project: &Project) {
     let failed = || {
         let metrics = project.expect("words mntr", 0);
@@ -66,4 +65,11 @@ fn a_certificate_that_expires_soon_is_named_while_its_client_is_connected() {
     assert!(project.expect("tls client anna --days 30 --to new", 1).contains("CN=anna was revoked"));
     assert!(!project.path.join("new").exists());
     project.expect("tls client anna --to new", 0);
+
+    // No command has ever come in plaintext or with the wrong certificate.
+    project.expect("stop --yes", 0);
+    for node in ["zk1", "zk2", "zk3"] {
+        let log = project.log(node).wait_for("stopping: received SIGTERM");
+        assert!(!log.contains("does not speak TLS") && !log.contains("Unsuccessful handshake"), "{log}");
+    }
 }

@@ -8,6 +8,7 @@ use std::process::Stdio;
 use harness::command::Finished;
 use harness::project::Project;
 use harness::run_dir::signal;
+use harness::wait::until;
 use rustix::process::Signal;
 
 fn script(project: &Project, name: &str, text: &str) {
@@ -68,12 +69,16 @@ fn a_rolling_command_is_refused_on_a_host_that_has_the_quorum() {
 fn a_change_that_loses_its_terminal_leaves_no_server_stopped() {
     let project = Project::new("exec-hangup");
     project.expect("deploy --yes", 0);
-    let mut restart = project.command("restart --yes").stderr(Stdio::piped()).spawn().unwrap();
-    let mut lines = BufReader::new(restart.stderr.take().unwrap()).lines().map(Result::unwrap);
-    assert!(lines.any(|line| line.starts_with("[1/")));
-    signal(restart.id(), Signal::HUP);
-    drop(lines);
-    // The restart may have ended before the signal.
-    assert!(matches!(restart.wait().unwrap().code(), Some(130 | 0)));
+    // A restart that has ended before the signal shows nothing, and is repeated.
+    until("SIGHUP interrupts a restart", || {
+        let mut restart = project.command("restart --yes").stderr(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(restart.stderr.take().unwrap()).lines().map(Result::unwrap);
+        assert!(lines.any(|line| line.starts_with("[1/")));
+        signal(restart.id(), Signal::HUP);
+        drop(lines);
+        let code = restart.wait().unwrap().code();
+        assert!(matches!(code, Some(130 | 0)), "{code:?}");
+        code == Some(130)
+    });
     project.wait_until_healthy();
 }
