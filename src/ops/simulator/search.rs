@@ -176,26 +176,6 @@ fn save_transcript(world: &World) {
     file.write_all(format!("########\n{}", world.transcript()).as_bytes()).unwrap();
 }
 
-/// Every `stride`th pair of moves, from each state.
-fn search_pairs(stride: u64) {
-    let (search, worlds) = (Search::default(), prepared_worlds());
-    let classes = CLASSES.len() as u64;
-    let all = setting("SIM_OFFSET", 0)..classes * classes * worlds.len() as u64;
-    let pairs: Vec<u64> = match std::env::var("SIM_PAIRS") {
-        Ok(numbers) => numbers.split(',').map(|number| number.parse().unwrap()).collect(),
-        Err(_) => all.step_by(stride as usize).collect(),
-    };
-    let words = std::env::var("SIM_MOVES").unwrap_or_default();
-    let is_wanted = |next: &Move| words.split(',').any(|word| format!("{next:?}").contains(word));
-    search.run(pairs.into_iter(), |number| {
-        let (state, pair) = (number as usize % worlds.len(), number / worlds.len() as u64);
-        let moves = [pair / classes, pair % classes].map(|class| CLASSES[class as usize]);
-        if moves.iter().any(is_wanted) {
-            search.branch(&format!("pair {number}: {:?}", Start::ALL[state]), &worlds[state], &moves);
-        }
-    });
-}
-
 struct Dice(Prng);
 
 impl Dice {
@@ -298,9 +278,25 @@ fn search_seeds(first: u64, count: u64) {
     });
 }
 
+/// Every `SIM_STRIDE`th pair of moves, from each state.
 #[test]
 fn some_pairs_of_moves_keep_the_rules() {
-    search_pairs(setting("SIM_STRIDE", 839));
+    let (search, worlds) = (Search::default(), prepared_worlds());
+    let classes = CLASSES.len() as u64;
+    let all = setting("SIM_OFFSET", 0)..classes * classes * worlds.len() as u64;
+    let pairs: Vec<u64> = match std::env::var("SIM_PAIRS") {
+        Ok(numbers) => numbers.split(',').map(|number| number.parse().unwrap()).collect(),
+        Err(_) => all.step_by(setting("SIM_STRIDE", 839) as usize).collect(),
+    };
+    let words = std::env::var("SIM_MOVES").unwrap_or_default();
+    let is_wanted = |next: &Move| words.split(',').any(|word| format!("{next:?}").contains(word));
+    search.run(pairs.into_iter(), |number| {
+        let (state, pair) = (number as usize % worlds.len(), number / worlds.len() as u64);
+        let moves = [pair / classes, pair % classes].map(|class| CLASSES[class as usize]);
+        if moves.iter().any(is_wanted) {
+            search.branch(&format!("pair {number}: {:?}", Start::ALL[state]), &worlds[state], &moves);
+        }
+    });
 }
 
 #[test]
