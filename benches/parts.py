@@ -223,10 +223,9 @@ class Parts:
 
     def operator(self) -> None:
         """Commands that find nothing to change, over ssh."""
-        base = Path(tempfile.mkdtemp(dir=self.on_disk))
+        base = self.on_disk
         # If root deploys, the servers run as the user `zookeeper`, which must reach its files.
-        for directory in (self.on_disk, base):
-            directory.chmod(0o711)
+        base.chmod(0o711)
         with sshd(base) as port, ExitStack() as stack:
             projects = {}
             for name, program in self.builds.items():
