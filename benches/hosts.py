@@ -73,7 +73,8 @@ class Project:
             for sid, address in enumerate(ADDRESSES, 1)
         ]
         ssh = {"user": getpass.getuser(), "port": ssh_port, "key": str(keys / "key"), "known_hosts": str(keys / "known_hosts"), "host_keys": "accept-new", "connect_timeout": 30}
-        inventory = {"cluster": "bench", "ssh": ssh, "service": {"manager": "process"}, "nodes": nodes}
+        # Two builds deploy to the same hosts, where each ensemble needs its own name.
+        inventory = {"cluster": f"bench-{directory.name}", "ssh": ssh, "service": {"manager": "process"}, "nodes": nodes}
         (directory / "inventories").mkdir(parents=True)
         (directory / "inventories/bench.yaml").write_text(json.dumps(inventory, indent=1))
 
