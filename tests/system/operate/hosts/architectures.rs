@@ -20,11 +20,19 @@ printf '#!/bin/sh\n/bin/uname "$@" | sed s/x86_64/aarch64/g\n' >/run/emulated/bi
 chmod 755 /run/emulated/bin/uname
 export magic='\x7fELF\x02\x01\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00\x02\x00\xb7\x00'
 export mask='\xff\xff\xff\xff\xff\xff\xff\x00\xff\xff\xff\xff\xff\xff\xff\xff\xfe\xff\xff\xff'
-exec unshare -Urm sh -ec '
+mkfifo /run/emulated/made /run/emulated/mapped
+unshare -Um --keep-caps sh -ec '
+  echo >/run/emulated/made
+  read -r _ </run/emulated/mapped
   mount -t binfmt_misc table /run/emulated/table
   printf %s ":aarch64:M::$magic:$mask:$(command -v qemu-aarch64):" >/run/emulated/table/register
   echo $$ >/run/emulated/pid
-  exec sleep infinity'
+  exec sleep infinity' &
+read -r _ </run/emulated/made
+# The server runs under its own account, so the namespace needs more ids than root's.
+echo '0 0 4294967295' | tee /proc/$!/uid_map >/proc/$!/gid_map
+echo >/run/emulated/mapped
+wait
 "#;
 
 /// Makes every ssh command on a host run in that namespace.
