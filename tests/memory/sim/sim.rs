@@ -188,6 +188,16 @@ fn a_leader_that_becomes_undersized_keeps_its_limit() {
     }
 }
 
+/// In these seeds, a voter enters the first epoch and loses its only snapshot. Then all voters begin anew.
+#[test]
+fn an_empty_database_drops_the_epoch_of_an_earlier_one() {
+    for seed in [1_649_901_063, 1_649_906_423] {
+        if let Err((error, world)) = run(seed) {
+            panic!("{}", report(seed, &error, &world));
+        }
+    }
+}
+
 /// In these seeds, the held writes of a deep session use up an epoch in the step in which it begins.
 #[test]
 fn an_epoch_may_begin_and_end_in_one_step() {

@@ -1,14 +1,15 @@
 //! Leadership2: acceptedEpoch and currentEpoch never go down on a server's disk. (Item 1.)
-//! Only in a database that has lost data does currentEpoch go down, to the epoch of its last txn.
+//! currentEpoch goes down only to the epoch of the last txn: in a database that has lost data, and in an empty database that is
+//! created beside the epoch files of an earlier one.
 
 use super::{Check, Invariant, Seen};
 use std::collections::BTreeMap;
 use zkctl_core::zab::DatabaseState;
-use zkctl_proto::zxid::Epoch;
+use zkctl_proto::zxid::{Epoch, Zxid};
 
-/// currentEpoch and acceptedEpoch as each disk had them.
+/// currentEpoch, acceptedEpoch and the state of the database as each disk had them.
 #[derive(Default)]
-pub(super) struct Epochs(BTreeMap<u64, (Epoch, Epoch)>);
+pub(super) struct Epochs(BTreeMap<u64, (Epoch, Epoch, DatabaseState)>);
 
 impl Invariant for Epochs {
     fn name(&self) -> &'static str {
@@ -17,10 +18,16 @@ impl Invariant for Epochs {
 
     fn check(&mut self, seen: &Seen<'_>) -> Check {
         let (current, accepted) = seen.server.zab().epochs();
-        let (old_current, old_accepted) = self.0.insert(seen.sid, (current, accepted)).unwrap_or_default();
-        let follows_loss = seen.server.zab().trust() == DatabaseState::Lost
-            && current == seen.server.tree().last_zxid().epoch();
-        if (current < old_current && !follows_loss) || accepted < old_accepted {
+        let state = seen.server.zab().trust();
+        let Some((old_current, old_accepted, old_state)) =
+            self.0.insert(seen.sid, (current, accepted, state))
+        else {
+            return Ok(());
+        };
+        let last = seen.server.tree().last_zxid();
+        let is_created = old_state == DatabaseState::New && last == Zxid::ZERO;
+        let may_be_lower = (state == DatabaseState::Lost || is_created) && current == last.epoch();
+        if (current < old_current && !may_be_lower) || accepted < old_accepted {
             let sid = seen.sid;
             return Err(format!("{sid} went from {old_current}/{old_accepted} to {current}/{accepted}"));
         }
