@@ -44,10 +44,10 @@ pub(super) struct Deployed {
 /// The stages of all nodes, and where they are going.
 #[derive(Clone, Default)]
 pub(crate) struct Rollout {
-    /// The nodes that fit `typical`. Any other is new, or has missed a change while it was declared lost.
+    /// The nodes that fit the typical one. Any other is new, or has missed a change while it was declared lost.
     pub(super) deployed: BTreeMap<Sid, Deployed>,
     /// The stage with which other nodes start.
-    typical: Stage,
+    of_others: Stage,
     /// `None`: each node keeps its stage.
     password_goal: Option<Adoption>,
     key_goal: Option<Adoption>,
@@ -137,8 +137,8 @@ impl Rollout {
         let rank = |(view, it): &&(&NodeView, Deployed)| {
             (matches!(view.service(), Service::As(_)), it.is_certain, it.stage.clone())
         };
-        let typical = all.iter().max_by_key(rank).map(|(_, it)| it.stage.clone());
-        let fitting = || all.iter().filter(|(_, it)| typical.as_ref().is_some_and(|one| it.stage.fits(one)));
+        let typical = all.iter().max_by_key(rank).map(|(view, it)| (view.node.sid, &it.stage));
+        let fitting = || all.iter().filter(|(_, it)| typical.is_some_and(|(_, one)| it.stage.fits(one)));
         let is_unknown = |view: &NodeView| view.facts.is_err() && !goal.request.gone.contains(&view.node.sid);
         let mut rollout = Rollout {
             deployed: fitting().map(|(view, it)| (view.node.sid, it.clone())).collect(),
@@ -151,7 +151,12 @@ impl Rollout {
         };
         rollout.choose_goals(goal, views, typical.is_none());
         rollout.choose_key(views, &Vec::from_iter(fitting().filter_map(|(view, _)| settings(view))));
-        rollout.typical = typical.unwrap_or_else(|| rollout.first_stage());
+        rollout.of_others = match typical {
+            // All servers start together, so the typical one is at its next stage by then.
+            Some((sid, stage)) if rollout.at_once => rollout.advance(sid, stage),
+            Some((_, stage)) => stage.clone(),
+            None => rollout.first_stage(),
+        };
         rollout
     }
 
@@ -222,10 +227,7 @@ impl Rollout {
     /// The stage that a node gets at its next restart.
     pub(crate) fn next(&self, sid: Sid) -> Stage {
         let mut next = match self.deployed.get(&sid) {
-            None => self.typical.clone(),
-            Some(own) if self.is_unknown || self.deployed.values().any(|it| !it.is_certain) => {
-                own.stage.clone()
-            }
+            None => self.of_others.clone(),
             Some(own) => self.advance(sid, &own.stage),
         };
         if self.nodes.get(&sid) == Some(&false) {
@@ -235,6 +237,9 @@ impl Rollout {
     }
 
     fn advance(&self, sid: Sid, own: &Stage) -> Stage {
+        if self.is_unknown || self.deployed.values().any(|it| !it.is_certain) {
+            return own.clone();
+        }
         let others = || self.deployed.iter().filter(move |(other, _)| **other != sid).map(|(_, it)| it);
         let toward = |goal: Option<Adoption>, of: fn(&Stage) -> Adoption| {
             goal.and_then(|goal| goal.nearest_that_fits(others().map(|it| of(&it.stage)))).unwrap_or(of(own))
@@ -454,8 +459,9 @@ impl Rollout {
 
     /// Whether all deployed servers, or those of a first deploy, require the password and the key.
     pub(crate) fn protections(&self) -> [bool; 2] {
-        let all = |of: fn(&Stage) -> Adoption| {
-            of(&self.typical) == Adoption::Required && !self.any(|it| of(it) < Adoption::Required)
+        let all = |of: fn(&Stage) -> Adoption| match self.deployed.is_empty() {
+            true => of(&self.of_others) == Adoption::Required,
+            false => !self.any(|it| of(it) < Adoption::Required),
         };
         [all(|it| it.password), all(|it| it.key)]
     }

@@ -13,6 +13,7 @@ use crate::hosts::agent::{
     Directory, DirectoryUser, Java, Mode, Owner, Sibling, Srvr, Storage, secret, sha256,
 };
 use crate::hosts::transport::Program;
+use crate::inventory::is_wildcard;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::wire::order::{self, Order};
 use zkctl_reports::certificates;
@@ -153,7 +154,7 @@ fn process_facts(server: &ServerProcess) -> ProcessFacts {
         engine: server.spec.engine,
         config_sha256: server.config_sha256.clone(),
         settings_sha256: server.reconfigures.then(|| server.settings_sha256.clone()),
-        client: Some((server.spec.bind.clone(), server.spec.ports[0])),
+        client: Some((server.spec.bind.clone().filter(|bind| !is_wildcard(bind)), server.spec.ports[0])),
         members: server.members.to_dynamic_text(),
         ..ProcessFacts::default()
     }

@@ -20,7 +20,8 @@ fn holds(claim: Claim, run: &Run<'_>, network: &Network) -> bool {
         // After `destroy --data`, a clone may still have writes that the operator has given up.
         Claim::NoData if network.owed.is_empty() && run.ran.steps.is_empty() => true,
         Claim::NoData => run.available(network).is_disjoint(&network.kept),
-        Claim::NotDeployed => deployed_subjects().all(|(machine, dir)| machine.is_left_behind(&dir)),
+        Claim::NotDeployed => deployed_subjects()
+            .all(|(machine, dir)| machine.is_left_behind(&dir) || run.is_clone(network, machine, &dir)),
         Claim::NotRunning => deployed_subjects().all(|(machine, dir)| machine.server_in(&dir).is_none()),
         Claim::SecondEnsemble => {
             let rightful = network.rightful_leader().map(|(_, leader)| leader.pid);

@@ -1,5 +1,6 @@
 //! Stories that a search has found red. Each must keep all rules until the operator's last `deploy`.
 
+use super::commands::Line;
 use super::edits::{Edit, Level};
 use super::events::{Disks, Event};
 use super::moves::Move::{self, Deploys, Edits, Happens, Interrupts, Runs};
@@ -600,4 +601,32 @@ fn the_advice_of_status_brings_back_a_host_that_has_missed_new_ports() {
     world.expect("status", 10);
     world.follow_status().unwrap();
     world.expect("status", 0);
+}
+
+/// Seed 347416000937.
+#[test]
+fn a_server_that_is_bound_to_all_addresses_is_not_restarted_for_that() {
+    let mut world = after(Start::Healthy, &[Deploys(Edit::Set(Level::Node(2), "bind", "0.0.0.0"))]);
+    let again = world.run(&Line::parse("deploy")).unwrap();
+    assert!(again.steps.is_empty(), "\n{}", world.transcript());
+    world.play(Edits(set("ensemble_secret", "false"))).unwrap();
+    world.finish().unwrap();
+}
+
+/// Seed 347416003220.
+#[test]
+fn destroy_does_not_take_the_clone_of_an_imported_server_for_the_node() {
+    let story = [Happens(Event::Clone(3)), Edits(Edit::AddTwoVoters), Runs("destroy"), Runs("destroy")];
+    keeps_the_rules(Start::Mixed, &story);
+}
+
+/// Seed 347416001560, and simpler stories of its kind. No server runs, so the others give up the password in one step.
+#[test]
+fn a_node_without_a_stage_of_the_secret_fits_the_servers_that_start_with_it() {
+    let own_zoo_cfg = Edit::Set(Level::Node(2), "paths/zoo_cfg", "/etc/zookeeper/zoo.cfg");
+    let no_secret = Edits(set("ensemble_secret", "false"));
+    keeps_the_rules(Start::Healthy, &[Runs("stop"), Happens(Event::Reinstall(&[3])), no_secret]);
+    keeps_the_rules(Start::Healthy, &[Runs("stop"), Happens(Event::Reinstall(&[2, 3])), no_secret]);
+    keeps_the_rules(Start::Healthy, &[Runs("stop"), Edits(Edit::AddTwoVoters), no_secret]);
+    keeps_the_rules(Start::Healthy, &[Move::RelocatesAndReverts, Edits(own_zoo_cfg)]);
 }

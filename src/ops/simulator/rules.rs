@@ -106,19 +106,24 @@ impl Run<'_> {
         self.reachable(network).into_iter().flat_map(of_machine).collect()
     }
 
+    /// Whether a directory is the clone of a node that is still where it belongs. No command looks for such a clone.
+    pub(super) fn is_clone(&self, network: &Network, machine: &Machine, dir: &str) -> bool {
+        let Some(spec) = machine.node_file(dir) else { return false };
+        let listed = self.ensemble.node(&spec.name).filter(|node| !machine.has_address(&node.host));
+        let Some(home) = listed.and_then(|node| network.ssh(&node.host)).map(|at| &network.machines[at])
+        else {
+            return false;
+        };
+        // `destroy` leaves an imported server with its own zoo.cfg.
+        let is_at_home = home.node_file(dir).is_some()
+            || spec.zoo_cfg.as_ref().is_some_and(|file| home.text(file).is_some());
+        let mut contacts = machine.cluster_file(dir).into_iter().flat_map(|file| file.nodes.into_values());
+        is_at_home
+            && contacts.any(|contact| contact.spec.name == spec.name && home.has_address(&contact.host))
+    }
+
     /// The writes in the complete databases of the inventory's nodes, wherever these nodes are on the reachable machines.
     pub(super) fn available(&self, network: &Network) -> Writes {
-        // No command looks for a clone of a node that is deployed where it belongs.
-        let is_clone = |machine: &Machine, dir: &str, name: &str| {
-            let home = self.ensemble.node(name).filter(|node| !machine.has_address(&node.host));
-            home.and_then(|node| network.ssh(&node.host)).is_some_and(|at| {
-                let contacts =
-                    machine.cluster_file(dir).into_iter().flat_map(|file| file.nodes.into_values());
-                let mut own = contacts.filter(|contact| contact.spec.name == name);
-                network.machines[at].node_file(dir).is_some()
-                    && own.any(|it| network.machines[at].has_address(&it.host))
-            })
-        };
         // By a join time on another host, the inventory says that the node has a successor.
         let is_predecessor = |machine: &Machine, dir: &str, name: &str| {
             self.ensemble.node(name).is_some_and(|node| {
@@ -129,7 +134,7 @@ impl Run<'_> {
         };
         let as_deployed = self.deployed(network).into_iter().filter_map(|(machine, dir)| {
             let spec = machine.node_file(&dir)?;
-            if is_clone(machine, &dir, &spec.name) || is_predecessor(machine, &dir, &spec.name) {
+            if self.is_clone(network, machine, &dir) || is_predecessor(machine, &dir, &spec.name) {
                 return None;
             }
             machine.history(&spec.data, &spec.txlog)
