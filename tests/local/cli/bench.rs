@@ -2,7 +2,9 @@
 
 use harness::client::Client;
 use harness::ensemble::Ensemble;
+use harness::run_dir::freeze;
 use harness::trees::dump;
+use harness::wait::until;
 use std::process::Command;
 use std::thread;
 use std::time::Duration;
@@ -162,14 +164,21 @@ fn a_fixed_rate_is_kept() {
 #[test]
 fn a_load_outlives_a_killed_leader() {
     let mut ensemble = Ensemble::three("bench-kill", "");
-    let leader = ensemble.leader();
+    let (leader, follower) = (ensemble.leader(), ensemble.follower());
     let length = Length::Operations(100_000);
     let options = BenchOptions { length, server_pids: Vec::new(), ..options(&ensemble, Mix::Set) };
     let bench = thread::spawn(move || run(&options));
     // More txns than making the keys takes: the load itself is under way.
     let txns = || Some(ensemble.servers[leader].report()?.zxid & 0xffff_ffff);
-    harness::wait::until("the load runs", || (txns()? > 5000).then_some(()));
+    until("the load runs", || txns() > Some(5000));
+    // The leader may have answered all its requests when it dies, and followers keep theirs for the next leader. A frozen server
+    // has unanswered requests for certain, once the load has gone on without it.
+    freeze(ensemble.servers[follower].pid());
+    let before = until("the leader answers", txns);
+    until("the load goes on", || txns() > Some(before + 1000));
     ensemble.servers[leader].kill();
+    ensemble.servers[follower].kill();
+    ensemble.servers[follower].start();
     let report: BenchReport = bench.join().unwrap().unwrap();
     let errors = &report.errors;
     assert!(errors.keys().all(|e| e == "CONNECTIONLOSS"), "{errors:?}");
