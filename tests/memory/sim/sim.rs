@@ -65,6 +65,14 @@ fn run_as_found(seed: u64) -> Result<World, (String, Box<World>)> {
     run_in(world)
 }
 
+fn assert_seeds_hold(seeds: &[u64], run: impl Fn(u64) -> Result<World, (String, Box<World>)>) {
+    for &seed in seeds {
+        if let Err((error, world)) = run(seed) {
+            panic!("{}", report(seed, &error, &world));
+        }
+    }
+}
+
 fn run_in(world: World) -> Result<World, (String, Box<World>)> {
     run_with(world, drive)
 }
@@ -182,30 +190,19 @@ fn a_server_that_nobody_lists_yet_joins() {
 /// The only voter finds itself undersized just after it has begun to lead, and then applied no limit at all.
 #[test]
 fn a_leader_that_becomes_undersized_keeps_its_limit() {
-    let seed = 1_009_311;
-    if let Err((error, world)) = run_as_found(seed) {
-        panic!("{}", report(seed, &error, &world));
-    }
+    assert_seeds_hold(&[1_009_311], run_as_found);
 }
 
 /// In these seeds, a voter enters the first epoch and loses its only snapshot. Then all voters begin anew.
 #[test]
-fn an_empty_database_drops_the_epoch_of_an_earlier_one() {
-    for seed in [1_649_901_063, 1_649_906_423] {
-        if let Err((error, world)) = run(seed) {
-            panic!("{}", report(seed, &error, &world));
-        }
-    }
+fn the_epoch_may_fall_where_an_empty_database_is_created() {
+    assert_seeds_hold(&[1_649_901_063, 1_649_906_423], run);
 }
 
 /// In these seeds, the held writes of a deep session use up an epoch in the step in which it begins.
 #[test]
 fn an_epoch_may_begin_and_end_in_one_step() {
-    for seed in [1_000_703, 1_000_993] {
-        if let Err((error, world)) = run_as_found(seed) {
-            panic!("{}", report(seed, &error, &world));
-        }
-    }
+    assert_seeds_hold(&[1_000_703, 1_000_993], run_as_found);
 }
 
 /// `SIM_MEMORY_SEEDS` asks for more seeds.

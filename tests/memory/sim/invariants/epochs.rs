@@ -25,7 +25,8 @@ impl Invariant for Epochs {
             return Ok(());
         };
         let last = seen.server.tree().last_zxid();
-        let is_created = old_state == DatabaseState::New && last == Zxid::ZERO;
+        let is_created =
+            old_state == DatabaseState::New && state == DatabaseState::Trusted && last == Zxid::ZERO;
         let may_be_lower = (state == DatabaseState::Lost || is_created) && current == last.epoch();
         if (current < old_current && !may_be_lower) || accepted < old_accepted {
             let sid = seen.sid;
