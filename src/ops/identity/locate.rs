@@ -185,9 +185,13 @@ impl Inquiry<'_> {
             let Some(listed) = views.iter_mut().find(|view| view.node.name == deployed.node.name) else {
                 continue;
             };
-            let is_allowed = self.project.request.moves.contains(&listed.node.name)
+            let request = &self.project.request;
+            let is_set_aside =
+                request.set_aside.as_ref().is_some_and(|nodes| nodes.contains(&listed.node.name));
+            let keeps_database = has_database(listed) && !is_set_aside;
+            let is_allowed = request.moves.contains(&listed.node.name)
                 && is_id_known
-                && may_move(&deployed, listed, can_fetch_database);
+                && may_move(&deployed, listed, keeps_database, can_fetch_database);
             let is_in_use = is_in_use(&deployed, listed);
             if !is_allowed && (is_in_use || is_untouched(&deployed, listed)) {
                 (deployed.in_inventory, deployed.whereabouts) =
@@ -256,12 +260,12 @@ fn is_untouched(deployed: &NodeView, listed: &NodeView) -> bool {
 }
 
 /// Whether a server could take the place of the deployed one at the inventory's paths.
-fn may_move(deployed: &NodeView, listed: &NodeView, can_fetch_database: bool) -> bool {
+fn may_move(deployed: &NodeView, listed: &NodeView, keeps_database: bool, can_fetch_database: bool) -> bool {
     let pid = |view: &NodeView| view.process().map(|process| process.pid);
     let can_start = listed.storage().is_none_or(|storage| storage.belongs_together());
     (!deployed.is_running() || pid(deployed) == pid(listed))
         && (!deployed.is_crash_looping() || deployed.node.paths.dir == listed.node.paths.dir)
-        && (has_database(listed) || (can_fetch_database && can_start))
+        && (keeps_database || (can_fetch_database && can_start))
 }
 
 pub(super) fn places(claims: &[FoundNode]) -> String {
