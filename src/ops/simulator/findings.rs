@@ -630,3 +630,27 @@ fn a_node_without_a_stage_of_the_secret_fits_the_servers_that_start_with_it() {
     keeps_the_rules(Start::Healthy, &[Runs("stop"), Edits(Edit::AddTwoVoters), no_secret]);
     keeps_the_rules(Start::Healthy, &[Move::RelocatesAndReverts, Edits(own_zoo_cfg)]);
 }
+
+/// Seed 347416006824. The new servers of an interrupted move still follow the leader, and would not get the secret.
+#[test]
+fn the_secret_waits_until_the_servers_of_an_unfinished_change_are_gone() {
+    let story =
+        [Move::DownDuring(&[5], MOVE_AND_KEEP, 15), Happens(Event::SwapAddresses(2, 3)), Runs(REPLACE)];
+    keeps_the_rules(Start::Earlier, &story);
+}
+
+/// Seed 347416009373.
+#[test]
+fn the_copy_that_a_node_has_left_behind_is_not_its_data_after_a_destroy() {
+    keeps_the_rules(
+        Start::Healthy,
+        &[Move::Relocates, Edits(set("paths/txlog", "/fast/{name}")), Runs("destroy")],
+    );
+}
+
+/// Seed 347416008887. The node would have left its own database behind, and `deploy` then called that database lost.
+#[test]
+fn a_database_that_is_set_aside_does_not_let_a_node_move_without_its_own() {
+    let leftovers = Happens(Event::Leftovers { host: 2, marked: true });
+    keeps_the_rules(Start::Healthy, &[leftovers, Edits(Edit::RemoveLast), Move::RelocatesAndReverts]);
+}

@@ -132,9 +132,19 @@ impl Run<'_> {
                 !machine.has_address(&node.host) && node.joined.is_some_and(lacks)
             })
         };
+        // The node has left this copy behind, and has entered a later epoch where the inventory puts it.
+        let is_superseded = |machine: &Machine, dir: &str, spec: &NodeSpec| {
+            let epoch = |data: &str| machine.directory(data).map(|it| it.current_epoch);
+            let node = self.ensemble.node(&spec.name);
+            machine.is_left_behind(dir)
+                && node.is_some_and(|node| epoch(&node.paths.data) > epoch(&spec.data))
+        };
         let as_deployed = self.deployed(network).into_iter().filter_map(|(machine, dir)| {
             let spec = machine.node_file(&dir)?;
-            if self.is_clone(network, machine, &dir) || is_predecessor(machine, &dir, &spec.name) {
+            if self.is_clone(network, machine, &dir)
+                || is_predecessor(machine, &dir, &spec.name)
+                || is_superseded(machine, &dir, &spec)
+            {
                 return None;
             }
             machine.history(&spec.data, &spec.txlog)
